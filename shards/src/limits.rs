@@ -129,3 +129,7 @@ pub const PEER_STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// From so many recorders of a histogram on, those that were dropped are looked for when another comes.
 pub const RECORDERS_LOOKED_AT: usize = 64;
+
+/// Bytes that glommio reads or writes at once: it works on copies.
+#[cfg(feature = "glommio")]
+pub const DISK_COPY_BYTES: usize = 1 << 20;

@@ -1,6 +1,42 @@
-//! Help for tests of what the system may refuse.
+//! Help for tests: a shard for them, and what the system may refuse.
 
+use std::future::Future;
 use std::io;
+use std::sync::{Arc, Mutex};
+
+use crate::BoxError;
+use crate::runtime::{Config, run};
+
+/// Runs a test on a real shard.
+///
+/// # Panics
+/// If the test fails.
+pub fn on_shard<F, Fut>(test: F)
+where
+    F: Fn() -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Result<(), BoxError>> + 'static,
+{
+    let config = Config {
+        shards: 1,
+        pin: false,
+        ..Config::default()
+    };
+    // An error of a shard is told as text only; the test's own says more.
+    let failed = Arc::new(Mutex::new(None));
+    let report = Arc::clone(&failed);
+    let main = move || {
+        let (test, report) = (test(), Arc::clone(&report));
+        async move {
+            if let Err(error) = test.await {
+                *report.lock().unwrap() = Some(error.to_string());
+            }
+            Ok(())
+        }
+    };
+    run(config, main).unwrap();
+    let error = failed.lock().unwrap().take();
+    assert_eq!(error, None);
+}
 
 /// From now on io_uring is refused (EPERM) to the calling thread and to the threads it makes, as
 /// container runtimes do by default. Cannot be undone, so use it in a process made for it.

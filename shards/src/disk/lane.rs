@@ -29,31 +29,50 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    fn start_uring() -> io::Result<Arc<Self>> {
+    /// `start` starts the threads behind the queues, and gives the bell that wakes them if they need one.
+    fn start(
+        name: &'static str,
+        start: impl FnOnce(
+            flume::Receiver<Read>,
+            flume::Receiver<Write>,
+        ) -> io::Result<Option<LastRing>>,
+    ) -> io::Result<Arc<Self>> {
         let (reads, read_queue) = flume::bounded(DISK_QUEUE);
         let (writes, write_queue) = flume::bounded(DISK_QUEUE);
-        let bell = Bell::new()?;
-        uring::start(read_queue, write_queue, Arc::clone(&bell))?;
         Ok(Arc::new(Self {
-            name: "io_uring",
+            name,
             reads,
             writes,
-            bell: Some(LastRing(bell)),
+            bell: start(read_queue, write_queue)?,
             meta: Meta::start()?,
         }))
     }
 
+    fn start_uring() -> io::Result<Arc<Self>> {
+        Self::start("io_uring", |reads, writes| {
+            let bell = Bell::new()?;
+            uring::start(reads, writes, Arc::clone(&bell))?;
+            Ok(Some(LastRing(bell)))
+        })
+    }
+
     fn start_pwrite() -> io::Result<Arc<Self>> {
-        let (reads, read_queue) = flume::bounded(DISK_QUEUE);
-        let (writes, write_queue) = flume::bounded(DISK_QUEUE);
-        pwrite::start(&read_queue, &write_queue)?;
-        Ok(Arc::new(Self {
-            name: "pwrite",
-            reads,
-            writes,
-            bell: None,
-            meta: Meta::start()?,
-        }))
+        Self::start("pwrite", |reads, writes| {
+            pwrite::start(&reads, &writes).map(|()| None)
+        })
+    }
+
+    #[cfg(feature = "glommio")]
+    fn start_glommio() -> io::Result<Arc<Self>> {
+        Self::start("glommio", |reads, writes| {
+            super::glommio::start(reads, writes).map(|()| None)
+        })
+    }
+
+    #[cfg(not(feature = "glommio"))]
+    fn start_glommio() -> io::Result<Arc<Self>> {
+        let why = "this program has no glommio: build it with `--features glommio`, or choose another disk lane";
+        Err(io::Error::new(io::ErrorKind::Unsupported, why))
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -171,6 +190,7 @@ type Started = Result<Arc<Lane>, Refused>;
 pub(super) struct Lanes {
     uring: OnceLock<Started>,
     pwrite: OnceLock<Started>,
+    glommio: OnceLock<Started>,
 }
 
 /// The lanes of this process.
@@ -181,6 +201,7 @@ impl Lanes {
         Self {
             uring: OnceLock::new(),
             pwrite: OnceLock::new(),
+            glommio: OnceLock::new(),
         }
     }
 
@@ -193,6 +214,10 @@ impl Lanes {
             DiskChoice::Pwrite => self
                 .pwrite
                 .get_or_init(|| started(Lane::start_pwrite()))
+                .clone(),
+            DiskChoice::Glommio => self
+                .glommio
+                .get_or_init(|| started(Lane::start_glommio()))
                 .clone(),
             DiskChoice::Auto => self
                 .get(DiskChoice::Uring)

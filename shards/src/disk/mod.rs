@@ -14,6 +14,8 @@ mod bell;
 mod buffer;
 mod fd;
 mod file;
+#[cfg(feature = "glommio")]
+mod glommio;
 mod lane;
 mod lock;
 mod meta;
@@ -136,7 +138,7 @@ pub async fn free_space(path: &Path) -> io::Result<u64> {
     }
 }
 
-/// What files are read and written with: `io_uring`, `pwrite` or `sim`; `none` if nothing works.
+/// What files are read and written with: `io_uring`, `pwrite`, `glommio` or `sim`; `none` if nothing works.
 pub fn lane_name() -> &'static str {
     match sim::current() {
         Some(_) => "sim",

@@ -3,8 +3,8 @@
 use std::io;
 
 use super::stats::Stats;
-use super::transfer::{Read, Write, is_interruption};
-use crate::limits::{DISK_READ_THREADS, DISK_RETRIES, DISK_WRITE_THREADS};
+use super::transfer::{Read, Write, again};
+use crate::limits::{DISK_READ_THREADS, DISK_WRITE_THREADS};
 use crate::runtime::affinity::spawn_beside;
 
 /// Starts the threads. They end when the queues' senders are gone.
@@ -46,7 +46,7 @@ pub(super) fn start(
 }
 
 #[allow(unsafe_code, reason = "reads into memory that is not initialised")]
-fn fill(read: &mut Read) -> io::Result<()> {
+pub(super) fn fill(read: &mut Read) -> io::Result<()> {
     let mut retries = 0;
     while read.buffer.missing() > 0 {
         let (fd, at, room) = (read.file.raw(), read.position(), read.buffer.missing());
@@ -84,13 +84,4 @@ fn put(write: &mut Write) -> io::Result<()> {
         write.file.file().sync_data()?;
     }
     Ok(())
-}
-
-/// Passes the error on unless the call may simply be made again.
-fn again(retries: &mut u32, error: io::Error) -> io::Result<()> {
-    *retries += 1;
-    if is_interruption(&error) && *retries <= DISK_RETRIES {
-        return Ok(());
-    }
-    Err(error)
 }

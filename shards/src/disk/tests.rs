@@ -1,4 +1,4 @@
-//! The same tests on both lanes. Those on io_uring say so and pass where the system refuses it.
+//! The same tests on all lanes. Those on io_uring say so and pass where the system refuses it.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -65,11 +65,16 @@ impl Bench {
 }
 
 /// Runs a test on each lane.
-fn on_both(test: impl AsyncFn(&Bench)) {
-    for choice in [DiskChoice::Uring, DiskChoice::Pwrite] {
+fn on_each(test: impl AsyncFn(&Bench)) {
+    let glommio = cfg!(feature = "glommio").then_some(DiskChoice::Glommio);
+    let has_uring = Lanes::new().get(DiskChoice::Uring).is_ok();
+    for choice in [DiskChoice::Uring, DiskChoice::Pwrite]
+        .into_iter()
+        .chain(glommio)
+    {
         let lane = match Lanes::new().get(choice) {
             Ok(lane) => lane,
-            Err(refused) if choice == DiskChoice::Uring => {
+            Err(refused) if choice != DiskChoice::Pwrite && !has_uring => {
                 eprintln!(
                     "io_uring is refused here ({}): not tested",
                     io::Error::from(refused)
@@ -105,7 +110,7 @@ fn pattern(len: usize, seed: u8) -> Vec<u8> {
 
 #[test]
 fn what_is_written_is_read_aligned_and_short_only_at_the_end() {
-    on_both(async |bench| {
+    on_each(async |bench| {
         let file = bench.open("f", NEW).await.unwrap();
         // More buffers than one call takes, some of them empty, of odd lengths.
         let parts: Vec<Bytes> = (0..2500).map(|i| pattern(i % 57, i as u8).into()).collect();
@@ -143,7 +148,7 @@ fn what_is_written_is_read_aligned_and_short_only_at_the_end() {
 
 #[test]
 fn many_files_and_many_requests_at_once() {
-    on_both(async |bench| {
+    on_each(async |bench| {
         let files = (0..40).map(async |i: usize| {
             let file = bench.open(&format!("f{i}"), NEW).await?;
             let blocks = (0..20).map(|b| {
@@ -171,7 +176,7 @@ fn many_files_and_many_requests_at_once() {
 
 #[test]
 fn given_up_requests_harm_nobody() {
-    on_both(async |bench| {
+    on_each(async |bench| {
         let file = bench.open("f", NEW).await.unwrap();
         file.write(0, vec![pattern(1 << 20, 0).into()], true)
             .await
@@ -203,7 +208,7 @@ fn given_up_requests_harm_nobody() {
 
 #[test]
 fn errors_are_the_systems_own() {
-    on_both(async |bench| {
+    on_each(async |bench| {
         let kind = |result: io::Result<()>| result.unwrap_err().kind();
         let missing = bench.open("missing", OpenOptions::READ).await;
         assert_eq!(kind(missing.map(drop)), io::ErrorKind::NotFound);
@@ -251,7 +256,7 @@ fn errors_are_the_systems_own() {
 
 #[test]
 fn space_is_reserved_and_lengths_are_set() {
-    on_both(async |bench| {
+    on_each(async |bench| {
         let file = bench.open("f", NEW).await.unwrap();
         let len = async || file.on_meta(|f| Ok(f.metadata()?.len())).await.unwrap();
         file.on_meta(|f| meta::allocate(f, 0, 1 << 20))
@@ -379,6 +384,11 @@ fn where_io_uring_is_refused_the_other_lane_is_used() {
         let lanes = Lanes::new();
         let refused = io::Error::from(lanes.get(DiskChoice::Uring).err().unwrap());
         assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied);
+        let refused = io::Error::from(lanes.get(DiskChoice::Glommio).err().unwrap());
+        match cfg!(feature = "glommio") {
+            true => assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied),
+            false => assert!(refused.to_string().contains("--features glommio")),
+        }
         let lane = lanes
             .get(DiskChoice::Auto)
             .unwrap_or_else(|e| panic!("{}", io::Error::from(e)));

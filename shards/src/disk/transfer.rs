@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::buffer::AlignedBuffer;
 use super::fd::Fd;
-use crate::limits::DISK_WRITE_BUFFERS;
+use crate::limits::{DISK_RETRIES, DISK_WRITE_BUFFERS};
 use crate::mailbox::{Promise, Reply, oneshot};
 
 /// Bytes to read.
@@ -116,6 +116,19 @@ impl Write {
         self.buffers.len() - self.next <= DISK_WRITE_BUFFERS
     }
 
+    /// What comes next in one piece, at most so many bytes.
+    #[cfg(feature = "glommio")]
+    pub(super) fn copy_of_next(&self, most: usize) -> Vec<u8> {
+        let rest = &self.buffers[self.next..];
+        let left = rest.iter().map(Bytes::len).sum::<usize>() - self.within;
+        let mut copy = Vec::with_capacity(left.min(most));
+        for (number, buffer) in rest.iter().enumerate() {
+            let bytes = &buffer[if number == 0 { self.within } else { 0 }..];
+            copy.extend_from_slice(&bytes[..bytes.len().min(most - copy.len())]);
+        }
+        copy
+    }
+
     /// Counts `written` bytes as written, which may end within a buffer.
     pub(super) fn advance(&mut self, mut written: usize) {
         self.offset += written as u64;
@@ -149,6 +162,15 @@ pub(super) fn is_interruption(error: &io::Error) -> bool {
         error.kind(),
         io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock
     )
+}
+
+/// Passes the error on unless the call may simply be made again.
+pub(super) fn again(retries: &mut u32, error: io::Error) -> io::Result<()> {
+    *retries += 1;
+    if is_interruption(&error) && *retries <= DISK_RETRIES {
+        return Ok(());
+    }
+    Err(error)
 }
 
 #[cfg(test)]

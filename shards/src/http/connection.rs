@@ -22,6 +22,7 @@ use super::metrics;
 use super::options::ServerOptions;
 use super::router::{self, Router};
 use super::rt::{ShardExecutor, ShardTimer};
+use crate::context::driver_name;
 use crate::net::TcpStream;
 use crate::time::{self, Instant};
 use crate::{memory, rand, shutdown};
@@ -80,6 +81,8 @@ fn builder(options: &ServerOptions) -> auto::Builder<ShardExecutor> {
         .header_read_timeout(None)
         .max_buf_size(options.header_bytes())
         .http2()
+        // The real time would change the length of compressed headers, and so how a simulated world goes on.
+        .auto_date_header(driver_name() != "sim")
         .timer(ShardTimer)
         .max_concurrent_streams(options.h2.max_concurrent_streams)
         // A client may give up everything at once without losing its connection.

@@ -22,6 +22,8 @@ pub enum DiskChoice {
     Uring,
     /// pread, pwrite and fdatasync on threads.
     Pwrite,
+    /// glommio or fail; it needs the cargo feature of its name.
+    Glommio,
 }
 
 /// Settings of one run.

@@ -3,6 +3,7 @@
 //! Files are read when a configuration is built, at start, before there is traffic: plain blocking reads. TLS 1.2 and 1.3
 //! are spoken; older versions, which Tempo's settings can name, are not, and a `min_version` of 1.0 or 1.1 means 1.2.
 
+mod client;
 mod keys;
 mod p521;
 mod pem;
@@ -22,8 +23,9 @@ use rustls::{
     SignatureScheme, SupportedProtocolVersion,
 };
 
+pub use client::{Client, ClientKeys, KeyError};
 pub use pem::{Pem, plain};
-use pem::{certificates, key, roots};
+use pem::{certificates, key, roots, system_roots};
 
 /// What a server asks of its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -124,6 +126,9 @@ pub enum Error {
     /// Not a version.
     #[error("unknown TLS version {0:?}")]
     Version(String),
+    /// Not a name that a certificate can have.
+    #[error("{0:?} is neither a host name nor an address")]
+    ServerName(String),
     /// Not a cipher suite.
     #[error("unknown TLS cipher suite {0:?}")]
     CipherSuite(String),
@@ -186,8 +191,10 @@ pub struct ServerTls {
 /// A client's settings.
 #[derive(Clone, Debug, Default)]
 pub struct ClientTls {
-    /// Who vouches for servers. Without one no server is trusted: a root store of the system is not looked for.
+    /// Who vouches for servers.
     pub ca: Option<Pem>,
+    /// Where `ca` is none the system's authorities vouch; else no server is trusted.
+    pub trusts_system: bool,
     /// The client's own certificate chain.
     pub cert: Option<Pem>,
     /// Its key.
@@ -248,6 +255,7 @@ impl ClientTls {
         } else {
             let roots = match &self.ca {
                 Some(ca) => roots(ca, "CA")?,
+                None if self.trusts_system => system_roots()?,
                 None => RootCertStore::empty(),
             };
             builder.with_root_certificates(roots)

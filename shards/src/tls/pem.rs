@@ -138,3 +138,24 @@ pub(super) fn roots(pem: &Pem, what: &'static str) -> Result<RootCertStore, Erro
     }
     Ok(store)
 }
+
+/// Those that the system trusts.
+pub(super) fn system_roots() -> Result<RootCertStore, Error> {
+    let found = rustls_native_certs::load_native_certs();
+    let mut store = RootCertStore::empty();
+    // Old ones that can't be read are of no use to anybody.
+    store.add_parsable_certificates(found.certs);
+    if store.is_empty() {
+        let errors = found.errors.iter().map(ToString::to_string);
+        let errors: Vec<String> = errors.collect();
+        return Err(Error::Pem {
+            what: "CA",
+            source_name: "of the system".to_owned(),
+            reason: match errors.is_empty() {
+                true => "there is none".to_owned(),
+                false => errors.join("; "),
+            },
+        });
+    }
+    Ok(store)
+}
