@@ -21,7 +21,7 @@ pub struct SearchQuestion {
     pub query: Arc<str>,
     /// Unix nanoseconds: traces that overlap.
     pub window: RangeInclusive<u64>,
-    /// A job may stop when it has `limit` traces, unless the most recent ones are wanted.
+    /// A job may stop when it has `limit` traces, unless those of an order are wanted.
     pub options: AnswerOptions,
 }
 

@@ -14,7 +14,7 @@ use crate::tempopb::*;
 /// Bytes of JSON for one of protobuf, about.
 const GROWTH: usize = 3;
 
-/// `{"traces":[...],"metrics":{...}}`
+/// `{"traces":[...],"metrics":{...}}`, and `nextCursor` of a page in order.
 pub async fn search(response: &SearchResponse, pause: impl AsyncFn()) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
@@ -22,6 +22,7 @@ pub async fn search(response: &SearchResponse, pause: impl AsyncFn()) -> String 
     let list = object.member("traces");
     push_all(list, &response.traces, push_trace, &mut pause).await;
     push_search_metrics(&mut object, response.metrics.as_ref());
+    object.text("nextCursor", &response.next_cursor);
     object.close();
     out
 }

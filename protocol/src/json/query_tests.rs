@@ -61,6 +61,7 @@ fn a_search_prints_as_in_the_specification() {
             additional_metrics: BTreeMap::from([("cacheHits".to_owned(), 3)]),
             ..SearchMetrics::default()
         }),
+        next_cursor: String::new(),
     };
     let set = r#"{"spans":[{"spanID":"7ebad9031cac18c4","startTimeUnixNano":"1795335883175355314","durationNanos":"200000000","attributes":[{"key":"status","value":{"stringValue":"error"}}]}],"matched":1,"attributes":[{"key":"by(resource.service.name)","value":{"stringValue":"shop"}}]}"#;
     let want = format!(

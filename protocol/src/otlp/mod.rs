@@ -1,9 +1,11 @@
-//! OTLP in: JSON to protobuf, and protobuf to [`vivace_model::SpanBatch`]es; how large the latter are as the former.
+//! OTLP in: JSON to protobuf, and protobuf to [`vivace_model::SpanBatch`]es; how large the latter are as the former, and back.
 
 mod json;
 mod scan;
 mod size;
+mod write;
 
 pub use json::{JsonError, json_to_protobuf};
 pub use scan::{Rejected, ScanError, ScanOptions, Scanned, Scanner, Truncated};
 pub use size::Sizes;
+pub(crate) use write::write_trace;

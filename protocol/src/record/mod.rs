@@ -22,7 +22,7 @@ mod tests;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use vivace_model::{SpanBatch, VerifyError};
 
-pub use foreign::{ForeignRecord, ForeignTrace};
+pub use foreign::{ForeignRecord, ForeignTrace, encode_foreign, encode_foreign_pausing};
 
 const MAGIC: [u8; 4] = *b"VIVR";
 const VERSION: u16 = 1;
@@ -73,6 +73,11 @@ pub enum RecordError {
 }
 
 impl RecordError {
+    /// A newer release has written the record, and can read it.
+    pub fn is_newer(&self) -> bool {
+        matches!(self, Self::UnknownVersion(_) | Self::UnknownFlags(_))
+    }
+
     pub fn is_retryable(&self) -> bool {
         false
     }

@@ -1,9 +1,14 @@
 use bytes::Bytes;
 use proptest::prelude::*;
+use prost::Message as _;
+use vivace_model::Partitions;
 
 use super::*;
 use crate::batches::batch;
-use crate::tempopb::{ResourceSpans, ScopeSpans, Span, Trace};
+use crate::expect;
+use crate::otlp::{ScanOptions, Scanner};
+use crate::tempopb::{PushBytesRequest, ResourceSpans, ScopeSpans, Span, Trace};
+use crate::trace::{CombineOptions, Fragment, combine};
 
 fn sample_batch() -> SpanBatch {
     let span = Span {
@@ -44,6 +49,34 @@ fn the_header_is_as_documented() {
     assert_eq!(parts[0], want);
     // The batch is handed on, not copied.
     assert_eq!(parts.len(), 2);
+}
+
+#[test]
+fn records_of_every_version_are_read() {
+    const NEWEST: u8 = VERSION as u8;
+    let stored =
+        |version, name, present: Vec<u8>| expect::stored(version, NEWEST, name, || present.into());
+    for version in 1..=NEWEST {
+        let record = stored(version, "record", encoded("team-a"));
+        let (read, batch) = decode(record).unwrap();
+        assert_eq!(read, header("team-a"), "version {version}");
+        assert_eq!(batch.as_bytes(), sample_batch().as_bytes());
+    }
+    // It has no version: Tempo reads it.
+    let present = encode_foreign(&sample_batch(), true, 1000);
+    let record = stored(1, "record-of-tempo", present.concat());
+    assert_eq!(present, [record]);
+}
+
+#[test]
+fn records_of_newer_releases_are_told_apart() {
+    let with = |at: usize, byte: u8| {
+        let mut bytes = encoded("t");
+        bytes[at] = byte;
+        decode(bytes.into()).unwrap_err()
+    };
+    assert!(with(4, 2).is_newer() && with(6, 2).is_newer());
+    assert!(!with(0, b'X').is_newer() && !with(32, 0xff).is_newer());
 }
 
 #[test]
@@ -117,6 +150,77 @@ fn upstream_records_are_recognised() {
         decode(Bytes::from_static(bytes)),
         Err(RecordError::Foreign)
     ));
+}
+
+#[test]
+fn upstream_records_are_written_as_upstream_does() {
+    // The vector of write-path.md §5, read and written again.
+    let bytes = b"\x12\x02\x0a\x00\x1a\x10\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f\x28\x01";
+    let request = PushBytesRequest::decode(&bytes[..]).unwrap();
+    assert_eq!(request.encode_to_vec(), bytes);
+
+    let span = b"\x0a\x10\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x12\x08\x02\x02\x02\x02\x02\x02\x02\x02\x2a\x01a\x7a\x00";
+    let field = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
+    let scope_spans = [field(0x0a, b""), field(0x12, span)].concat();
+    let resource_spans = [field(0x0a, b""), field(0x12, &scope_spans)].concat();
+    let trace = field(0x0a, &resource_spans);
+    let plain = [field(0x12, &trace), field(0x1a, &[1; 16])].concat();
+    let skipped = [&plain[..], b"\x28\x01"].concat();
+    assert_eq!(encode_foreign(&sample_batch(), true, 1000), [skipped]);
+    assert_eq!(encode_foreign(&sample_batch(), false, 1000), [plain]);
+}
+
+/// Every recorded request, in records of any size.
+#[test]
+fn upstream_records_hold_the_same_traces() {
+    let options = ScanOptions {
+        max_attribute_bytes: 0,
+        partitions: Partitions::new(1),
+    };
+    let scan = |request: &[u8]| {
+        let scanned = Scanner::new().scan("t", request, &options).unwrap();
+        let [(_, batch)] = &scanned.batches[..] else {
+            panic!("{} batches", scanned.batches.len());
+        };
+        batch.clone()
+    };
+    let traces = |batch: &SpanBatch| -> Vec<Trace> {
+        let view = batch.view();
+        let fragments = view.trace_runs().map(|(_, rows)| Fragment {
+            batch: batch.clone(),
+            rows,
+        });
+        let options = CombineOptions::default();
+        let combined = fragments.map(|fragment| combine(&[fragment], options).trace);
+        combined.collect()
+    };
+    let folder = vivace_test_data::conformance().join("otlp");
+    for number in 0..28 {
+        let request = std::fs::read(folder.join(format!("{number:04}.pb"))).unwrap();
+        let batch = scan(&request);
+        for most_bytes in [usize::MAX, 50_000, 2000] {
+            let records = encode_foreign(&batch, true, most_bytes);
+            assert_eq!(records.len() == 1, most_bytes == usize::MAX);
+            let mut otlp = Vec::new();
+            for record in records {
+                let bytes = record.len();
+                let Record::Foreign(record) = decode_any(record).unwrap() else {
+                    panic!("not foreign");
+                };
+                assert!(record.skip_metrics_generation);
+                // Only a span that is larger by itself makes a larger record.
+                let spans = |trace: &ForeignTrace| scan(&trace.otlp).view().span_count();
+                let spans: usize = record.traces.iter().map(spans).sum();
+                for trace in &record.traces {
+                    let read = Trace::decode(trace.otlp.clone()).unwrap();
+                    assert_eq!(read.encode_to_vec(), trace.otlp);
+                }
+                assert!(bytes <= most_bytes || spans == 1, "{bytes} bytes");
+                otlp.extend(record.traces.into_iter().flat_map(|trace| trace.otlp));
+            }
+            assert_eq!(traces(&scan(&otlp)), traces(&batch), "request {number}");
+        }
+    }
 }
 
 #[test]

@@ -40,6 +40,9 @@ pub struct SearchResponse {
     pub traces: Vec<TraceSearchMetadata>,
     #[prost(message, optional, tag = "2")]
     pub metrics: Option<SearchMetrics>,
+    /// Vivace's own: where the next page of an ordered search begins.
+    #[prost(string, tag = "1000")]
+    pub next_cursor: String,
 }
 
 /// One trace of a search's answer.

@@ -214,6 +214,7 @@ fn answers_have_the_numbers_of_the_specification() {
             .into(),
         }],
         metrics: Some(metrics),
+        next_cursor: String::new(),
     };
     assert_eq!(search.encode_to_vec(), wire);
     assert_eq!(SearchResponse::decode(&*wire), Ok(search));
@@ -312,4 +313,56 @@ fn tags_have_the_numbers_of_the_specification() {
         metrics,
     };
     assert_eq!(values.encode_to_vec(), [bytes(1, &pair), tail].concat());
+}
+
+/// Jobs on blocks are Tempo's messages, which have no version: they stay as they are.
+#[test]
+fn jobs_on_blocks_stay_readable() {
+    use backend_scheduler::*;
+    fn check<M: prost::Message + Default + PartialEq + std::fmt::Debug>(name: &str, message: &M) {
+        let stored = crate::expect::stored(1, 1, name, || message.encode_to_vec().into());
+        assert_eq!(&M::decode(stored.clone()).unwrap(), message, "{name}");
+        assert_eq!(message.encode_to_vec(), stored, "{name}");
+    }
+    let block = |number: u128| uuid::Uuid::from_u128(number).to_string();
+    let job = |kind: JobType, detail: JobDetail| NextJobResponse {
+        job_id: "job".into(),
+        r#type: kind.into(),
+        detail: Some(JobDetail {
+            tenant: "team-a".into(),
+            ..detail
+        }),
+    };
+    let compaction = CompactionDetail {
+        input: vec![block(1), block(2)],
+        output: vec![block(3)],
+    };
+    let detail = JobDetail {
+        compaction: Some(compaction.clone()),
+        ..JobDetail::default()
+    };
+    check("job-compaction", &job(JobType::Compaction, detail));
+    let redaction = RedactionDetail {
+        block_id: block(1),
+        trace_ids: vec![vec![7; 16].into()],
+        query: Some(TraceQlSelector {
+            query: "{ span.a = 1 }".into(),
+        }),
+        mode: RedactionMode::Apply.into(),
+        start_time_unix_nano: 1,
+        end_time_unix_nano: 2,
+    };
+    let detail = JobDetail {
+        redaction: Some(redaction),
+        ..JobDetail::default()
+    };
+    check("job-redaction", &job(JobType::Redaction, detail));
+    let outcome = UpdateJobStatusRequest {
+        job_id: "job".into(),
+        status: JobStatus::Failed.into(),
+        error: "why".into(),
+        compaction: Some(compaction),
+        redaction: Some(RedactionResult { traces_found: 3 }),
+    };
+    check("job-outcome", &outcome);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rkyv::string::ArchivedString;
 use rkyv::{Archive, Serialize};
 use vivace_columns::Level;
-use vivace_engine::AnswerOptions;
+use vivace_engine::{AnswerOptions, Order, Place};
 use vivace_model::TraceId;
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::wire::{Damage, FieldForm};
@@ -52,6 +52,17 @@ enum QuestionForm {
         max_bytes: u64,
         limit: u32,
     },
+    /// A search for the first traces of an order. Releases that don't know it refuse it.
+    Ordered {
+        query: String,
+        start: u64,
+        end: u64,
+        spans_per_set: u32,
+        limit: u32,
+        is_slowest: bool,
+        /// A place in the order, or none.
+        from: Vec<(u64, [u8; 16])>,
+    },
 }
 
 #[derive(Archive, Serialize)]
@@ -84,13 +95,34 @@ impl From<&QueryJob> for JobForm {
 impl From<&Question> for QuestionForm {
     fn from(question: &Question) -> Self {
         match question {
-            Question::Search(search) => Self::Search {
-                query: search.query.to_string(),
-                start: *search.window.start(),
-                end: *search.window.end(),
-                spans_per_set: search.options.spans_per_set,
-                limit: search.options.limit,
-                most_recent: search.options.most_recent,
+            Question::Search(search) => match search.options {
+                AnswerOptions {
+                    spans_per_set,
+                    limit,
+                    order: order @ (Order::Any | Order::Newest),
+                    from: None,
+                } => Self::Search {
+                    query: search.query.to_string(),
+                    start: *search.window.start(),
+                    end: *search.window.end(),
+                    spans_per_set,
+                    limit,
+                    most_recent: order == Order::Newest,
+                },
+                AnswerOptions {
+                    spans_per_set,
+                    limit,
+                    order,
+                    from,
+                } => Self::Ordered {
+                    query: search.query.to_string(),
+                    start: *search.window.start(),
+                    end: *search.window.end(),
+                    spans_per_set,
+                    limit,
+                    is_slowest: order == Order::Slowest,
+                    from: from.iter().map(|from| (from.nanos, from.trace.0)).collect(),
+                },
             },
             Question::Metrics(metrics) => Self::Metrics {
                 query: metrics.query.to_string(),
@@ -151,7 +183,35 @@ impl ArchivedQuestionForm {
                 options: AnswerOptions {
                     spans_per_set: spans_per_set.to_native(),
                     limit: limit.to_native(),
-                    most_recent: *most_recent,
+                    order: match most_recent {
+                        true => Order::Newest,
+                        false => Order::Any,
+                    },
+                    from: None,
+                },
+            }),
+            Self::Ordered {
+                query,
+                start,
+                end,
+                spans_per_set,
+                limit,
+                is_slowest,
+                from,
+            } => Question::Search(SearchQuestion {
+                query: query.as_str().into(),
+                window: start.to_native()..=end.to_native(),
+                options: AnswerOptions {
+                    spans_per_set: spans_per_set.to_native(),
+                    limit: limit.to_native(),
+                    order: match is_slowest {
+                        true => Order::Slowest,
+                        false => Order::Newest,
+                    },
+                    from: from.first().map(|place| Place {
+                        nanos: place.0.to_native(),
+                        trace: TraceId(place.1),
+                    }),
                 },
             }),
             Self::Metrics {

@@ -104,6 +104,15 @@ where
     }
 }
 
+/// Whether a message is of a version that is known here.
+pub fn check_version(message: &[u8]) -> Result<(), WireError> {
+    match message.first() {
+        Some(&VERSION) => Ok(()),
+        Some(&found) => Err(WireError::UnknownVersion { found }),
+        None => Err(WireError::Damaged { why: "it is empty" }),
+    }
+}
+
 /// Checks a message: every offset, length and text of it.
 fn form_of<F>(message: &[u8]) -> Result<&F, WireError>
 where
@@ -115,10 +124,7 @@ where
             bytes: message.len(),
         });
     }
-    let (version, form) = message.split_first().ok_or(damaged("it is empty"))?;
-    if *version != VERSION {
-        return Err(WireError::UnknownVersion { found: *version });
-    }
-    let form = rkyv::access::<F, Failure>(form);
+    check_version(message)?;
+    let form = rkyv::access::<F, Failure>(&message[1..]);
     form.map_err(|Failure| damaged("it does not have the form of its version"))
 }

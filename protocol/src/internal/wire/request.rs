@@ -10,7 +10,7 @@ use vivace_traceql::wire::Damage;
 
 use super::job::{ArchivedJobForm, JobForm};
 use super::source::{SourceForm, read_batches};
-use super::{WireError, decode_job, encode, encode_with, form_of};
+use super::{WireError, check_version, decode_job, encode, encode_with, form_of};
 use crate::internal::{BlockLookup, Gathered, LiveData, LiveRange, Request};
 
 const RUN: u8 = 0;
@@ -101,6 +101,7 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
 
 /// Batches that travel with a request share its memory.
 pub fn decode_request(message: &Bytes) -> Result<Request, WireError> {
+    check_version(message)?;
     let kind = match message.len() {
         // The version is always there, and what a request is.
         0 | 1 => return Err(Damage("it is cut off").into()),

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
-use vivace_engine::{AnswerOptions, FoundTags, Met, Part, SpanResult, SpanSetResult, TraceResult};
+use vivace_engine::{
+    AnswerOptions, FoundTags, Met, Order, Part, Place, SpanResult, SpanSetResult, TraceResult,
+};
 use vivace_model::{SpanBatch, SpanId, TraceId};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_traceql::{Field, Scope, Static, parse};
@@ -93,7 +95,21 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         options: AnswerOptions {
             spans_per_set: 3,
             limit: 20,
-            most_recent: true,
+            order: Order::Newest,
+            from: None,
+        },
+    });
+    let slowest = Question::Search(SearchQuestion {
+        query: "{ kind = server }".into(),
+        window: 5..=6,
+        options: AnswerOptions {
+            spans_per_set: 3,
+            limit: 20,
+            order: Order::Slowest,
+            from: Some(Place {
+                nanos: 7,
+                trace: id(2),
+            }),
         },
     });
     let metrics = Question::Metrics(MetricsQuestion {
@@ -126,6 +142,10 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         ),
         ("metrics_block", (job(metrics, &[]), block)),
         ("tags_traces", (job(tags, &[]), traces)),
+        (
+            "slowest_live",
+            (job(slowest, &[1]), Source::Live(Vec::new())),
+        ),
     ]
 }
 

@@ -2,8 +2,6 @@ mod examples;
 mod random;
 mod requests;
 
-use std::path::{Path, PathBuf};
-
 use bytes::Bytes;
 use vivace_query_metrics::MetricsPlan;
 
@@ -16,20 +14,8 @@ fn sent((job, source): &(QueryJob, Source)) -> (QueryJob, Source) {
     decode_job(&encode_job(job, source).unwrap()).unwrap()
 }
 
-fn folder(version: u8) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/wire/v{version}"))
-}
-
-/// What a version has written. `WRITE_WIRE=1` adds what the present one does not have yet; nothing is written twice.
 fn stored(version: u8, name: &str, present: impl FnOnce() -> Bytes) -> Bytes {
-    let path = folder(version).join(name);
-    if version == VERSION && !path.exists() && std::env::var_os("WRITE_WIRE").is_some() {
-        std::fs::create_dir_all(folder(version)).unwrap();
-        std::fs::write(&path, present()).unwrap();
-    }
-    let read = std::fs::read(&path);
-    let read = read.unwrap_or_else(|why| panic!("{}: {why}; see WRITE_WIRE", path.display()));
-    read.into()
+    crate::expect::stored(version, VERSION, name, present)
 }
 
 #[test]
@@ -70,6 +56,11 @@ fn refusals_say_why() {
         "messages of version 9 are not known here, only version 1"
     );
     assert_eq!(why(&Bytes::new()), "the message is damaged: it is empty");
+    // A newer version may have other questions.
+    assert_eq!(
+        decode_request(&Bytes::from_static(&[9, 200])).unwrap_err(),
+        WireError::UnknownVersion { found: 9 }
+    );
     assert_eq!(
         why(&message.slice(..message.len() - 1)),
         "the message is damaged: it does not have the form of its version"

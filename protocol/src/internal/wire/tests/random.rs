@@ -7,7 +7,9 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 use vivace_columns::{Level, ServiceStats};
-use vivace_engine::{AnswerOptions, FoundTags, Met, Part, SpanResult, SpanSetResult, TraceResult};
+use vivace_engine::{
+    AnswerOptions, FoundTags, Met, Order, Part, Place, SpanResult, SpanSetResult, TraceResult,
+};
 use vivace_model::{SpanId, TraceId};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::{Field, Intrinsic, Kind, Scope, Static, Status};
@@ -45,7 +47,15 @@ fn question() -> impl Strategy<Value = Question> {
                 options: AnswerOptions {
                     spans_per_set: other,
                     limit,
-                    most_recent: flag,
+                    order: match (flag, step % 2) {
+                        (false, 0) => Order::Any,
+                        (_, 0) => Order::Newest,
+                        _ => Order::Slowest,
+                    },
+                    from: (flag && max_bytes % 2 == 0).then_some(Place {
+                        nanos: step,
+                        trace: TraceId([7; 16]),
+                    }),
                 },
             }),
             1 => Question::Metrics(MetricsQuestion {
