@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 
@@ -121,6 +122,29 @@ impl Storage {
             Backend::Remote(remote) => remote.get_range(key, range).await,
             Backend::Sim => sim::get_range(key, range).await,
         }
+    }
+
+    /// Several ranges of an object, each as [`Storage::get_range`] reads it; all are under way at the same time.
+    pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+        match &self.0 {
+            Backend::Local(local) => {
+                self.check(key)?;
+                local.get_ranges(key, ranges).await
+            }
+            _ => {
+                try_join_all(
+                    ranges
+                        .iter()
+                        .map(|range| self.get_range(key, range.clone())),
+                )
+                .await
+            }
+        }
+    }
+
+    /// Whether a request costs next to nothing: the objects are files of this machine.
+    pub fn is_local(&self) -> bool {
+        matches!(self.0, Backend::Local(_))
     }
 
     /// Size and time of an object; none if there is none.

@@ -9,11 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use support::servers::configure;
 use support::stand_in::{Answer, Bucket, Request, StandIn};
-use support::{Result, block_id, meta, noise, on_shard};
+use support::{Result, block_id, meta, noise};
 use vivace_block::keys::{self, BlockObject};
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_config::types::hours;
+use vivace_shards::testing::on_shard;
 use vivace_storage::{Blocklist, Error, Patience, Poller, Storage};
 
 fn hasty(patience: &mut Patience) {

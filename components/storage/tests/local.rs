@@ -7,9 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use support::{Result, meta, on_shard, scratch, suite};
+use support::{Result, meta, scratch, suite};
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
+use vivace_shards::testing::on_shard;
 use vivace_storage::{Error, Storage};
 
 fn config(folder: &Path) -> TraceStorage {
@@ -55,6 +56,31 @@ fn names(folder: &Path) -> Vec<String> {
         }
     }
     found
+}
+
+/// Else queries would find nothing, and not say so.
+#[test]
+fn a_store_whose_folder_has_gone_is_not_an_empty_one() {
+    on_folder(|storage, folder| async move {
+        assert!(storage.tenants().await?.is_empty());
+        storage.put("tenant/object", Bytes::from("x")).await?;
+        assert_eq!(storage.tenants().await?, ["tenant"]);
+        let (bucket, away) = (folder.path().join("bucket"), folder.path().join("away"));
+        std::fs::rename(&bucket, &away)?;
+        for file_in_its_place in [false, true] {
+            if file_in_its_place {
+                std::fs::write(&bucket, "")?;
+            }
+            let refused = storage.tenants().await.unwrap_err();
+            assert!(refused.is_retryable(), "{refused}");
+            assert!(storage.list("tenant/").await.is_err());
+            assert!(storage.block_ids("tenant").await.is_err());
+        }
+        std::fs::remove_file(&bucket)?;
+        std::fs::rename(&away, &bucket)?;
+        assert_eq!(storage.tenants().await?, ["tenant"]);
+        Ok(())
+    });
 }
 
 #[test]

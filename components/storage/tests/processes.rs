@@ -5,9 +5,9 @@ mod support;
 use std::process::Command;
 
 use support::conditional::count;
-use support::on_shard;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
+use vivace_shards::testing::on_shard;
 use vivace_storage::Storage;
 
 /// Folder and number of a child process; not set in the parent.

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use support::proxy::Proxy;
 use support::servers::Server;
-use support::{Result, noise, on_shard};
+use support::{Result, noise};
 use vivace_config::blocks::object_stores::{S3Store, SseKind};
 use vivace_config::types::Secret;
+use vivace_shards::testing::on_shard;
 use vivace_storage::{Error, Storage};
 
 /// Writes, copies and reads through a proxy; returns the heads of the requests.

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use support::proxy::{Harm, Proxy};
 use support::servers::{Server, set_hedging, set_prefix};
-use support::{Result, noise, on_shard, suite};
+use support::{Result, noise, suite};
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::types::millis;
+use vivace_shards::testing::on_shard;
 use vivace_storage::{Error, Patience, Storage};
 
 /// Blocks of the tenant that has many.

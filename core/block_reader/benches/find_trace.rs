@@ -4,7 +4,7 @@
 mod support;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use support::{Memory, conformance, load, now, written};
+use support::{Keeping, Memory, conformance, load, now, written};
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block_reader::OpenBlock;
@@ -66,6 +66,15 @@ fn find(criterion: &mut Criterion) {
                 });
             },
         );
+        let keeping = Keeping::new(&file);
+        criterion.bench_function(&format!("{name}: find a trace, pages kept"), |bencher| {
+            bencher.iter(|| {
+                next = (next + 997) % ids.len();
+                now(block.find_trace(ids[next].0, &keeping, async || {}))
+                    .unwrap()
+                    .unwrap()
+            });
+        });
         criterion.bench_function(&format!("{name}: find the largest trace"), |bencher| {
             bencher.iter(|| {
                 now(block.find_trace(largest, &file, async || {}))

@@ -8,9 +8,10 @@ use bytes::Bytes;
 
 use crate::error::{Corrupt, Malformed};
 use crate::fetch::Fetched;
+use crate::kept::Content;
 use crate::open::{Chunk, Leaf, PageAt, RowGroup};
 use crate::page::{
-    Beside, ColumnPage, Header, PageKind, RawPage, RowRange, Wanted, dictionary,
+    Beside, Codec, ColumnPage, Header, MarkedPage, PageKind, RawPage, RowRange, Wanted, dictionary,
     dictionary_with_pauses,
 };
 use crate::thrift::Decoded;
@@ -120,7 +121,17 @@ impl<'a> ColumnReader<'a> {
 
     /// Slots and values of rows. Values are codes when all pages in question have codes.
     pub fn read(&self, rows: Range<u32>, budget: &mut Budget) -> Result<ColumnPage, Corrupt> {
-        let mut reading = Reading::new(self, rows, Wanted::ALL, Beside::default());
+        self.read_at_once(rows, Beside::default(), budget)
+    }
+
+    /// Like `read`, beside other columns whose levels are known.
+    pub(crate) fn read_at_once(
+        &self,
+        rows: Range<u32>,
+        beside: Beside<'_>,
+        budget: &mut Budget,
+    ) -> Result<ColumnPage, Corrupt> {
+        let mut reading = Reading::new(self, rows, Wanted::ALL, beside);
         while reading.next_page(budget)? {}
         Ok(reading.out)
     }
@@ -170,12 +181,31 @@ impl<'a> ColumnReader<'a> {
             dictionary_range(self.group, self.chunk),
         ) {
             (None, Some(range)) => self
-                .page(range)
-                .and_then(|(header, bytes)| self.parse_dictionary(header, &bytes, most))
-                .map(|parsed| Some(Arc::new(parsed)))
+                .first_entries(range, most)
+                .map(Some)
                 .map_err(|error| error.in_column(&self.leaf.path, self.chunk.start)),
             _ => self.dictionary(),
         }
+    }
+
+    /// The dictionary, of a large one at least so many entries.
+    fn first_entries(&self, range: Range<u64>, most: usize) -> Decoded<Arc<Dictionary>> {
+        let kept = self.fetched.kept.as_ref();
+        if let Some(Content::Dictionary(dictionary)) = kept.and_then(|kept| kept.get(range.start)) {
+            return Ok(Arc::clone(dictionary));
+        }
+        let start = range.start;
+        let (header, mut bytes) = self.page(range)?;
+        let Some(kept) = kept.filter(|kept| header.uncompressed <= kept.most_bytes) else {
+            return Ok(Arc::new(self.parse_dictionary(header, &bytes, most)?));
+        };
+        if self.chunk.codec == Codec::None {
+            // Else all that was read with it would stay.
+            bytes = Bytes::copy_from_slice(&bytes);
+        }
+        let dictionary = Arc::new(self.parse_dictionary(header, &bytes, usize::MAX)?);
+        kept.add(start, Content::Dictionary(Arc::clone(&dictionary)));
+        Ok(dictionary)
     }
 
     fn parse_dictionary(&self, header: Header, bytes: &Bytes, most: usize) -> Decoded<Dictionary> {
@@ -207,9 +237,8 @@ impl<'a> ColumnReader<'a> {
         }
         let range = dictionary_range(self.group, self.chunk)
             .ok_or_else(|| Malformed::new("codes without a dictionary"))?;
-        let (header, bytes) = self.page(range)?;
-        let parsed = self.parse_dictionary(header, &bytes, usize::MAX)?;
-        Ok(self.dictionary.get_or_init(|| Arc::new(parsed)).clone())
+        let dictionary = self.first_entries(range, usize::MAX)?;
+        Ok(self.dictionary.get_or_init(|| dictionary).clone())
     }
 
     fn page(&self, range: Range<u64>) -> Decoded<(Header, Bytes)> {
@@ -225,11 +254,27 @@ impl<'a> ColumnReader<'a> {
         }
         let (header, bytes) = self.page(at.range())?;
         let page = self.raw(header, &bytes)?;
-        if self.keeps {
+        if self.keeps || self.fetched.kept.as_ref().is_some_and(|kept| kept.has_data) {
             page.decompressed()
         } else {
             Ok(page)
         }
+    }
+
+    /// A data page that an earlier lookup has left.
+    pub(crate) fn marked(&self, at: &PageAt) -> Decoded<Option<Arc<MarkedPage>>> {
+        let Some(kept) = &self.fetched.kept else {
+            return Ok(None);
+        };
+        Ok(match kept.get(at.offset) {
+            Some(Content::Marked(page)) => Some(Arc::clone(page)),
+            Some(Content::Raw(page)) => {
+                let page = Arc::new(MarkedPage::new(page, self.leaf.shape())?);
+                kept.add(at.offset, Content::Marked(Arc::clone(&page)));
+                Some(page)
+            }
+            _ => None,
+        })
     }
 
     fn raw(&self, header: Header, bytes: &Bytes) -> Decoded<RawPage> {
@@ -310,13 +355,27 @@ impl<'r, 'a> Reading<'r, 'a> {
         expected: Range<u32>,
         budget: &mut Budget,
     ) -> Decoded<()> {
-        let mut raw = self.column.data_page(page)?;
+        let column = self.column;
+        if let Some(marked) = column.marked(page)? {
+            let within = |row: u32| (row.min(expected.end).saturating_sub(expected.start)) as usize;
+            let rows = within(self.rows.start)..within(self.rows.end);
+            return marked.append(rows, &mut self.out, || column.known_dictionary(), budget);
+        }
+        let mut raw = column.data_page(page)?;
         let begun = self.append(&raw, page.first_row.into(), budget)?;
         if begun != u64::from(expected.end - expected.start) {
             return Err(Malformed::new(format!(
                 "a page of {begun} rows, where the offset index says {}",
                 expected.end - expected.start
             )));
+        }
+        if let Some(kept) = column.fetched.kept.as_ref().filter(|kept| kept.has_data)
+            && raw.begins_with_row(column.leaf.shape())
+        {
+            kept.add(
+                page.offset,
+                Content::Raw(Arc::new(raw.kept(column.chunk.codec, begun))),
+            );
         }
         if self.column.keeps && self.rows.end < expected.end {
             raw.set_rows(begun);

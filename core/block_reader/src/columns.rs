@@ -8,8 +8,9 @@ use crate::chunk::{ColumnReader, wanted};
 use crate::error::{Corrupt, Malformed, ReadError};
 use crate::fetch::Fetched;
 use crate::open::{OpenBlock, RowGroup};
+use crate::page::{Beside, KnownPage, learn};
 use crate::ranges::Ranges;
-use crate::row::{RowColumn, RowColumns};
+use crate::row::{Group, RowColumn, RowColumns};
 use crate::values::{Budget, Values};
 
 impl OpenBlock {
@@ -41,6 +42,7 @@ impl OpenBlock {
                 wanted(group, chunk, rows, &mut out);
             }
         }
+        let out = fetched.without_kept(ranges, out);
         fetched.fetch(&self.file, ranges, out).await
     }
 
@@ -102,17 +104,39 @@ impl OpenBlock {
         budget: &mut Budget,
         pause: &impl AsyncFn(),
     ) -> Result<RowColumns, Corrupt> {
-        let mut columns = Vec::with_capacity(self.leaves.len());
-        for (leaf, &needed) in self.places.needed.iter().enumerate() {
-            let absent = group.chunks.get(leaf).filter(|chunk| chunk.all_null());
-            columns.push(match (needed, absent, self.leaves.get(leaf)) {
-                (true, Some(chunk), Some(leaf)) => Some(RowColumn::absent(leaf, chunk)),
-                (true, ..) => Some(self.row_column(group, leaf, rows.clone(), fetched, budget)?),
-                (false, ..) => None,
-            });
-            if absent.is_some() {
+        let mut columns: RowColumns = Vec::with_capacity(self.leaves.len());
+        // By group: the first column of it, and pages with the levels that are known by it.
+        let mut groups: [(Option<usize>, Vec<KnownPage>); Group::ALL.len()] = Default::default();
+        for (number, (leaf, &needed)) in self.leaves.iter().zip(&self.places.needed).enumerate() {
+            let absent = group.chunks.get(number).filter(|chunk| chunk.all_null());
+            if let (true, Some(chunk)) = (needed, absent) {
+                columns.push(Some(RowColumn::absent(leaf, chunk)));
                 continue;
             }
+            if !needed {
+                columns.push(None);
+                continue;
+            }
+            let (first, known) = &mut groups[leaf.part.group().place()];
+            let first_page = first.and_then(|first| Some(&columns.get(first)?.as_ref()?.page));
+            let levels = first_page.map_or((&[][..], &[][..]), |page| {
+                (&page.rep_levels[..], &page.def_levels[..])
+            });
+            let mut noted = Vec::new();
+            let beside = Beside {
+                rep_levels: levels.0,
+                def_levels: levels.1,
+                pages: known,
+                noted: Some(&mut noted),
+            };
+            let column =
+                self.column_beside(group, number, rows.clone(), fetched, beside, budget)?;
+            if first_page.is_some() {
+                learn(known, noted, &column.page, levels);
+            } else {
+                (*first, *known) = (Some(number), noted);
+            }
+            columns.push(Some(column));
             pause().await;
         }
         Ok(columns)
@@ -126,12 +150,30 @@ impl OpenBlock {
         fetched: &Fetched,
         budget: &mut Budget,
     ) -> Result<RowColumn, Corrupt> {
+        self.column_beside(group, leaf, rows, fetched, Beside::default(), budget)
+    }
+
+    fn column_beside(
+        &self,
+        group: &RowGroup,
+        leaf: usize,
+        rows: Range<u32>,
+        fetched: &Fetched,
+        beside: Beside<'_>,
+        budget: &mut Budget,
+    ) -> Result<RowColumn, Corrupt> {
         let reader = self
             .column(group, leaf, fetched)
             .ok_or_else(|| Malformed::new("a row group without a column").at(0))?;
-        let page = reader.read(rows, budget)?;
+        let page = reader.read_at_once(rows, beside, budget)?;
         let dictionary = match &page.values {
             Values::Codes(codes) => reader.dictionary_of(codes)?,
+            // It was read with the pages, and would be again by every lookup unless it is kept. If it is broken, that is for those to
+            // find who need it.
+            _ if fetched.kept.as_ref().is_some_and(|kept| kept.has_data) => {
+                let _kept = reader.dictionary_of(&[]);
+                None
+            }
             _ => None,
         };
         let offset = group.chunks.get(leaf).map_or(0, |chunk| chunk.start);

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::{Malformed, ReadError};
-use crate::limits::{MAX_JOINED_BYTES, REQUEST_BYTES};
+use crate::kept::Here;
+use crate::limits::MAX_JOINED_BYTES;
 use crate::ranges::Ranges;
 use crate::thrift::Decoded;
 
@@ -17,25 +18,27 @@ pub struct Fetched {
     parts: Vec<(u64, Bytes)>,
     pub(crate) bytes_read: u64,
     pub(crate) requests: u32,
+    /// None: no page is kept.
+    pub(crate) kept: Option<Here>,
 }
 
-/// What reading ranges costs, in bytes: those that come, and [`REQUEST_BYTES`] for each request.
-pub(crate) fn cost(ranges: Vec<Range<u64>>) -> u64 {
-    let joined = join(ranges);
+/// What reading ranges costs, in bytes: those that come, and so many for each request.
+pub(crate) fn cost(ranges: Vec<Range<u64>>, of_request: u64) -> u64 {
+    let joined = join(ranges, of_request);
     let bytes = joined.iter().map(|range| range.end - range.start);
-    bytes.fold(0, |cost, bytes| cost + bytes + REQUEST_BYTES)
+    bytes.fold(0, |cost, bytes| cost + bytes + of_request)
 }
 
 /// Ranges that cover the given ones, joined when a request would cost more than what lies between. Empty ones are left
 /// out.
-fn join(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+fn join(mut ranges: Vec<Range<u64>>, of_request: u64) -> Vec<Range<u64>> {
     ranges.retain(|range| range.start < range.end);
     ranges.sort_by_key(|range| range.start);
     let mut joined: Vec<Range<u64>> = Vec::new();
     for range in ranges {
         match joined.last_mut() {
             Some(last)
-                if range.start <= last.end.saturating_add(REQUEST_BYTES)
+                if range.start <= last.end.saturating_add(of_request)
                     && (range.end <= last.end || range.end - last.start <= MAX_JOINED_BYTES) =>
             {
                 last.end = last.end.max(range.end);
@@ -80,6 +83,34 @@ impl Fetched {
         })
     }
 
+    /// For a lookup: data pages are kept as well as dictionaries.
+    pub(crate) fn keeping_data(ranges: &impl Ranges) -> Self {
+        Self {
+            kept: ranges.kept_pages().map(|pages| Here::new(pages, true)),
+            ..Self::default()
+        }
+    }
+
+    /// What is kept of these pages is not read. Each range is one page, or a whole column that has no known pages.
+    pub(crate) fn without_kept(
+        &mut self,
+        ranges: &impl Ranges,
+        mut wanted: Vec<Range<u64>>,
+    ) -> Vec<Range<u64>> {
+        if let Some(pages) = ranges.kept_pages() {
+            let here = self.kept.get_or_insert_with(|| Here::new(pages, false));
+            wanted.retain(|range| !here.has(range.start, pages));
+        }
+        wanted
+    }
+
+    /// Leaves the pages that were decompressed to whoever keeps them.
+    pub fn leave_pages(&self, ranges: &impl Ranges) {
+        if let (Some(pages), Some(here)) = (ranges.kept_pages(), &self.kept) {
+            here.give(pages);
+        }
+    }
+
     /// Reads what of the ranges is not there yet, in as few requests as possible, all at the same time.
     pub(crate) async fn fetch<R: Ranges>(
         &mut self,
@@ -88,7 +119,7 @@ impl Fetched {
         mut wanted: Vec<Range<u64>>,
     ) -> Result<(), ReadError<R::Error>> {
         wanted.retain(|range| self.find(range).is_none());
-        let joined = join(wanted);
+        let joined = join(wanted, ranges.request_bytes());
         let (Some(first), Some(last)) = (joined.first(), joined.last()) else {
             return Ok(());
         };

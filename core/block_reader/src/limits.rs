@@ -54,6 +54,15 @@ pub const MAX_TRACE_BYTES: usize = 512 << 20;
 /// time. Ranges with at most this much between them are read as one.
 pub const REQUEST_BYTES: u64 = 2 << 20;
 
+/// What waiting for the store once more costs, in requests.
+pub const REQUESTS_PER_STEP: u64 = 2;
+
+/// Rows of a kept page from one whose beginning is known to the next.
+pub const ROWS_PER_MARK: usize = 64;
+
+/// Values of a kept page that have to be read from the first on are kept decoded, up to this size.
+pub const DECODED_PAGE_BYTES: usize = 2 << 20;
+
 /// How large one read gets by joining ranges. From there on parts that are read at the same time are there sooner.
 pub const MAX_JOINED_BYTES: u64 = 24 << 20;
 

@@ -5,6 +5,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 
+use crate::kept::KeptPages;
+use crate::limits::REQUEST_BYTES;
+
 /// Reads of `data.parquet` of one block.
 #[allow(
     async_fn_in_trait,
@@ -12,6 +15,16 @@ use futures_util::future::try_join_all;
 )]
 pub trait Ranges {
     type Error: std::error::Error + 'static;
+
+    /// What a request costs, in bytes that could be read in its place: ranges with less between them are read as one.
+    fn request_bytes(&self) -> u64 {
+        REQUEST_BYTES
+    }
+
+    /// Where decompressed pages are kept for whoever reads them next.
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        None
+    }
 
     /// The bytes of a range, all of them: a shorter answer is taken for a truncated file.
     async fn read(&self, range: Range<u64>) -> Result<Bytes, Self::Error>;
@@ -24,6 +37,14 @@ pub trait Ranges {
 
 impl<R: Ranges> Ranges for &R {
     type Error = R::Error;
+
+    fn request_bytes(&self) -> u64 {
+        R::request_bytes(self)
+    }
+
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        R::kept_pages(self)
+    }
 
     async fn read(&self, range: Range<u64>) -> Result<Bytes, Self::Error> {
         R::read(self, range).await

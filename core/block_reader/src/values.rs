@@ -36,6 +36,7 @@ impl ByteArrays {
         self.ends.is_empty()
     }
 
+    #[inline]
     pub fn get(&self, index: usize) -> Option<&[u8]> {
         let end = *self.ends.get(index)? as usize;
         let start = match index {
@@ -70,7 +71,9 @@ impl ByteArrays {
         self.ends.capacity() * size_of::<u32>() + self.data.capacity()
     }
 
-    pub(crate) fn push(&mut self, bytes: &[u8]) {
+    /// All together must stay below 4 GiB.
+    #[inline]
+    pub fn push(&mut self, bytes: &[u8]) {
         self.data.extend_from_slice(bytes);
         self.ends.push(self.data.len() as u32);
     }
@@ -242,6 +245,7 @@ impl BytesDictionary {
         self.len() == 0
     }
 
+    #[inline]
     pub fn get(&self, code: u32) -> Option<&[u8]> {
         let start = *self.starts.get(code as usize)? as usize;
         let next = *self.starts.get(code as usize + 1)? as usize;

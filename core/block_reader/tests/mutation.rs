@@ -52,7 +52,12 @@ impl Sample {
         let found = now(async {
             let block = OpenBlock::open(meta, &file).await?;
             assert!(block.memory_bytes() < 64 << 20);
-            let found = block.find_trace(*id, &file, async || {}).await?;
+            let mut found = block.find_trace(*id, &file, async || {}).await?;
+            if pick.is_multiple_of(5) {
+                let keeping = support::Keeping::new(&file);
+                block.find_trace(*id, &keeping, async || {}).await?;
+                found = block.find_trace(*id, &keeping, async || {}).await?;
+            }
             if pick.is_multiple_of(16) {
                 let mut all = block.traces(&file);
                 while all.next(async || {}).await?.is_some() {}

@@ -3,7 +3,7 @@
 mod support;
 
 use bytes::Bytes;
-use support::{Memory, conformance, load, now, written};
+use support::{Keeping, Memory, conformance, load, now, written};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
@@ -115,4 +115,30 @@ fn large_page_indexes_are_read_behind_the_footer() {
     assert!(meta.total_records > 100);
     let most = most(&meta, &data, &ids);
     assert_eq!((most.open_requests, most.requests), (2, 1), "{most:?}");
+}
+
+#[test]
+fn kept_pages_give_every_trace_without_a_request() {
+    let (meta, data, _) = ours(30_000, &options());
+    for (meta, data) in [
+        (meta, data),
+        conformance::block("vParquet4"),
+        conformance::block("vParquet5"),
+    ] {
+        let file = Memory::new(data);
+        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let (keeping, mut all) = (Keeping::new(&file), block.traces(&file));
+        while let Some(expected) = now(all.next(async || {})).unwrap() {
+            let id = expected.view().trace_run(0).0;
+            let find = || {
+                now(block.find_trace(id, &keeping, async || {}))
+                    .unwrap()
+                    .unwrap()
+            };
+            let (first, second) = (find(), find());
+            assert_eq!(first.batch.as_bytes(), expected.as_bytes(), "{id}");
+            assert_eq!(second.batch.as_bytes(), expected.as_bytes(), "{id}");
+            assert_eq!(second.requests, 0, "{id}");
+        }
+    }
 }

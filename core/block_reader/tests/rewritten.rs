@@ -6,7 +6,7 @@ use parquet::basic::Encoding;
 use parquet::file::properties::{
     EnabledStatistics, WriterProperties, WriterPropertiesBuilder, WriterVersion,
 };
-use support::{Memory, conformance, load, now, rewrite, written};
+use support::{Keeping, Memory, conformance, load, now, rewrite, written};
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::schema::Physical;
@@ -88,8 +88,18 @@ fn every_encoding_page_version_and_page_size() {
             assert_eq!(block.row_groups().len(), 3);
             let read = all(&block, &file);
             assert!(same(&expected, &read), "{name}");
+            let keeping = Keeping::new(&file);
             for batch in expected.iter().step_by(97) {
                 let id = batch.view().trace_run(0).0;
+                // Its pages are read, then marked, then used as they are.
+                for _ in 0..3 {
+                    let kept = now(block.find_trace(id, &keeping, async || {})).expect(&name);
+                    assert_eq!(
+                        kept.unwrap().batch.as_bytes(),
+                        batch.as_bytes(),
+                        "{name} {id}"
+                    );
+                }
                 let found = now(block.find_trace(id, &file, async || {})).expect(&name);
                 assert_eq!(
                     found.unwrap().batch.as_bytes(),

@@ -16,7 +16,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Commits, Countable};
-use vivace_shards::time;
+use vivace_shards::time::{self, Instant};
 
 use changes::{Change, Journal};
 pub(crate) use metrics::export;
@@ -57,6 +57,8 @@ struct State {
     /// What this process has committed of its ingest log; changes together with the blocks that were made of it. Or what others had committed
     /// when the last poll began.
     commits: Arc<Commits>,
+    /// When others were asked for it.
+    fetched: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -68,8 +70,15 @@ struct Tenant {
     /// Why the list is missing, if it has never been read.
     unread: Option<String>,
     /// What others had committed when the blocks were listed. None: those of the process count.
-    commits: Option<Arc<Commits>>,
+    commits: Option<Fetched>,
     index: Option<IndexState>,
+}
+
+/// What others had committed, and when they were asked.
+#[derive(Clone, Debug)]
+pub(crate) struct Fetched {
+    pub commits: Arc<Commits>,
+    pub since: Instant,
 }
 
 /// What a poll knows of a tenant's index.
@@ -94,6 +103,7 @@ impl Default for Blocklist {
             polled: false,
             grace: DEFAULT_GRACE,
             commits: Arc::default(),
+            fetched: None,
         };
         Self {
             state: Mutex::new(state),
@@ -143,7 +153,8 @@ impl Blocklist {
             let Some(known) = state.tenants.get(tenant) else {
                 return (ForReaders::default(), Arc::clone(&state.commits));
             };
-            let commits = Arc::clone(known.commits.as_ref().unwrap_or(&state.commits));
+            let fetched = known.commits.as_ref().map(|fetched| &fetched.commits);
+            let commits = Arc::clone(fetched.unwrap_or(&state.commits));
             match &known.for_readers {
                 Some(made) if now() <= made.until => return (made.clone(), commits),
                 _ => (Arc::clone(&known.blocks), state.grace, commits),
@@ -274,6 +285,15 @@ impl Blocklist {
         Some(self.why_incomplete())
     }
 
+    /// For how long it has not been known what others put into blocks of a tenant. None: nobody else does.
+    pub fn age(&self, tenant: &str) -> Option<Duration> {
+        let state = self.state();
+        let tenant = state.tenants.get(tenant);
+        let listed = tenant.and_then(|tenant| tenant.commits.as_ref());
+        let since = listed.map(|fetched| fetched.since).or(state.fetched)?;
+        Some(since.elapsed())
+    }
+
     /// Declares the list complete, for a process that does not look into the store.
     pub fn set_complete(&self) {
         let mut state = self.state();
@@ -309,10 +329,11 @@ impl Blocklist {
         tenant: &str,
         mut found: TenantBlocks,
         index: Option<IndexState>,
-        commits: Option<Arc<Commits>>,
+        commits: Option<Fetched>,
     ) {
         let mut state = self.state();
-        let counting = commits.as_ref().unwrap_or(&state.commits);
+        let fetched = commits.as_ref().map(|fetched| &fetched.commits);
+        let counting = fetched.unwrap_or(&state.commits);
         found.live.retain(|meta| counting.count(meta));
         let tenant = state.tenants.entry(tenant.to_owned()).or_default();
         tenant.journal.replay(&mut found);
@@ -341,11 +362,12 @@ impl Blocklist {
 
     /// Ends a poll that has seen these tenants: the others are gone, but for what was noted since it began. `commits`: what others had
     /// committed then.
-    pub(crate) fn end_poll(&self, poll: Poll, seen: &[String], commits: Option<Arc<Commits>>) {
+    pub(crate) fn end_poll(&self, poll: Poll, seen: &[String], commits: Option<Fetched>) {
         let mut state = self.state();
         state.complete = true;
-        if let Some(commits) = commits {
+        if let Some(Fetched { commits, since }) = commits {
             state.commits = commits;
+            state.fetched = Some(since);
         }
         state.failure = None;
         let mut gone = Vec::new();

@@ -413,7 +413,10 @@ fn blocks_and_what_others_have_committed_change_together() {
             ..Commits::default()
         };
         commits.commit(0, offset);
-        Some(Arc::new(commits))
+        Some(Fetched {
+            commits: Arc::new(commits),
+            since: Instant::now(),
+        })
     };
     let found = || TenantBlocks::new(vec![Arc::new(made_of(1, 10, 0, 10))], Vec::new());
     let seen = |tenant| {
@@ -423,6 +426,7 @@ fn blocks_and_what_others_have_committed_change_together() {
             countable.commits.offsets.get(&0).copied(),
         )
     };
+    assert_eq!(list.age("a"), None);
     let poll = list.begin_poll();
     // The section that begins at 10 is not committed yet.
     list.apply(poll, "a", found(), None, commits(10));
@@ -432,6 +436,12 @@ fn blocks_and_what_others_have_committed_change_together() {
     assert_eq!(seen("b"), (1, Some(20)));
     assert_eq!(seen("a"), (0, Some(10)));
     list.end_poll(poll, &["a".to_owned(), "b".to_owned()], commits(10));
+    assert!(
+        ["a", "c"]
+            .map(|tenant| list.age(tenant))
+            .iter()
+            .all(Option::is_some)
+    );
     // Who has no blocks has live data from the beginning of the poll on.
     assert_eq!(seen("c"), (0, Some(10)));
     assert_eq!(seen("b"), (1, Some(20)));

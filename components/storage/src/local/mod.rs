@@ -7,12 +7,14 @@ mod conditional;
 mod files;
 mod folders;
 mod list;
+mod ranges;
 mod upload;
 
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use vivace_shards::side;
@@ -35,6 +37,23 @@ pub(crate) struct Local {
 struct Place {
     root: PathBuf,
     folders: Folders,
+    /// The root was there once.
+    is_known: AtomicBool,
+}
+
+impl Place {
+    /// Of a store whose folder has gone, as with a disk that is not there any more, nobody can say what is in it. One that was never there is
+    /// a new and empty one.
+    fn check(&self) -> io::Result<()> {
+        if self.root.is_dir() {
+            self.is_known.store(true, Relaxed);
+        } else if self.is_known.load(Relaxed) {
+            return Err(io::Error::other(
+                "the folder of the store was there and is gone",
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl Local {
@@ -44,6 +63,7 @@ impl Local {
             place: Arc::new(Place {
                 root: PathBuf::from(path),
                 folders: Folders::default(),
+                is_known: AtomicBool::new(false),
             }),
         }
     }
@@ -176,14 +196,30 @@ impl Local {
         self.blocking("rename", from, rename).await
     }
 
+    /// Looks through folders, those of a store that is there.
+    async fn look<T: Send + 'static>(
+        &self,
+        prefix: &str,
+        look: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let place = self.place.clone();
+        let look = move |path: &Path| {
+            let found = look(path)?;
+            // Afterwards: what is gone meanwhile looks empty, too.
+            place.check()?;
+            Ok(found)
+        };
+        self.blocking("list", prefix, look).await
+    }
+
     pub(crate) async fn folders(&self, prefix: &str) -> Result<Vec<String>, Error> {
-        self.blocking("list", prefix, list::folders).await
+        self.look(prefix, list::folders).await
     }
 
     pub(crate) async fn list(&self, prefix: &str) -> Result<Objects, Error> {
         let base = prefix.trim_end_matches('/').to_owned();
         let walk = move |path: &Path| list::walk(path, &base);
-        self.blocking("list", prefix, walk).await
+        self.look(prefix, walk).await
     }
 
     /// Which of the named files the folders under `prefix` hold: (folder, index of the name, information).
@@ -192,7 +228,7 @@ impl Local {
         prefix: &str,
         names: &'static [&'static str],
     ) -> Result<Vec<(String, usize, ObjectInfo)>, Error> {
-        let look = move |path: &Path| list::in_folders(path, names);
-        self.blocking("list", prefix, look).await
+        self.look(prefix, move |path| list::in_folders(path, names))
+            .await
     }
 }

@@ -9,6 +9,7 @@ use vivace_block::Commits;
 use vivace_shards::time::Instant;
 
 use super::Poller;
+use crate::blocklist::Fetched;
 use crate::error::Error;
 use crate::limits::LISTING_MOST;
 
@@ -27,12 +28,6 @@ pub struct Duties {
     pub fresh: bool,
     /// It publishes blocks that have been left behind for so long.
     pub publish_after: Option<Duration>,
-}
-
-/// Commits, and when they were asked for.
-pub(super) struct Fetched {
-    pub commits: Arc<Commits>,
-    since: Instant,
 }
 
 impl Poller {

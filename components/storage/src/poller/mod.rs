@@ -216,8 +216,7 @@ impl Poller {
                 .filter(|one| failed.binary_search(one).is_ok()),
         );
         tenants.sort_unstable();
-        self.list
-            .end_poll(poll, &tenants, commits.map(|fetched| fetched.commits));
+        self.list.end_poll(poll, &tenants, commits);
         let (live, compacted) = self.list.lengths();
         Ok(PollReport {
             tenants: tenants.len(),

@@ -73,7 +73,6 @@ impl Poller {
         if let Some(age) = self.duties.publish_after {
             self.publish_left(tenant, &blocks, &fresh, age).await;
         }
-        let commits = commits.map(|fetched| fetched.commits);
         self.list.apply(poll, tenant, blocks, index, commits);
         Ok(())
     }

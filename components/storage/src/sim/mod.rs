@@ -1,7 +1,7 @@
 //! The simulated store: in the simulator, it stands behind [`crate::Storage`] whatever the configuration names.
 //!
-//! Every process of a simulation has one, which crashes of the process do not touch. Each operation takes at least one wait and is a
-//! point at which the process may crash (see [`vivace_shards::sim::io_step`]); the operation has then happened or not, by seed.
+//! Every process of a simulation has one, or several have clones of the same. Crashes do not touch it. Each operation takes at least one wait
+//! and is a point at which the process may crash (see [`vivace_shards::sim::io_step`]); the operation has then happened or not, by seed.
 //! An upload is there as a whole once it is finished, and not at all before.
 //!
 //! Retries are below what is simulated: a fault is what remains after them, and reaches the caller.
@@ -15,6 +15,7 @@ use std::future::pending;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use chrono::{DateTime, Utc};
@@ -32,12 +33,12 @@ struct Object {
     last_modified: DateTime<Utc>,
 }
 
-/// A simulated store. Tests get hold of it with `sim.durable(process, SimStore::new)`.
-#[derive(Default)]
+/// A simulated store. Tests get hold of it with `sim.durable(process, SimStore::new)`. Clones are the same store.
+#[derive(Clone, Default)]
 pub struct SimStore {
-    objects: RefCell<BTreeMap<String, Object>>,
-    faults: RefCell<Faults>,
-    injected: RefCell<Vec<Fault>>,
+    objects: Rc<RefCell<BTreeMap<String, Object>>>,
+    faults: Rc<RefCell<Faults>>,
+    injected: Rc<RefCell<Vec<Fault>>>,
 }
 
 impl Durable for SimStore {
@@ -110,6 +111,12 @@ impl SimStore {
         self.injected.borrow_mut().push(fault);
     }
 
+    /// From now on nothing goes wrong.
+    pub fn heal(&self) {
+        self.set_faults(Faults::default());
+        self.injected.borrow_mut().clear();
+    }
+
     fn strike(&self, operation: Operation, key: &str) -> Option<Effect> {
         let injected = fault::strike(&mut self.injected.borrow_mut(), operation, key);
         injected.or_else(|| self.faults.borrow().strike(rand::below))
@@ -123,8 +130,15 @@ impl SimStore {
         action: impl Fn(&mut BTreeMap<String, Object>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let effect = self.strike(operation, key);
-        if let Some(Effect::Late(delay)) = effect {
-            time::sleep(delay).await;
+        let mut late = match effect {
+            Some(Effect::Late(delay)) => delay,
+            _ => Duration::ZERO,
+        };
+        if !late.is_zero() {
+            // It happens at some moment of this time.
+            let way = late.mul_f64(rand::below(1000) as f64 / 1000.0);
+            time::sleep(way).await;
+            late -= way;
         }
         let run = || action(&mut self.objects.borrow_mut());
         if sim::io_step().await {
@@ -147,7 +161,12 @@ impl SimStore {
                 // As a client does that lost the first answer.
                 run().or(first)
             }
-            Some(Effect::Late(_)) | None => run(),
+            Some(Effect::Late(_)) => {
+                let done = run();
+                time::sleep(late).await;
+                done
+            }
+            None => run(),
         }
     }
 }

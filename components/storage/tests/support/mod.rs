@@ -7,44 +7,12 @@ pub mod servers;
 pub mod stand_in;
 pub mod suite;
 
-use std::future::Future;
-use std::sync::{Arc, Mutex};
-
 use chrono::DateTime;
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_shards::BoxError;
-use vivace_shards::runtime::{Config, run};
 
 pub type Result<T = ()> = std::result::Result<T, BoxError>;
-
-/// Runs a test on a real shard.
-pub fn on_shard<F, Fut>(test: F)
-where
-    F: Fn() -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result> + 'static,
-{
-    let config = Config {
-        shards: 1,
-        pin: false,
-        ..Config::default()
-    };
-    // An error of a shard is told as text only; the test's own says more.
-    let failed = Arc::new(Mutex::new(None));
-    let report = Arc::clone(&failed);
-    let main = move || {
-        let (test, report) = (test(), Arc::clone(&report));
-        async move {
-            if let Err(error) = test.await {
-                *report.lock().unwrap() = Some(error.to_string());
-            }
-            Ok(())
-        }
-    };
-    run(config, main).unwrap();
-    let error = failed.lock().unwrap().take();
-    assert_eq!(error, None);
-}
 
 /// A folder for ten thousands of files: in memory if the system has such a place.
 pub fn scratch() -> std::io::Result<tempfile::TempDir> {

@@ -43,6 +43,12 @@ async fn simple_objects(storage: &Storage) -> Result {
         let expected = bytes.slice(range.start as usize..range.end as usize);
         assert_eq!(storage.get_range(key, range).await?, expected);
     }
+    let parts = storage
+        .get_ranges(key, &[7..9, 5..5, 99_000..100_000])
+        .await?;
+    assert_eq!(parts, [&bytes[7..9], &[], &bytes[99_000..]]);
+    let beyond = storage.get_ranges(key, &[0..1, 99_990..100_010]).await;
+    assert!(matches!(beyond, Err(Error::WrongLength { .. })));
     for (range, there) in [(99_990..100_010, 10), (100_000..100_001, 0)] {
         match storage.get_range(key, range.clone()).await.unwrap_err() {
             Error::WrongLength { asked, got, .. } => {

@@ -169,10 +169,7 @@ fn delta<T>(
     budget.take(pick.take.saturating_mul(size_of::<T>()))?;
     let mut ints = DeltaInts::new(body)?;
     ints.skip(pick.skip)?;
-    for _ in 0..pick.take {
-        out.push(cast(ints.next()?));
-    }
-    Ok(())
+    ints.read(pick.take, out, cast)
 }
 
 fn plain_bools(body: &[u8], pick: Pick, budget: &mut Budget, out: &mut Vec<bool>) -> Decoded<()> {

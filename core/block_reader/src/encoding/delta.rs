@@ -159,6 +159,44 @@ impl<'a> DeltaInts<'a> {
             .min(self.left - 1))
     }
 
+    /// Appends the next values.
+    pub fn read<T>(
+        &mut self,
+        mut count: usize,
+        out: &mut Vec<T>,
+        cast: impl Fn(i64) -> T,
+    ) -> Decoded<()> {
+        out.reserve(count);
+        while count > 0 {
+            let step = self.differences(count)?;
+            if step == 0 {
+                out.push(cast(self.next()?));
+                count -= 1;
+                continue;
+            }
+            let Self {
+                mut next,
+                min_delta,
+                packed,
+                width,
+                index,
+                ..
+            } = *self;
+            out.extend((index..index + step).map(|index| {
+                let delta =
+                    min_delta.wrapping_add(bits(packed, index * width, width).cast_signed());
+                let value = next;
+                next = value.wrapping_add(delta);
+                cast(value)
+            }));
+            self.next = next;
+            self.index += step;
+            self.left -= step;
+            count -= step;
+        }
+        Ok(())
+    }
+
     /// Passes over values.
     pub fn skip(&mut self, mut count: usize) -> Decoded<()> {
         while count > 0 {

@@ -16,12 +16,22 @@ pub(crate) struct Hybrid<'a> {
 enum Run<'a> {
     /// The same value again and again.
     Repeated { value: u32, left: usize },
-    /// Values `next..end` of a bit-packed sequence.
+    /// Values `next..end` of a bit-packed sequence. The bytes go on to the end of all runs, so that short runs are read by words too.
     Packed {
         bytes: &'a [u8],
         next: usize,
         end: usize,
     },
+}
+
+/// Where a cursor is, without its bytes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Position {
+    at: u32,
+    /// Where the run begins, if it is a packed one.
+    packed: Option<u32>,
+    /// `next` and `end`, or `value` and `left`.
+    run: (u32, u32),
 }
 
 /// Eight bytes from `at` on, zeros where there are none.
@@ -43,9 +53,9 @@ fn unpack(bytes: &[u8], index: usize, width: u32) -> u32 {
     (word & ((1 << width) - 1)) as u32
 }
 
-/// How many lanes of `W` bits a word has when it holds whole groups of eight, and the lowest bit of each.
+/// How many lanes of `W` bits a word has wherever in a byte it begins, and the lowest bit of each.
 const fn lanes<const W: u32>() -> (usize, u64) {
-    let count = 8 * (8 / W as usize);
+    let count = 56 / W as usize;
     let mut mask = 0_u64;
     let mut lane = 0;
     while lane < count {
@@ -55,8 +65,8 @@ const fn lanes<const W: u32>() -> (usize, u64) {
     (count, mask)
 }
 
-/// Values `next..end` of a packed sequence, a word at a time: how many equal `value`, and where that count was reached.
-/// Stops before the word in which `most` would be reached. `next` is a multiple of eight.
+/// `count_packed` for narrow numbers, a word at a time.
+#[inline(always)]
 fn count_words<const W: u32>(
     bytes: &[u8],
     (mut next, end): (usize, usize),
@@ -66,25 +76,26 @@ fn count_words<const W: u32>(
     let (step, low) = const { lanes::<W>() };
     let pattern = low.wrapping_mul(u64::from(value));
     let mut count = 0;
-    while next + step <= end {
-        let mut differing = load(bytes, next * W as usize / 8) ^ pattern;
+    while next < end {
+        let (bit, taken) = (next * W as usize, step.min(end - next));
+        let differing = (load(bytes, bit / 8) >> (bit % 8)) ^ pattern;
         // Any bit of a lane ends up in its lowest one.
-        let mut folded = differing;
-        for _ in 1..W {
-            differing >>= 1;
-            folded |= differing;
+        let folded = (0..W).fold(0, |folded, shift| folded | differing >> shift);
+        let mut equal = !folded & low & ((1 << (taken * W as usize)) - 1);
+        if equal.count_ones() as usize >= most - count {
+            for _ in 1..most - count {
+                equal &= equal - 1;
+            }
+            return (most, next + (equal.trailing_zeros() / W) as usize + 1);
         }
-        let equal = step - (folded & low).count_ones() as usize;
-        if count + equal >= most {
-            break;
-        }
-        count += equal;
-        next += step;
+        count += equal.count_ones() as usize;
+        next += taken;
     }
     (count, next)
 }
 
-/// How many of the values `next..end` equal `value`, up to the value after which there are `most`; and where that is.
+/// How many of the values `next..end` equal `value`, up to the value after which there are `most` (at least one); and where that is.
+#[inline(always)]
 fn count_packed(
     bytes: &[u8],
     width: u32,
@@ -92,33 +103,20 @@ fn count_packed(
     value: u32,
     most: usize,
 ) -> (usize, usize) {
-    if width < 32 && value >> width != 0 {
-        return (0, end);
-    }
-    let mut count = 0;
-    let one_by_one = |next: &mut usize, end: usize, count: &mut usize| {
-        while *next < end && *count < most {
-            *count += usize::from(unpack(bytes, *next, width) == value);
-            *next += 1;
+    match width {
+        ..32 if value >> width != 0 => (0, end),
+        1 => count_words::<1>(bytes, (next, end), value, most),
+        2 => count_words::<2>(bytes, (next, end), value, most),
+        3 => count_words::<3>(bytes, (next, end), value, most),
+        _ => {
+            let mut count = 0;
+            while next < end && count < most {
+                count += usize::from(unpack(bytes, next, width) == value);
+                next += 1;
+            }
+            (count, next)
         }
-    };
-    let aligned = end.min(next.next_multiple_of(8));
-    one_by_one(&mut next, aligned, &mut count);
-    if next == aligned {
-        let (rest, left) = ((next, end), most - count);
-        let (equal, at) = match width {
-            1 => count_words::<1>(bytes, rest, value, left),
-            2 => count_words::<2>(bytes, rest, value, left),
-            3 => count_words::<3>(bytes, rest, value, left),
-            4 => count_words::<4>(bytes, rest, value, left),
-            8 => count_words::<8>(bytes, rest, value, left),
-            _ => (0, next),
-        };
-        count += equal;
-        next = at;
     }
-    one_by_one(&mut next, end, &mut count);
-    (count, next)
 }
 
 /// Groups of eight packed numbers, the first of which is number `next` (a multiple of eight); says how many groups were
@@ -184,6 +182,41 @@ impl<'a> Hybrid<'a> {
         })
     }
 
+    pub fn position(&self) -> Position {
+        // No page has so many values.
+        let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let (packed, run) = match self.run {
+            Run::Repeated { value, left } => (None, (value, small(left))),
+            Run::Packed { bytes, next, end } => (
+                Some(small(self.bytes.len() - bytes.len())),
+                (small(next), small(end)),
+            ),
+        };
+        Position {
+            at: small(self.at),
+            packed,
+            run,
+        }
+    }
+
+    /// Goes where a cursor over the same bytes was.
+    pub fn at(self, position: Position) -> Self {
+        let (at, (first, second)) = (position.at as usize, position.run);
+        let run = match position.packed {
+            None => Run::Repeated {
+                value: first,
+                left: second as usize,
+            },
+            Some(start) => Run::Packed {
+                bytes: self.bytes.get(start as usize..).unwrap_or_default(),
+                next: first as usize,
+                end: second as usize,
+            },
+        };
+        Self { at, run, ..self }
+    }
+
+    #[inline]
     fn header(&mut self) -> Decoded<usize> {
         let mut value = 0_usize;
         for shift in [0, 7, 14, 21, 28] {
@@ -201,6 +234,7 @@ impl<'a> Hybrid<'a> {
     }
 
     /// Makes sure that the run has something left.
+    #[inline(always)]
     fn fill(&mut self) -> Decoded<()> {
         loop {
             match self.run {
@@ -214,12 +248,12 @@ impl<'a> Hybrid<'a> {
                 let groups = header >> 1;
                 let len = groups.saturating_mul(self.width as usize).min(rest.len());
                 // Some writers leave out the end of the last group.
-                let end = match self.width {
-                    0 => groups * 8,
-                    width => len * 8 / width as usize,
+                let end = match self.width as usize {
+                    width if len == groups.saturating_mul(width) => groups * 8,
+                    width => len * 8 / width,
                 };
                 self.run = Run::Packed {
-                    bytes: &rest[..len],
+                    bytes: rest,
                     next: 0,
                     end,
                 };
@@ -242,7 +276,15 @@ impl<'a> Hybrid<'a> {
     }
 
     /// Passes over `count` values and says how many of them equal `value`.
-    pub fn skip_counting(&mut self, mut count: usize, value: u32) -> Decoded<usize> {
+    pub fn skip_counting(&mut self, count: usize, value: u32) -> Decoded<usize> {
+        vivace_simd::wide(
+            #[inline(always)]
+            || self.count_all(count, value),
+        )
+    }
+
+    #[inline(always)]
+    fn count_all(&mut self, mut count: usize, value: u32) -> Decoded<usize> {
         let mut equal = 0;
         while count > 0 {
             self.fill()?;
@@ -289,6 +331,14 @@ impl<'a> Hybrid<'a> {
     /// Passes over at most `limit` values, until `most` of them (at least one) were equal to `value`; says how many were
     /// passed and how many were equal.
     pub fn skip_until(&mut self, limit: usize, value: u32, most: usize) -> Decoded<(usize, usize)> {
+        vivace_simd::wide(
+            #[inline(always)]
+            || self.count_until(limit, value, most),
+        )
+    }
+
+    #[inline(always)]
+    fn count_until(&mut self, limit: usize, value: u32, most: usize) -> Decoded<(usize, usize)> {
         let (mut passed, mut equal) = (0, 0);
         while passed < limit && equal < most {
             self.fill()?;

@@ -89,6 +89,12 @@ impl RowGroup {
         start.unwrap_or(0)..end.unwrap_or(0)
     }
 
+    /// Whether it can have one of some traces, these ascending.
+    pub fn may_have_any(&self, ids: &[TraceId]) -> bool {
+        let before = ids.partition_point(|id| Some(*id) < self.first_id);
+        ids.get(before).is_some_and(|id| self.may_have(*id))
+    }
+
     /// Whether it can have the trace.
     pub(crate) fn may_have(&self, id: TraceId) -> bool {
         self.first_id.is_none_or(|first| first <= id) && self.last_id.is_none_or(|last| id <= last)

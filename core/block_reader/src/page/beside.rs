@@ -107,7 +107,23 @@ impl Beside<'_> {
 
 impl KnownPage {
     /// For columns that have the same repetition levels, but others for definition.
-    pub(crate) fn without_definitions(self) -> Self {
+    fn without_definitions(self) -> Self {
         Self { def: None, ..self }
+    }
+}
+
+/// Adds the pages of a column to those known of the ones beside it, whose levels, repetition and definition, are `levels`.
+pub(crate) fn learn(
+    known: &mut Vec<KnownPage>,
+    noted: Vec<KnownPage>,
+    page: &ColumnPage,
+    (rep_levels, def_levels): (&[u8], &[u8]),
+) {
+    if !noted.is_empty() && page.rep_levels == rep_levels {
+        let is_same = page.def_levels == def_levels;
+        known.extend(noted.into_iter().map(|page| match is_same {
+            true => page,
+            false => page.without_definitions(),
+        }));
     }
 }

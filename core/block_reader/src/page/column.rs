@@ -120,20 +120,31 @@ impl ColumnPage {
             }
         };
         self.slots += slots.take;
-        if pick.take == 0 || !rows.wanted.values {
-            return Ok(slots.rows);
+        if pick.take > 0 && rows.wanted.values {
+            self.append_values(page, pick, beside.rep_levels.len(), dictionary, budget)?;
         }
+        Ok(slots.rows)
+    }
+
+    /// Makes room for `expected` codes.
+    pub(super) fn append_values(
+        &mut self,
+        page: &RawPage,
+        pick: Pick,
+        expected: usize,
+        dictionary: impl Fn() -> Decoded<std::sync::Arc<Dictionary>>,
+        budget: &mut Budget,
+    ) -> Decoded<()> {
         let body = page.values()?;
         let encoding = page.header.encoding;
         if !decode::is_dictionary(encoding) {
             if let Values::Codes(codes) = &self.values {
                 self.values = resolve(&*dictionary()?, codes)?;
             }
-            decode::values(encoding, &body, pick, budget, &mut self.values)?;
-            return Ok(slots.rows);
+            return decode::values(encoding, &body, pick, budget, &mut self.values);
         }
         if self.values.is_empty() {
-            self.values = Values::Codes(Vec::with_capacity(beside.rep_levels.len()));
+            self.values = Values::Codes(Vec::with_capacity(expected));
         }
         match &mut self.values {
             Values::Codes(codes) => decode::codes(&body, pick, budget, codes)?,
@@ -143,7 +154,7 @@ impl ColumnPage {
                 extend(values, resolve(&*dictionary()?, &codes)?, budget)?;
             }
         }
-        Ok(slots.rows)
+        Ok(())
     }
 
     fn append_definitions(
@@ -186,7 +197,7 @@ impl ColumnPage {
     }
 }
 
-fn resolve(dictionary: &Dictionary, codes: &[u32]) -> Decoded<Values> {
+pub(super) fn resolve(dictionary: &Dictionary, codes: &[u32]) -> Decoded<Values> {
     dictionary
         .resolve(codes)
         .ok_or_else(|| Malformed::new("a code that is not in the dictionary"))

@@ -4,13 +4,15 @@ mod beside;
 mod codec;
 mod column;
 mod header;
+mod marked;
 mod raw;
 mod slots;
 
-pub(crate) use beside::{Beside, KnownPage};
+pub(crate) use beside::{Beside, KnownPage, learn};
 pub use codec::Codec;
 pub(crate) use column::Shape;
 pub use column::{ColumnPage, DefLevels, RepLevels, Wanted};
 pub(crate) use header::{Header, PageKind};
+pub(crate) use marked::MarkedPage;
 pub(crate) use raw::{RawPage, dictionary, dictionary_with_pauses};
 pub(crate) use slots::RowRange;

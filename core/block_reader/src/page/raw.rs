@@ -13,6 +13,7 @@ use crate::thrift::Decoded;
 use crate::values::{Budget, BytesDictionary, Dictionary, Values};
 
 /// A data page: its levels decompressed, its values perhaps not yet.
+#[derive(Clone)]
 pub(crate) struct RawPage {
     pub header: Header,
     /// Levels as encoded.
@@ -135,6 +136,50 @@ impl RawPage {
             codec: Codec::None,
             ..self
         })
+    }
+
+    /// A decompressed page on its own: what it was read from does not stay in memory for it. `codec` is that of the chunk.
+    pub fn kept(&self, codec: Codec, rows: u64) -> Self {
+        let copy = |bytes: &Bytes, is_read: bool| match is_read {
+            true => Bytes::copy_from_slice(bytes),
+            false => bytes.clone(),
+        };
+        let (are_levels_read, are_values_read) = match self.header.kind {
+            PageKind::DataV2 { is_compressed, .. } => (true, !is_compressed),
+            _ => (false, false),
+        };
+        let is_plain = codec == Codec::None;
+        Self {
+            rep: copy(&self.rep, is_plain || are_levels_read),
+            def: copy(&self.def, is_plain || are_levels_read),
+            values: copy(&self.values, is_plain || are_values_read),
+            rows: Some(rows),
+            ..self.clone()
+        }
+    }
+
+    /// As all pages should that an offset index names.
+    pub fn begins_with_row(&self, shape: Shape) -> bool {
+        let first = self
+            .rep_levels(shape.max_rep)
+            .and_then(|mut levels| levels.skip_counting(1, 0));
+        shape.max_rep == 0 || matches!(first, Ok(1))
+    }
+
+    /// The levels alone.
+    pub fn without_values(&self) -> Self {
+        Self {
+            rep: Bytes::copy_from_slice(&self.rep),
+            def: Bytes::copy_from_slice(&self.def),
+            values: Bytes::new(),
+            value_bytes: 0,
+            ..self.clone()
+        }
+    }
+
+    /// What it takes in memory.
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + self.rep.len() + self.def.len() + self.values.len()
     }
 
     pub fn rep_levels(&self, max_rep: u8) -> Decoded<Hybrid<'_>> {

@@ -37,6 +37,12 @@ impl Group {
         Self::Attributes(AttributeOwner::Link),
     ];
 
+    /// Its number in [`Group::ALL`].
+    pub(crate) fn place(self) -> usize {
+        let place = Self::ALL.iter().position(|one| *one == self);
+        place.unwrap_or_default()
+    }
+
     /// The group that a leaf stands in directly. Lists of values are none.
     pub fn of(column: Column) -> Self {
         match column {

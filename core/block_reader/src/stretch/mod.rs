@@ -17,7 +17,7 @@ use crate::error::{Corrupt, Malformed};
 use crate::fetch::Fetched;
 use crate::limits::RETURNED_BYTES;
 use crate::open::{OpenBlock, RowGroup};
-use crate::page::{Beside, KnownPage};
+use crate::page::{Beside, KnownPage, learn};
 use crate::row::{Assembler, Group, RowColumn, RowColumns};
 use crate::values::Budget;
 
@@ -88,11 +88,11 @@ impl<'a> Stretch<'a> {
         let mut found = Arc::new(Slots::of_rows(self.rows.len()));
         // From the row down; what it has once has these slots.
         for group in above.into_iter().rev().skip(1) {
-            found = match &self.slots[place_of(group)] {
+            found = match &self.slots[group.place()] {
                 Some(known) => known.clone(),
                 None => Arc::new(self.slots_below(group, &found, pause).await?),
             };
-            self.slots[place_of(group)] = Some(found.clone());
+            self.slots[group.place()] = Some(found.clone());
         }
         Ok(found)
     }
@@ -234,7 +234,7 @@ impl<'a> Stretch<'a> {
         }
         let reader = ColumnReader::new(shape, group, chunk, self.fetched);
         let reader = reader.going_on(std::mem::take(&mut self.kept[leaf]));
-        let place = place_of(shape.part.group());
+        let place = shape.part.group().place();
         let (slots, known) = (&self.slots[place], &mut self.known[place]);
         let mut noted = Vec::new();
         let beside = Beside {
@@ -249,14 +249,10 @@ impl<'a> Stretch<'a> {
         match slots {
             // The slots are made of this leaf.
             None => *known = noted,
-            Some(slots) if !noted.is_empty() && page.rep_levels == slots.rep_levels => {
-                let is_same = page.def_levels == slots.def_levels;
-                known.extend(noted.into_iter().map(|page| match is_same {
-                    true => page,
-                    false => page.without_definitions(),
-                }));
+            Some(slots) => {
+                let levels = (&slots.rep_levels[..], &slots.def_levels[..]);
+                learn(known, noted, &page, levels);
             }
-            Some(_) => {}
         }
         let dictionary = reader.dictionary()?;
         if self.rows.end < group.rows {
@@ -276,9 +272,4 @@ impl<'a> Stretch<'a> {
         let offset = chunk.map_or(0, |chunk| chunk.start);
         Malformed::new(reason).in_column(&self.block.leaves[leaf].path, offset)
     }
-}
-
-fn place_of(group: Group) -> usize {
-    let place = Group::ALL.iter().position(|one| *one == group);
-    place.unwrap_or_default()
 }

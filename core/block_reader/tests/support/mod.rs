@@ -8,14 +8,15 @@ pub mod random;
 pub mod rewrite;
 pub mod written;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use vivace_block_reader::Ranges;
+use vivace_block_reader::{KeptPage, KeptPages, Ranges};
 
 /// A file in memory, which counts what is asked of it.
 pub struct Memory {
@@ -61,6 +62,50 @@ impl Ranges for Memory {
             .iter()
             .map(|range| self.slice(range.clone()))
             .collect())
+    }
+}
+
+/// A file of which decompressed pages are kept.
+pub struct Keeping<'m> {
+    pub file: &'m Memory,
+    pages: RefCell<HashMap<u64, KeptPage>>,
+}
+
+impl<'m> Keeping<'m> {
+    pub fn new(file: &'m Memory) -> Self {
+        let pages = RefCell::default();
+        Self { file, pages }
+    }
+}
+
+impl KeptPages for Keeping<'_> {
+    fn get(&self, offset: u64) -> Option<KeptPage> {
+        self.pages.borrow().get(&offset).cloned()
+    }
+
+    fn most_bytes(&self) -> usize {
+        32 << 20
+    }
+
+    fn put(&self, offset: u64, page: KeptPage) {
+        self.pages.borrow_mut().insert(offset, page);
+    }
+}
+
+impl Ranges for Keeping<'_> {
+    type Error = Infallible;
+
+    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+        self.file.read(range).await
+    }
+
+    /// As of files of this machine.
+    fn request_bytes(&self) -> u64 {
+        16 << 10
+    }
+
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        Some(self)
     }
 }
 

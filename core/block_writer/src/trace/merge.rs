@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
 use std::ops::Range;
 
 use vivace_model::TraceId;
@@ -15,18 +16,61 @@ pub(crate) struct Fragment {
     pub(crate) rows: Range<usize>,
 }
 
+/// Traces of a batch that are read in one go.
+const AT_ONCE: usize = 8;
+
 /// The next trace of each batch, the least id first; of equal ids the earlier batch first.
 pub(crate) struct Merge {
-    next: BinaryHeap<Reverse<(TraceId, u32, u32)>>,
+    next: BinaryHeap<Reverse<(TraceId, u32)>>,
+    /// By batch.
+    heads: Vec<Head>,
+}
+
+/// The next traces of a batch. By the time that it is its turn again, the batch itself has left the CPU's caches.
+#[derive(Default)]
+struct Head {
+    /// The number of the next trace in the batch, and its first row.
+    run: u32,
+    start: u32,
+    runs: u32,
+    /// By number modulo `AT_ONCE`: id, and where its rows end.
+    read: [(TraceId, u32); AT_ONCE],
+}
+
+impl Head {
+    /// Of the next trace.
+    fn id(&mut self, source: &Source<'_>) -> Option<TraceId> {
+        let (run, runs) = (self.run as usize, self.runs as usize);
+        if run % AT_ONCE == 0 {
+            for (read, run) in self.read.iter_mut().zip(run..runs) {
+                let (id, rows) = source.view.trace_run(run);
+                *read = (id, rows.end as u32);
+            }
+        }
+        (run < runs).then(|| self.read[run % AT_ONCE].0)
+    }
+
+    /// Goes past the next trace.
+    fn rows(&mut self) -> Range<usize> {
+        let end = self.read[self.run as usize % AT_ONCE].1;
+        self.run += 1;
+        std::mem::replace(&mut self.start, end) as usize..end as usize
+    }
 }
 
 impl Merge {
     pub(crate) fn new(sources: &[Source<'_>]) -> Self {
-        let first = |(batch, source): (usize, &Source<'_>)| {
-            Reverse((source.view.trace_run(0).0, batch as u32, 0))
+        let head = |source: &Source<'_>| Head {
+            runs: source.view.trace_count() as u32,
+            ..Head::default()
         };
+        let mut heads: Vec<Head> = sources.iter().map(head).collect();
+        let firsts = heads.iter_mut().zip(sources).zip(0..);
+        let firsts =
+            firsts.filter_map(|((head, source), batch)| Some(Reverse((head.id(source)?, batch))));
         Self {
-            next: sources.iter().enumerate().map(first).collect(),
+            next: firsts.collect(),
+            heads,
         }
     }
 
@@ -41,17 +85,15 @@ impl Merge {
         while let Some(mut top) = self.next.peek_mut()
             && top.0.0 == id
         {
-            let Reverse((_, batch, run)) = *top;
-            let view = sources[batch as usize].view;
+            let batch = top.0.1;
+            let head = &mut self.heads[batch as usize];
             fragments.push(Fragment {
                 batch,
-                rows: view.trace_run(run as usize).1,
+                rows: head.rows(),
             });
-            if run as usize + 1 < view.trace_count() {
-                let next = view.trace_run(run as usize + 1).0;
-                *top = Reverse((next, batch, run + 1));
-            } else {
-                std::collections::binary_heap::PeekMut::pop(top);
+            match head.id(&sources[batch as usize]) {
+                Some(next) => top.0.0 = next,
+                None => drop(PeekMut::pop(top)),
             }
         }
         Some(id)
