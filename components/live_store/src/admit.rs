@@ -133,13 +133,17 @@ impl Store {
             room,
         };
         let mut sizes = Sizes::new(&view);
-        let mut traces = Vec::with_capacity(runs as usize);
+        // Apart from the look-ups, so that these wait for memory side by side.
+        let pieces = view
+            .trace_runs()
+            .map(|(trace, rows)| (inner.hash(number, trace), sizes.of(rows)));
+        let mut traces: Vec<(u64, u64)> = pieces.collect();
+        let mut accepted = 0;
         let mut rejected = Vec::new();
         let (mut created, mut received) = (0, 0);
         entry.track(|tracker| {
-            for (trace, rows) in view.trace_runs() {
-                let hash = inner.hash(number, trace);
-                let bytes = sizes.of(rows.clone());
+            for run in 0..traces.len() {
+                let (hash, bytes) = traces[run];
                 received += bytes;
                 let (reason, total) = match tracker.offer(
                     Piece {
@@ -151,12 +155,14 @@ impl Store {
                 ) {
                     Verdict::Accepted { became_live } => {
                         created += u64::from(became_live);
-                        traces.push((hash, bytes));
+                        traces[accepted] = (hash, bytes);
+                        accepted += 1;
                         continue;
                     }
                     Verdict::TooLarge { total } => (Reason::TraceTooLarge, total),
                     Verdict::TooManyLive => (Reason::LiveTracesExceeded, 0),
                 };
+                let (trace, rows) = view.trace_run(run);
                 rejected.push(Rejected {
                     trace,
                     rows,
@@ -166,6 +172,7 @@ impl Store {
                 });
             }
         });
+        traces.truncate(accepted);
         state.tracked = state.tracked + entry.tracker.len() - before;
         entry.shared.traces_created.fetch_add(created, Relaxed);
         entry.shared.bytes_received.fetch_add(received, Relaxed);
@@ -173,6 +180,9 @@ impl Store {
             entry
                 .shared
                 .discard(reject.reason, reject.rows.len() as u64);
+            if reject.reason == Reason::TraceTooLarge {
+                inner.shared.cut(tenant, reject.trace);
+            }
             if let Some(kept_back) = state.lines.pass(now.as_nanos()) {
                 log_rejected(tenant, reject, limits, kept_back);
             }

@@ -42,7 +42,7 @@ pub enum Error {
         first: u64,
     },
     #[error(
-        "live-store: partition {partition} is asked up to offset {wanted}, and has records up to {end} only: it lags behind"
+        "live-store: partition {partition} is asked up to offset {wanted}, and has records up to {end} only: it lags behind, and cannot guarantee complete results"
     )]
     Behind {
         partition: u32,

@@ -2,6 +2,7 @@
 
 mod admit;
 mod config;
+mod cut;
 mod error;
 mod find;
 mod index;
@@ -22,6 +23,7 @@ pub use admit::{Admission, Discarded, Ticket};
 pub use config::Config;
 pub use error::{BoxError, Error};
 pub use loan::Loan;
+pub use metrics::{METRICS_ROUTE, SEARCH_ROUTE, lagged_requests};
 pub use once::{Place, Stored};
 pub use replay::{RecordSource, Replayed};
 pub use shared::{Reason, Shared};

@@ -1,11 +1,25 @@
 //! The metrics of the process that have no tenant (observability.md §2.3), there with zeros from the start: scrapers take a missing name
 //! for a fault. Those of cutting blocks and uploading them are counted by the block builder.
 
-use prometheus::{Gauge, IntGauge, IntGaugeVec};
+use prometheus::{Gauge, IntCounterVec, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{
     self, DURATION_BUCKETS, counter, counter_vec, float_counter_vec, float_gauge, gauge, gauge_vec,
     histogram,
 };
+
+/// What Tempo calls searches in `tempo_live_store_lagged_requests_total`.
+pub const SEARCH_ROUTE: &str = "/tempopb.Querier/SearchRecent";
+/// And queries of metrics.
+pub const METRICS_ROUTE: &str = "/tempopb.Metrics/QueryRange";
+
+/// Requests that were refused because their spans are not here yet, by route.
+pub fn lagged_requests() -> IntCounterVec {
+    counter_vec(
+        "tempo_live_store_lagged_requests_total",
+        "Requests refused because of lag.",
+        &["route"],
+    )
+}
 
 pub(crate) struct Metrics {
     pub ready: IntGauge,
@@ -16,27 +30,15 @@ pub(crate) struct Metrics {
     pub index_bytes: IntGauge,
     pub resident_bytes: IntGauge,
     pub batches: IntGauge,
-    pub inspected: prometheus::IntCounterVec,
+    pub inspected: IntCounterVec,
     pub read_back: prometheus::IntCounter,
 }
 
 impl Metrics {
     pub fn register() -> Self {
-        let zero_vec = |name: &str, help: &str, label: &str, values: &[&str]| {
-            let family = counter_vec(name, help, &[label]);
-            for value in values {
-                family.with_label_values(&[value]);
-            }
-        };
-        zero_vec(
-            "tempo_live_store_lagged_requests_total",
-            "Requests refused because of lag.",
-            "route",
-            &[
-                "/tempopb.Querier/SearchRecent",
-                "/tempopb.Metrics/QueryRange",
-            ],
-        );
+        for route in [SEARCH_ROUTE, METRICS_ROUTE] {
+            lagged_requests().with_label_values(&[route]);
+        }
         let waited = float_counter_vec(
             "tempo_live_store_back_pressure_seconds_total",
             "Time that ingest was held back.",

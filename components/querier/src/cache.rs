@@ -1,17 +1,21 @@
 //! Bloom filters and opened blocks in memory, within a budget that all shards share. Blocks never change, so nothing
 //! here gets old; what is no longer asked for makes room.
 
+use std::hash::Hash;
 use std::sync::Arc;
 
-use quick_cache::Weighter;
 use quick_cache::sync::Cache;
+use quick_cache::{OptionsBuilder, Weighter};
 use uuid::Uuid;
+use vivace_block::BlockMeta;
 use vivace_block::bloom::BloomShard;
-use vivace_block_reader::OpenBlock;
+use vivace_block_reader::{KeptPage, KeptPages, OpenBlock};
 use vivace_columns::{PartName, SharedPart, SharedParts};
 use vivace_model::TraceId;
 
-use crate::limits::{COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ITEM_BYTES, PART_EIGHTHS};
+use crate::limits::{
+    CACHE_PART_BYTES, COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ITEM_BYTES, PART_EIGHTHS,
+};
 
 /// What a filter's part is known by: tenant, block, number.
 pub(crate) type FilterKey = (Arc<str>, Uuid, u32);
@@ -45,14 +49,33 @@ impl Weighter<BlockKey, Arc<[TraceId]>> for IdBytes {
     }
 }
 
-/// What a decoded part of a block is known by: tenant, block, row group, first row, and which part.
-pub(crate) type PartKey = (Arc<str>, Uuid, u32, u32, PartName);
+/// A part of a block that is kept as it is read.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum PartOf {
+    /// What queries decoded: row group, first row, and which part.
+    Chunk(u32, u32, PartName),
+    /// The page at an offset: dictionaries, and what lookups have read.
+    Page(u64),
+}
+
+#[derive(Clone)]
+pub(crate) enum KeptPart {
+    Chunk(SharedPart),
+    Page(KeptPage),
+}
+
+/// What a part is known by: tenant, block, and which part.
+pub(crate) type PartKey = (Arc<str>, Uuid, PartOf);
 
 #[derive(Clone)]
 pub(crate) struct PartBytes;
-impl Weighter<PartKey, SharedPart> for PartBytes {
-    fn weight(&self, _: &PartKey, part: &SharedPart) -> u64 {
-        part.memory_bytes() as u64 + ENTRY_BYTES
+impl Weighter<PartKey, KeptPart> for PartBytes {
+    fn weight(&self, _: &PartKey, part: &KeptPart) -> u64 {
+        let bytes = match part {
+            KeptPart::Chunk(part) => part.memory_bytes(),
+            KeptPart::Page(page) => page.memory_bytes(),
+        };
+        bytes as u64 + ENTRY_BYTES
     }
 }
 
@@ -68,17 +91,84 @@ pub(crate) struct ChunkParts {
 impl ChunkParts {
     fn key(&self, name: &PartName) -> PartKey {
         let tenant = Arc::clone(&self.tenant);
-        (tenant, self.block, self.group, self.first_row, name.clone())
+        let part = PartOf::Chunk(self.group, self.first_row, name.clone());
+        (tenant, self.block, part)
     }
 }
 
 impl SharedParts for ChunkParts {
     fn get(&self, name: &PartName) -> Option<SharedPart> {
-        self.caches.parts.get(&self.key(name))
+        match self.caches.parts.get(&self.key(name)) {
+            Some(KeptPart::Chunk(part)) => Some(part),
+            _ => None,
+        }
     }
 
     fn put(&self, name: PartName, part: SharedPart) {
+        let part = KeptPart::Chunk(part);
         self.caches.parts.insert(self.key(&name), part);
+    }
+}
+
+/// The kept pages of one block.
+pub(crate) struct BlockPages<'c> {
+    caches: &'c Caches,
+    tenant: Arc<str>,
+    block: Uuid,
+}
+
+impl<'c> BlockPages<'c> {
+    pub fn new(caches: &'c Caches, tenant: &Arc<str>, meta: &BlockMeta) -> Self {
+        let (tenant, block) = (Arc::clone(tenant), meta.block_id);
+        Self {
+            caches,
+            tenant,
+            block,
+        }
+    }
+
+    fn key(&self, offset: u64) -> PartKey {
+        (Arc::clone(&self.tenant), self.block, PartOf::Page(offset))
+    }
+}
+
+impl KeptPages for BlockPages<'_> {
+    fn get(&self, offset: u64) -> Option<KeptPage> {
+        match self.caches.parts.get(&self.key(offset)) {
+            Some(KeptPart::Page(page)) => Some(page),
+            _ => None,
+        }
+    }
+
+    fn put(&self, offset: u64, page: KeptPage) {
+        self.caches
+            .parts
+            .insert(self.key(offset), KeptPart::Page(page));
+    }
+
+    fn most_bytes(&self) -> usize {
+        (self.caches.parts.capacity().min(CACHE_PART_BYTES) / 4) as usize
+    }
+}
+
+/// An item has to fit into one of the parts that are locked apart, so their number follows the bytes and not the CPUs.
+fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
+    bytes: u64,
+    weighter: W,
+) -> Cache<K, V, W> {
+    let items = (bytes / ITEM_BYTES).max(16) as usize;
+    let mut options = OptionsBuilder::new();
+    options
+        .estimated_items_capacity(items)
+        .weight_capacity(bytes);
+    match options
+        .shards(1 << (bytes / CACHE_PART_BYTES).max(1).ilog2())
+        .build()
+    {
+        Ok(options) => {
+            Cache::with_options(options, weighter, Default::default(), Default::default())
+        }
+        Err(_) => Cache::with_weighter(items, bytes, weighter),
     }
 }
 
@@ -88,8 +178,8 @@ pub struct Caches {
     pub(crate) blocks: Cache<BlockKey, Arc<OpenBlock>, BlockBytes>,
     /// All trace ids of blocks, for queries that look at whole traces.
     pub(crate) ids: Cache<BlockKey, Arc<[TraceId]>, IdBytes>,
-    /// Decoded columns and what else queries read of blocks.
-    pub(crate) parts: Cache<PartKey, SharedPart, PartBytes>,
+    /// Decoded columns and what else queries read of blocks, and pages of lookups.
+    pub(crate) parts: Cache<PartKey, KeptPart, PartBytes>,
     /// Whether the first of two blocks has what the second has.
     pub(crate) contained: Cache<(Uuid, Uuid), bool>,
     bytes: u64,
@@ -106,11 +196,20 @@ impl Caches {
         Arc::new(Self {
             filters: Cache::with_weighter(items(filters), filters, FilterBytes),
             blocks: Cache::with_weighter(items(blocks), blocks, BlockBytes),
-            ids: Cache::with_weighter(items(ids), ids, IdBytes),
-            parts: Cache::with_weighter(items(parts), parts, PartBytes),
+            ids: cache(ids, IdBytes),
+            parts: cache(parts, PartBytes),
             contained: Cache::new(COMPARED_PAIRS),
             bytes,
         })
+    }
+
+    /// Whether the columns that a query reads of so many bytes of blocks are likely to stay.
+    pub(crate) fn has_room_for(&self, block_bytes: u64) -> bool {
+        block_bytes <= self.parts.capacity() / 2
+    }
+
+    pub(crate) fn has_ids(&self, tenant: &Arc<str>, meta: &BlockMeta) -> bool {
+        self.ids.contains_key(&(Arc::clone(tenant), meta.block_id))
     }
 
     /// What they may hold.

@@ -11,5 +11,6 @@ mod source;
 pub use cache::Caches;
 pub use error::Error;
 pub use lookup::Querier;
-pub use query::{Answer, FoundMemory, Gathered, Overlap, QueryPlan, Unit, View, matching_spans};
+pub use query::{Answer, FoundMemory, Overlap, QueryPlan, Unit, View, matching_spans};
 pub use source::{Blocks, Part, StoreError};
+pub use vivace_block_reader::limits::REQUEST_BYTES;

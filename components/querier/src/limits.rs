@@ -56,17 +56,24 @@ pub const BYTES_PER_SPAN_AT_FIRST: u64 = 100;
 /// Queries whose plans a shard keeps while they run. With more of them at once, plans are made again.
 pub const PLANS: usize = 64;
 
-/// Trace ids that are merged between two pauses.
+/// Trace ids that are gone through between two pauses.
 pub const IDS_PER_BREATH: usize = 2048;
+
+/// Trace ids that are compared with each other in one go, about; at least so many for each place.
+pub const IDS_PER_RANGE: usize = 8192;
+pub const IDS_PER_PLACE: usize = 16;
 
 /// From so many traces on, which of them a block has is read off its list of ids, not asked of its bloom filter one by one.
 pub const LISTED_TRACES: usize = 512;
 
-/// Traces that are put together into one batch, to be evaluated with all of their spans.
-pub const GATHERED_TRACES: usize = 4096;
+/// Traces that are joined at first, to be evaluated with all of their spans: a search often needs no more. Each further range has at most so many
+/// times as many as the one before, and takes about so many bytes for each span that a chunk of a block may have.
+pub const FIRST_JOINED_TRACES: usize = 256;
+pub const JOINED_GROWTH: usize = 8;
+pub const JOINED_BYTES_PER_SPAN: usize = 64;
 
-/// Traces of a block that are copied for that before their memory is charged.
-pub const COPIED_TRACES: usize = 64;
+/// What the traces of one range may take at most.
+pub const JOINED_BYTES: usize = 1 << 30;
 
-/// Spans that are copied for that between two pauses: a few milliseconds.
-pub const GATHERED_ROWS_PER_BREATH: usize = 4096;
+/// Ids of blocks, columns and pages are cached in parts of at least this size, if there is as much; each has a lock of its own.
+pub const CACHE_PART_BYTES: u64 = 128 << 20;

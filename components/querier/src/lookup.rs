@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block::bloom::{self, BloomShard};
 use vivace_block::keys::{self, BlockObject};
-use vivace_block_reader::{OpenBlock, Ranges, ReadError};
+use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
 use vivace_limits::Throttle;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, FromBlocks};
@@ -18,7 +18,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 
-use crate::cache::Caches;
+use crate::cache::{BlockPages, Caches};
 use crate::error::Error;
 use crate::limits::{
     BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
@@ -150,8 +150,8 @@ impl Querier {
         self.inner.count(role, hit);
     }
 
-    pub(crate) fn count_read(&self, bytes: u64) {
-        self.inner.metrics.reads.inc();
+    pub(crate) fn count_read(&self, reads: u64, bytes: u64) {
+        self.inner.metrics.reads.inc_by(reads);
         self.inner.metrics.read_bytes.inc_by(bytes);
     }
 
@@ -280,18 +280,27 @@ impl Block<'_> {
 
     async fn read(&self, object: BlockObject, part: Part) -> Result<Bytes, Error> {
         let key = keys::block_object(self.tenant, self.meta.block_id, object);
-        let bytes = self
-            .inner
-            .blocks
-            .read(&key, part)
-            .await
-            .map_err(|source| self.failed(object, source))?;
-        let (reads, total) = (&self.cost.reads, &self.cost.bytes);
-        reads.set(reads.get() + 1);
-        total.set(total.get() + bytes.len() as u64);
-        self.inner.metrics.reads.inc();
-        self.inner.metrics.read_bytes.inc_by(bytes.len() as u64);
+        let read = self.inner.blocks.read(&key, part).await;
+        let bytes = read.map_err(|source| self.failed(object, source))?;
+        self.count_read(1, bytes.len() as u64);
         Ok(bytes)
+    }
+
+    async fn read_pages(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+        let key = keys::block_object(self.tenant, self.meta.block_id, BlockObject::Data);
+        let read = self.inner.blocks.read_pages(&key, ranges).await;
+        let parts = read.map_err(|source| self.failed(BlockObject::Data, source))?;
+        let bytes = parts.iter().map(|bytes| bytes.len() as u64);
+        self.count_read(parts.len() as u64, bytes.sum());
+        Ok(parts)
+    }
+
+    fn count_read(&self, reads: u64, bytes: u64) {
+        let (all, total) = (&self.cost.reads, &self.cost.bytes);
+        all.set(all.get() + reads);
+        total.set(total.get() + bytes);
+        self.inner.metrics.reads.inc_by(reads);
+        self.inner.metrics.read_bytes.inc_by(bytes);
     }
 
     /// What the block's bloom filter says.
@@ -332,6 +341,7 @@ impl Block<'_> {
         self.inner.metrics.blocks_inspected.inc();
         let rows = Rows {
             block: self,
+            pages: BlockPages::new(&self.inner.caches, self.tenant, self.meta),
             charges: RefCell::default(),
         };
         let key = (Arc::clone(self.tenant), self.meta.block_id);
@@ -368,9 +378,18 @@ impl Block<'_> {
     }
 }
 
+/// Bytes of several ranges.
+pub(crate) fn total(ranges: &[Range<u64>]) -> u64 {
+    let lens = ranges
+        .iter()
+        .map(|range| range.end.saturating_sub(range.start));
+    lens.fold(0, u64::saturating_add)
+}
+
 /// `data.parquet` of a block. What was read is charged until the lookup in the block is over.
 struct Rows<'l, 'b> {
     block: &'b Block<'l>,
+    pages: BlockPages<'l>,
     charges: RefCell<Vec<Charge>>,
 }
 
@@ -387,6 +406,20 @@ impl Ranges for Rows<'_, '_> {
 
     async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
         self.read(range, Part::Pages).await
+    }
+
+    async fn read_many(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+        let charge = self.block.charge(total(ranges))?;
+        self.charges.borrow_mut().push(charge);
+        self.block.read_pages(ranges).await
+    }
+
+    fn request_bytes(&self) -> u64 {
+        self.block.inner.blocks.request_bytes()
+    }
+
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        Some(&self.pages)
     }
 }
 

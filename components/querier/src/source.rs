@@ -4,9 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::LocalBoxFuture;
+use futures_util::FutureExt as _;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use thiserror::Error;
 use vivace_block::{BlockMeta, Countable};
+use vivace_block_reader::limits::REQUEST_BYTES;
 
 /// An object that could not be read.
 #[derive(Clone, Debug, Error)]
@@ -66,4 +68,21 @@ pub trait Blocks {
         key: &'a str,
         part: Part,
     ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>>;
+
+    /// Several parts of the pages of one object, in order.
+    fn read_pages<'a>(
+        &'a self,
+        key: &'a str,
+        ranges: &'a [Range<u64>],
+    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, StoreError>> {
+        let reads = ranges
+            .iter()
+            .map(|range| self.read(key, Part::Pages(range.clone())));
+        try_join_all(reads).boxed_local()
+    }
+
+    /// What a request costs, in bytes that could be read in its place.
+    fn request_bytes(&self) -> u64 {
+        REQUEST_BYTES
+    }
 }

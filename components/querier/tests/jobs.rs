@@ -104,8 +104,7 @@ fn questions(start: u64, end: u64) -> Vec<Question> {
             window: start..=end,
             options: AnswerOptions {
                 spans_per_set: 3,
-                limit: 0,
-                most_recent: false,
+                ..AnswerOptions::default()
             },
         })
     };

@@ -132,10 +132,11 @@ fn every_trace_is_found_and_costs_what_it_may() {
             let found = querier.find_trace(TENANT, &BlockLookup::of(id)).await?;
             let rows: Vec<usize> = found.fragments.iter().map(|f| f.rows.len()).collect();
             assert_eq!(rows, [spans, spans], "{id}: one fragment of each block");
-            // Filter, footer, rows of each block; later the rows only.
+            // Filter, footer, rows of each block; later only pages that are not kept.
             let most = if n == 0 { 6 } else { 2 };
             assert!(found.reads <= most, "{id}: {} reads", found.reads);
-            assert!(found.read_bytes > 0);
+            assert_eq!(found.read_bytes > 0, found.reads > 0);
+            assert!(n > 0 || found.reads > 0);
         }
         let nobody = querier
             .find_trace("other", &BlockLookup::of(TraceId([1; 16])))

@@ -191,7 +191,7 @@ fn load(criterion: &mut Criterion) {
         criterion.bench_function(&format!("{}: table of spans", block.name), |bencher| {
             bencher.iter(|| {
                 let mut chunk = open(block);
-                now(chunk.load_table(Level::Span)).unwrap();
+                now(chunk.load_table(Level::Span, None)).unwrap();
                 black_box(chunk)
             });
         });

@@ -1,5 +1,7 @@
 //! Sets of owners.
 
+use std::ops::Range;
+
 /// A set of numbers below `len`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Bitmap {
@@ -38,6 +40,30 @@ impl Bitmap {
         set
     }
 
+    /// The places of values that are `first` or one of the `more` numbers after it, with a sign or without.
+    pub fn between(values: &[u64], first: u64, more: u64) -> Self {
+        Self {
+            words: vivace_simd::between(values, first, more),
+            len: values.len() as u32,
+        }
+    }
+
+    /// The places of bytes that are equal to one.
+    pub(crate) fn equal(values: &[u8], wanted: u8) -> Self {
+        Self {
+            words: vivace_simd::equal(values, wanted),
+            len: values.len() as u32,
+        }
+    }
+
+    /// The places of those numbers that are in the set.
+    pub fn look_up(&self, numbers: &[u32]) -> Self {
+        Self {
+            words: vivace_simd::look_up(numbers, &self.words),
+            len: numbers.len() as u32,
+        }
+    }
+
     fn trim(&mut self) {
         if let Some(last) = self.words.last_mut()
             && !self.len.is_multiple_of(64)
@@ -53,6 +79,11 @@ impl Bitmap {
     /// No number is in the set.
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|&word| word == 0)
+    }
+
+    /// Every number is in the set.
+    pub fn is_full(&self) -> bool {
+        masks(0..self.len, self.len).all(|(word, mask)| self.words[word] == mask)
     }
 
     pub fn count(&self) -> u32 {
@@ -79,9 +110,10 @@ impl Bitmap {
         }
     }
 
-    pub fn insert_range(&mut self, range: std::ops::Range<u32>) {
-        for index in range {
-            self.insert(index);
+    #[inline]
+    pub fn insert_range(&mut self, range: Range<u32>) {
+        for (word, mask) in masks(range, self.len) {
+            self.words[word] |= mask;
         }
     }
 
@@ -112,46 +144,95 @@ impl Bitmap {
     }
 
     /// Ascending.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
-        self.words.iter().enumerate().flat_map(|(number, &word)| {
-            let mut left = word;
-            std::iter::from_fn(move || {
-                (left != 0).then(|| {
-                    let bit = left.trailing_zeros();
-                    left &= left - 1;
-                    number as u32 * 64 + bit
-                })
-            })
-        })
+        self.words
+            .iter()
+            .enumerate()
+            .flat_map(|(word, &bits)| ones(word, bits))
     }
 
     /// Those of a range, ascending.
-    pub fn iter_range(&self, range: std::ops::Range<u32>) -> impl Iterator<Item = u32> + '_ {
-        let (start, end) = (range.start, range.end.min(self.len));
-        let first = start as usize / 64;
-        let last = (end as usize).div_ceil(64).max(first);
-        let words = self.words.get(first..last).unwrap_or_default();
-        words.iter().enumerate().flat_map(move |(number, &word)| {
-            let base = (first + number) as u32 * 64;
-            let mut left = word;
-            if base < start {
-                left &= u64::MAX << (start - base);
-            }
-            if end < base + 64 {
-                left &= u64::MAX.checked_shr(base + 64 - end).unwrap_or(0);
-            }
-            std::iter::from_fn(move || {
-                (left != 0).then(|| {
-                    let bit = left.trailing_zeros();
-                    left &= left - 1;
-                    base + bit
-                })
-            })
-        })
+    #[inline]
+    pub fn iter_range(&self, range: Range<u32>) -> impl Iterator<Item = u32> + '_ {
+        masks(range, self.len).flat_map(|(word, mask)| ones(word, self.words[word] & mask))
     }
 
     /// Whether any of a range is in the set.
-    pub fn any_of(&self, range: std::ops::Range<u32>) -> bool {
-        self.iter_range(range).next().is_some()
+    #[inline]
+    pub fn any_of(&self, range: Range<u32>) -> bool {
+        masks(range, self.len).any(|(word, mask)| self.words[word] & mask != 0)
+    }
+
+    /// How many of a range are in the set.
+    #[inline]
+    pub fn count_of(&self, range: Range<u32>) -> u32 {
+        let counts =
+            masks(range, self.len).map(|(word, mask)| (self.words[word] & mask).count_ones());
+        counts.sum()
+    }
+
+    /// The first and the last.
+    pub fn bounds(&self) -> Option<(u32, u32)> {
+        let last = self.words.iter().rposition(|word| *word != 0)?;
+        Some((
+            self.next_from(0)?,
+            last as u32 * 64 + self.words[last].ilog2(),
+        ))
+    }
+
+    /// The first one from a number on.
+    #[inline]
+    pub fn next_from(&self, start: u32) -> Option<u32> {
+        masks(start..self.len, self.len)
+            .find_map(|(word, mask)| ones(word, self.words[word] & mask).next())
+    }
+}
+
+/// The words that a range has bits of below `len`, each with these bits.
+#[inline]
+fn masks(range: Range<u32>, len: u32) -> impl Iterator<Item = (usize, u64)> {
+    let (mut start, end) = (range.start, range.end.min(len));
+    std::iter::from_fn(move || {
+        (start < end).then(|| {
+            let (word, first) = (start as usize / 64, start % 64);
+            let count = (64 - first).min(end - start);
+            start += count;
+            (word, u64::MAX >> (64 - count) << first)
+        })
+    })
+}
+
+/// The numbers that some bits of a word stand for.
+#[inline]
+fn ones(word: usize, mut bits: u64) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        (bits != 0).then(|| {
+            let bit = bits.trailing_zeros();
+            bits &= bits - 1;
+            word as u32 * 64 + bit
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn ranges_are_their_numbers(flags in prop::collection::vec(prop::bool::weighted(0.05), 0..200), start in 0..210_u32, end in 0..210_u32) {
+            let mut set = Bitmap::from_fn(flags.len() as u32, |at| flags[at as usize]);
+            let within: Vec<u32> = (start..end).filter(|at| set.contains(*at)).collect();
+            prop_assert_eq!(set.any_of(start..end), !within.is_empty());
+            prop_assert_eq!(set.count_of(start..end) as usize, within.len());
+            prop_assert_eq!(set.iter_range(start..end).collect::<Vec<_>>(), within);
+            prop_assert_eq!(set.next_from(start), set.iter().find(|at| *at >= start));
+            prop_assert_eq!(set.bounds(), set.iter().next().zip(set.iter().last()));
+            set.insert_range(start..end);
+            prop_assert_eq!(&set, &Bitmap::from_fn(set.len(), |at| flags[at as usize] || (start..end).contains(&at)));
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The values of a column.
 
+use crate::bitmap::Bitmap;
 use crate::column::Level;
 use crate::strings::Strings;
 
@@ -37,6 +38,7 @@ pub enum CellKind {
 
 impl CellKind {
     /// What arrays of this kind hold; None: it is no array, or each element has its own kind.
+    #[inline]
     pub fn element(self) -> Option<Self> {
         match self {
             Self::StringArray => Some(Self::String),
@@ -47,6 +49,7 @@ impl CellKind {
         }
     }
 
+    #[inline]
     pub fn is_array(self) -> bool {
         self.element().is_some() || self == Self::Several
     }
@@ -73,11 +76,13 @@ pub fn elements_of(kind: CellKind, words: &[u64]) -> impl Iterator<Item = (CellK
 }
 
 /// A span's kind; codes that OTLP does not know are 0.
+#[inline]
 pub fn known_kind(code: i32) -> i32 {
     if (0..=5).contains(&code) { code } else { 0 }
 }
 
 /// The same of status codes.
+#[inline]
 pub(crate) fn known_status(code: i32) -> i32 {
     if (0..=2).contains(&code) { code } else { 0 }
 }
@@ -132,6 +137,7 @@ impl Cells {
     }
 
     /// Cells that are stored.
+    #[inline]
     pub fn len(&self) -> usize {
         self.bits.len()
     }
@@ -175,6 +181,25 @@ impl Cells {
             Some(cell) => (self.kind(cell), self.bits[cell]),
             None => (CellKind::Nil, 0),
         }
+    }
+
+    /// The bits alone.
+    #[inline]
+    pub fn bits_of(&self, owner: u32) -> u64 {
+        self.cell_of(owner).map_or(0, |cell| self.bits[cell])
+    }
+
+    /// Owners whose bits are `first` or one of the `more` numbers after it, with a sign or without.
+    pub fn between(&self, first: u64, more: u64) -> Bitmap {
+        let cells = Bitmap::between(&self.bits, first, more);
+        if self.at.is_none() && cells.len() == self.owners {
+            return cells;
+        }
+        let mut owners = Bitmap::empty(self.owners);
+        cells
+            .iter()
+            .for_each(|cell| owners.insert(self.owner(cell as usize)));
+        owners
     }
 
     /// The words of an array cell; `elements_of` says what they are.

@@ -63,8 +63,8 @@ pub trait Chunk {
     /// Spans and errors by service of one trace, sorted by service.
     async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, Self::Error>;
 
-    /// Attributes of a level without those of `named`. Level is not `Trace`.
-    async fn load_table(&mut self, level: Level) -> Result<(), Self::Error>;
+    /// Attributes of a level without those of `named`. Level is not `Trace`; `keep` as of `load`.
+    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), Self::Error>;
 
     /// A loaded table.
     fn table(&self, level: Level) -> Option<&AttributeTable>;

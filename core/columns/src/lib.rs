@@ -5,9 +5,10 @@ mod bitmap;
 mod cells;
 mod chunk;
 mod column;
-mod copy;
 mod group;
+mod joined;
 mod reader;
+mod recode;
 mod selection;
 mod several;
 mod shape;
@@ -19,11 +20,11 @@ pub use bitmap::Bitmap;
 pub use cells::{CellKind, Cells, Kinds, array_bits, elements_of, is_told, known_kind};
 pub use chunk::{Chunk, ServiceStats};
 pub use column::{Column, Level};
-pub use copy::TraceCopy;
 pub use group::{
     ChunkMemory, GroupChunk, LoadError, NoParts, OwnLimit, PartName, Room, SharedPart, SharedParts,
     plan_rows, spans_in,
 };
+pub use joined::{JoinedChunk, Joining, Looked, in_both};
 pub use reader::{FieldReader, ValueAt, kind, status};
 pub use selection::Selection;
 pub use shape::{Members, Shape};

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::bitmap::Bitmap;
 use crate::column::Level;
 
 /// Traces with their spans, spans with their resource and scope. Spans are numbered in the order of the chunk, trace after trace.
@@ -18,19 +19,45 @@ pub struct Shape {
 }
 
 impl Shape {
+    #[inline]
     pub fn traces(&self) -> u32 {
         self.trace_starts.len().saturating_sub(1) as u32
     }
 
+    #[inline]
     pub fn spans(&self) -> u32 {
         self.trace_starts.last().copied().unwrap_or(0)
     }
 
     /// The spans of a trace.
+    #[inline]
     pub fn spans_of(&self, trace: u32) -> Range<u32> {
         let start = self.trace_starts.get(trace as usize).copied();
         let end = self.trace_starts.get(trace as usize + 1).copied();
         start.unwrap_or(0)..end.unwrap_or(0)
+    }
+
+    /// The spans of some traces.
+    pub fn spans_of_all(&self, traces: &Bitmap) -> Bitmap {
+        if traces.is_full() {
+            return Bitmap::full(self.spans());
+        }
+        let mut spans = Bitmap::empty(self.spans());
+        traces
+            .iter()
+            .for_each(|trace| spans.insert_range(self.spans_of(trace)));
+        spans
+    }
+
+    /// The traces that have any of some spans, ascending. Others cost next to nothing.
+    #[inline]
+    pub fn traces_with<'s>(&'s self, spans: &'s Bitmap) -> impl Iterator<Item = u32> + 's {
+        let mut next = 0;
+        std::iter::from_fn(move || {
+            let span = spans.next_from(*self.trace_starts.get(next)?)?;
+            next += 1 + leading(&self.trace_starts[next + 1..], |start| *start <= span);
+            (next < self.trace_starts.len()).then(|| next as u32 - 1)
+        })
     }
 
     /// The trace of each span.
@@ -66,9 +93,24 @@ impl Members {
         self.starts.last().copied().unwrap_or(0)
     }
 
+    #[inline]
     pub fn of_span(&self, span: u32) -> Range<u32> {
         let start = self.starts.get(span as usize).copied();
         let end = self.starts.get(span as usize + 1).copied();
         start.unwrap_or(0)..end.unwrap_or(0)
     }
+}
+
+/// `partition_point` where the point is mostly near the beginning.
+#[inline]
+pub(crate) fn leading<T>(values: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+    const NEAR: usize = 8;
+    if let Some(near) = values.iter().take(NEAR).position(|value| !is_before(value)) {
+        return near;
+    }
+    let mut end = 4 * NEAR;
+    while values.get(end).is_some_and(&is_before) {
+        end *= 4;
+    }
+    values[..end.min(values.len())].partition_point(is_before)
 }

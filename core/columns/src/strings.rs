@@ -19,6 +19,8 @@ enum Source {
         data: Bytes,
     },
     Dictionary(Arc<Dictionary>),
+    /// No two are equal.
+    Distinct(Arc<ByteArrays>),
     Plain(Arc<ByteArrays>),
 }
 
@@ -47,7 +49,20 @@ impl Strings {
         Self(Source::Plain(values))
     }
 
+    pub(crate) fn of_distinct(values: ByteArrays) -> Self {
+        Self(Source::Distinct(Arc::new(values)))
+    }
+
+    /// Bytes of a block's dictionary that stay in memory for it.
+    pub(crate) fn dictionary_bytes(&self) -> usize {
+        match &self.0 {
+            Source::Dictionary(dictionary) => dictionary.memory_bytes(),
+            _ => 0,
+        }
+    }
+
     /// Equal strings have equal numbers.
+    #[inline]
     pub fn is_dictionary(&self) -> bool {
         !matches!(self.0, Source::Plain(_))
     }
@@ -58,7 +73,7 @@ impl Strings {
             Source::None => 0,
             Source::Batch { starts, .. } => (starts.len() / 4).saturating_sub(1),
             Source::Dictionary(dictionary) => dictionary.len(),
-            Source::Plain(values) => values.len(),
+            Source::Plain(values) | Source::Distinct(values) => values.len(),
         }
     }
 
@@ -70,7 +85,7 @@ impl Strings {
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {
             Source::None | Source::Batch { .. } | Source::Dictionary(_) => 0,
-            Source::Plain(values) => values.memory_bytes(),
+            Source::Plain(values) | Source::Distinct(values) => values.memory_bytes(),
         }
     }
 
@@ -88,7 +103,9 @@ impl Strings {
                 Dictionary::Bytes(bytes) => bytes.get(index as u32).unwrap_or_default(),
                 Dictionary::Numbers(_) => &[],
             },
-            Source::Plain(values) => values.get(index).unwrap_or_default(),
+            Source::Plain(values) | Source::Distinct(values) => {
+                values.get(index).unwrap_or_default()
+            }
         }
     }
 }

@@ -23,6 +23,12 @@ pub struct AttributeTable {
 }
 
 impl AttributeTable {
+    /// What it takes in memory, strings not counted.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let numbers = (self.owners.capacity() + self.keys.capacity()) * 4;
+        numbers + self.kinds.capacity() + (self.bits.capacity() + self.elements.capacity()) * 8
+    }
+
     /// The words of an array; `elements_of` says what they are.
     pub fn array(&self, bits: u64) -> &[u64] {
         words_of(&self.elements, bits)

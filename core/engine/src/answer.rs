@@ -9,20 +9,30 @@ use vivace_traceql::{Field, Intrinsic, Static};
 use crate::dedicated::MISSING;
 use crate::error::EngineError;
 use crate::filter::{Test, without_member};
+use crate::order::{Order, Place};
 use crate::pipeline::{Matches, Plan, Spanset, Visible};
 use crate::result::{SpanResult, SpanSetResult, TraceResult};
 use crate::root::root_names;
 use crate::value::Val;
 
 /// What of the matches becomes an answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AnswerOptions {
     /// Spans listed of a set; 0: all.
     pub spans_per_set: u32,
     /// Traces; 0: all.
     pub limit: u32,
-    /// Of more traces than `limit` the newest, not the first ones.
-    pub most_recent: bool,
+    /// Which ones, if there are more.
+    pub order: Order,
+    /// Only those that have this place in the order, or come after it.
+    pub from: Option<Place>,
+}
+
+impl AnswerOptions {
+    /// After how many matching traces no other one needs to be looked at.
+    pub fn enough(&self) -> Option<usize> {
+        (self.limit > 0 && self.order == Order::Any).then_some(self.limit as usize)
+    }
 }
 
 /// A field of listed spans.
@@ -35,12 +45,13 @@ struct Listed<'c> {
     values: &'c Visible,
 }
 
-/// The traces of a chunk's matches, in the order of the chunk or newest first.
+/// The traces of a chunk's matches, in the order of the chunk or in that of the options. `until`: those that come later in it are of no use.
 pub async fn answer<C: Chunk>(
     plan: &Plan,
     chunk: &mut C,
     matches: Matches,
     options: AnswerOptions,
+    until: Option<Place>,
     pause: &impl AsyncFn(),
 ) -> Result<Vec<TraceResult>, EngineError<C::Error>> {
     let Matches {
@@ -48,9 +59,23 @@ pub async fn answer<C: Chunk>(
     } = matches;
     let sets = match sets {
         Some(sets) => sets,
-        None => one_set_each(chunk, &selection),
+        None => {
+            let traces = chunk.shape().traces_with(&selection.spans);
+            let traces = traces.take(options.enough().unwrap_or(usize::MAX));
+            traces.map(|trace| (trace, Vec::new())).collect()
+        }
     };
-    let sets = chosen(chunk, sets, options).await?;
+    let mut sets = chosen(chunk, sets, options, until).await?;
+    // The passing spans of a simple query are listed only for the traces that are chosen.
+    for (trace, sets) in sets.iter_mut().filter(|(_, sets)| sets.is_empty()) {
+        sets.push(Spanset {
+            spans: selection
+                .spans
+                .iter_range(chunk.shape().spans_of(*trace))
+                .collect(),
+            attributes: Vec::new(),
+        });
+    }
     if sets.is_empty() {
         return Ok(Vec::new());
     }
@@ -91,43 +116,51 @@ pub async fn answer<C: Chunk>(
     Ok(traces)
 }
 
-/// Traces with their passing spans.
-fn one_set_each<C: Chunk>(chunk: &C, selection: &Selection) -> Vec<(u32, Vec<Spanset>)> {
-    let shape = chunk.shape();
-    let mut sets = Vec::new();
-    for trace in 0..shape.traces() {
-        let spans: Vec<u32> = selection.spans.iter_range(shape.spans_of(trace)).collect();
-        if !spans.is_empty() {
-            let attributes = Vec::new();
-            sets.push((trace, Vec::from([Spanset { spans, attributes }])));
-        }
-    }
-    sets
-}
-
 /// At most as many traces as are wanted.
 async fn chosen<C: Chunk>(
     chunk: &mut C,
     mut sets: Vec<(u32, Vec<Spanset>)>,
     options: AnswerOptions,
+    until: Option<Place>,
 ) -> Result<Vec<(u32, Vec<Spanset>)>, EngineError<C::Error>> {
-    let limit = options.limit as usize;
-    if limit == 0 || sets.len() <= limit {
+    let limit = match options.limit {
+        0 => usize::MAX,
+        limit => limit as usize,
+    };
+    let key = match options.order {
+        Order::Any => None,
+        Order::Newest => Some(Column::TraceStart),
+        Order::Slowest => Some(Column::Intrinsic(Intrinsic::TraceDuration)),
+    };
+    let is_bounded = options.from.is_some() || until.is_some();
+    let Some(key) = key.filter(|_| is_bounded || sets.len() > limit) else {
+        sets.truncate(limit);
         return Ok(sets);
+    };
+    let mut keep = Bitmap::empty(chunk.shape().traces());
+    for (trace, _) in &sets {
+        keep.insert(*trace);
     }
-    if options.most_recent {
-        let mut keep = Bitmap::empty(chunk.shape().traces());
-        for (trace, _) in &sets {
-            keep.insert(*trace);
-        }
-        let loaded = chunk.load(&[Column::TraceStart], Some(&keep)).await;
-        loaded.map_err(EngineError::Load)?;
-        if let Some(starts) = chunk.cells(&Column::TraceStart) {
-            sets.sort_by_key(|(trace, _)| std::cmp::Reverse(starts.get(*trace).1));
-        }
+    let loaded = chunk.load(std::slice::from_ref(&key), Some(&keep)).await;
+    loaded.map_err(EngineError::Load)?;
+    chunk.load_trace_ids().await.map_err(EngineError::Load)?;
+    let (nanos, ids) = (chunk.cells(&key), chunk.trace_ids().unwrap_or_default());
+    let place = |trace: u32| Place {
+        nanos: nanos.map_or(0, |nanos| nanos.get(trace).1),
+        trace: ids.get(trace as usize).copied().unwrap_or_default(),
+    };
+    let mut placed: Vec<_> = sets
+        .into_iter()
+        .map(|set| (place(set.0), set))
+        .filter(|(place, _)| options.from.is_none_or(|from| *place >= from))
+        .filter(|(place, _)| until.is_none_or(|until| *place <= until))
+        .collect();
+    if placed.len() > limit {
+        placed.select_nth_unstable_by_key(limit, |(place, _)| *place);
+        placed.truncate(limit);
     }
-    sets.truncate(limit);
-    Ok(sets)
+    placed.sort_unstable_by_key(|(place, _)| *place);
+    Ok(placed.into_iter().map(|(_, set)| set).collect())
 }
 
 /// Columns that every answer has.

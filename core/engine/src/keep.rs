@@ -32,13 +32,13 @@ impl Keep {
     /// Only traces of these spans from now on, if that is allowed.
     pub fn narrow(&mut self, shape: &Shape, spans: &Bitmap) {
         if self.may_narrow {
-            self.traces = Some(traces_of(shape, spans));
+            self.set(shape, spans);
         }
     }
 
-    /// Only these traces from now on.
-    pub fn set(&mut self, traces: Bitmap) {
-        self.traces = Some(traces);
+    /// Only traces of these spans from now on.
+    pub fn set(&mut self, shape: &Shape, spans: &Bitmap) {
+        self.traces = (!spans.is_full()).then(|| traces_of(shape, spans));
     }
 
     /// From now on terms may narrow it.
@@ -49,5 +49,9 @@ impl Keep {
 
 /// Traces with any of the spans.
 pub fn traces_of(shape: &Shape, spans: &Bitmap) -> Bitmap {
-    Bitmap::from_fn(shape.traces(), |trace| spans.any_of(shape.spans_of(trace)))
+    let mut traces = Bitmap::empty(shape.traces());
+    shape
+        .traces_with(spans)
+        .for_each(|trace| traces.insert(trace));
+    traces
 }

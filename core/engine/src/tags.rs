@@ -1,7 +1,8 @@
 //! Names and values of tags in a chunk (traceql.md §8).
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
+use foldhash::HashSet;
 use vivace_block::WellKnown;
 use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, Members, is_told};
 use vivace_traceql::{BinaryOp, Condition, Expr, Field, Static};
@@ -202,7 +203,10 @@ pub async fn tag_names<C: Chunk>(
     }
     for &level in levels {
         load_members(chunk, level).await?;
-        chunk.load_table(level).await.map_err(EngineError::Load)?;
+        chunk
+            .load_table(level, None)
+            .await
+            .map_err(EngineError::Load)?;
         let named = chunk.named(level);
         let columns: Vec<Column> = named.iter().flat_map(Column::of_field).collect();
         let loaded = chunk.load(&columns, None).await;
@@ -221,7 +225,7 @@ pub async fn tag_names<C: Chunk>(
         let Some(table) = chunk.table(level) else {
             continue;
         };
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::default();
         let cells = table.kinds.iter().zip(&table.bits);
         let rows = table.owners.iter().zip(&table.keys).zip(cells);
         for (number, ((owner, key), (kind, bits))) in rows.enumerate() {
@@ -313,7 +317,7 @@ async fn distinct(
     found: &mut FoundTags,
     pause: &impl AsyncFn(),
 ) {
-    let mut seen = HashSet::new();
+    let mut seen = HashSet::default();
     for (cell, &bits) in cells.bits.iter().enumerate() {
         if cell % CELLS_PER_PAUSE == CELLS_PER_PAUSE - 1 {
             pause().await;

@@ -127,6 +127,8 @@ fn of_block(plan: &Plan, batch: SpanBatch) -> [u64; 2] {
 
 /// For a hundred times the spans. Buffers of columns grow by doubling, and blocks have more pages.
 const LOADING: u64 = 100;
+/// How a condition is evaluated depends on how many spans share a value.
+const OTHER_WAY: u64 = 2;
 
 #[test]
 fn conditions_allocate_nothing_per_span() {
@@ -137,7 +139,10 @@ fn conditions_allocate_nothing_per_span() {
             of_large[0] < of_small[0] + LOADING,
             "{query}: {of_small:?} {of_large:?}"
         );
-        assert_eq!(of_small[1], of_large[1], "{query}");
+        assert!(
+            of_large[1] <= of_small[1] + OTHER_WAY,
+            "{query}: {of_small:?} {of_large:?}"
+        );
     }
 }
 
@@ -150,7 +155,10 @@ fn conditions_over_blocks_allocate_nothing_per_span() {
             of_large[0] < of_small[0] + LOADING,
             "{query}: {of_small:?} {of_large:?}"
         );
-        assert_eq!(of_small[1], of_large[1], "{query}");
+        assert!(
+            of_large[1] <= of_small[1] + OTHER_WAY,
+            "{query}: {of_small:?} {of_large:?}"
+        );
     }
 }
 

@@ -84,6 +84,16 @@ impl MetricsLeaf {
         &self.fields
     }
 
+    /// What is read off the spans that the pipeline has chosen; of all the attributes that `compare` reads, those that its filter names.
+    pub fn fields_of_function(&self) -> Vec<Field> {
+        let mut fields: Vec<Field> = self.read_fields().cloned().collect();
+        if let Some(filter) = self.compare_filter() {
+            fields_of_expr(filter, &mut fields);
+            fields.extend(crate::observe_compare::INTRINSICS.map(Field::Intrinsic));
+        }
+        fields
+    }
+
     /// The columns that `observe` reads; load them before. (`observe_compare` loads the rest of what it needs itself.)
     pub fn columns(&self) -> Vec<Column> {
         let mut columns = vec![Column::SpanStart];

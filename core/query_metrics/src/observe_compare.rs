@@ -6,8 +6,8 @@ use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use thiserror::Error;
 use vivace_columns::{
-    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Level, Selection, Shape, ValueAt,
-    elements_of,
+    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Level, Looked, Selection, Shape,
+    ValueAt, elements_of,
 };
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Scope};
 
@@ -23,7 +23,7 @@ use crate::plan::MetricsPlan;
 use crate::weights::Weights;
 
 /// Built-in fields that are compared.
-const INTRINSICS: [Intrinsic; 9] = [
+pub(crate) const INTRINSICS: [Intrinsic; 9] = [
     Intrinsic::Name,
     Intrinsic::Status,
     Intrinsic::StatusMessage,
@@ -59,6 +59,24 @@ struct Counted {
 }
 
 impl MetricsPlan {
+    /// What its pipelines and functions look at.
+    pub fn looked(&self) -> Looked {
+        let mut looked = Looked::default();
+        for leaf in self.leaves() {
+            let fields = [leaf.fields(), &leaf.fields_of_function()].concat();
+            looked.columns.extend(
+                fields
+                    .iter()
+                    .flat_map(Column::of_field)
+                    .chain(leaf.columns()),
+            );
+            if leaf.compare_filter().is_some() {
+                looked.tables = LEVELS.into();
+            }
+        }
+        looked
+    }
+
     /// Adds the spans of a chunk to the partial results of a `compare`. `all` are those that the leaf's pipeline selects; `selected`
     /// those of them for which `MetricsLeaf::compare_filter` is true, the function's window not looked at. Loads what it needs.
     #[allow(
@@ -162,7 +180,7 @@ async fn load<C: Chunk>(
     let failed = CompareError::Chunk;
     chunk.load(&columns, Some(&traces)).await.map_err(failed)?;
     for level in LEVELS {
-        chunk.load_table(level).await.map_err(failed)?;
+        chunk.load_table(level, None).await.map_err(failed)?;
     }
     if with_ids {
         chunk.load_trace_ids().await.map_err(failed)?;

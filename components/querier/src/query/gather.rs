@@ -1,184 +1,118 @@
 //! All spans of some traces, out of everywhere.
 
-use std::collections::HashSet;
-use std::ops::{ControlFlow, Range};
-use std::pin::pin;
+use std::cell::RefCell;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
-use vivace_columns::{BatchChunk, Chunk, Column, TraceCopy, known_kind};
-use vivace_engine::{Dedicated, EngineError, Scope, find};
-use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_columns::{BatchChunk, Chunk, Column, Joining, Looked, in_both};
+use vivace_engine::{Dedicated, Scope, find};
+use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_protocol::trace::Fragment;
-use vivace_traceql::Query;
+use vivace_shards::breathe;
+use vivace_traceql::{Intrinsic, Query};
 
 use super::found::FoundMemory;
+use super::room::chunk_spans;
 use super::search::pipeline_plan;
 use super::view::View;
-use super::walk::{VisitError, Visitor};
+use super::walk::{VisitError, Visitor, live_error};
 use crate::error::Error;
 use crate::limits::{
-    BLOCKS_AT_ONCE, COPIED_TRACES, FILTERS_AT_ONCE, GATHERED_ROWS_PER_BREATH, GATHERED_TRACES,
-    LISTED_TRACES,
+    BLOCKS_AT_ONCE, FILTERS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN,
+    JOINED_GROWTH, LISTED_TRACES,
 };
 use crate::lookup::Querier;
 
-/// Spans that were seen, so that one delivered twice counts once.
-type Seen = HashSet<(TraceId, [u8; 8], i32), foldhash::fast::RandomState>;
-
-/// Batches that have every span of some traces, each trace in one of them.
-#[derive(Debug, Default)]
-pub struct Gathered {
-    pub batches: Vec<SpanBatch>,
-    /// Of the batches.
-    pub memory: FoundMemory,
-}
-
 impl Querier {
-    /// Puts every span of these traces together, with what these columns say of them (None: with all that blocks have). Of spans with the
-    /// same id and kind the first is taken.
-    pub async fn gather(
+    /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of spans with the same
+    /// id and kind the first is taken.
+    pub(super) async fn walk_traces<V: Visitor>(
         &self,
         view: &View,
         mut ids: Vec<TraceId>,
-        columns: Option<&[Column]>,
+        looked: &Looked,
+        visitor: &mut V,
         cost: &mut Cost,
-    ) -> Result<Gathered, Error> {
+    ) -> Result<(), Error> {
         ids.sort_unstable();
         ids.dedup();
-        let mut gathered = Gathered::default();
-        for ids in ids.chunks(GATHERED_TRACES) {
-            let mut building = Building::default();
-            for batch in view.live.iter() {
-                building.append(batch, &rows_of(batch, ids)).await?;
+        // Each range finds the columns that the first has decoded, if they can stay until then.
+        let for_all = ids.len() >= LISTED_TRACES && self.caches().has_room_for(view.block_bytes());
+        let (mut rest, mut count) = (&ids[..], FIRST_JOINED_TRACES);
+        while let Some(ids) = rest
+            .split_off(..count.min(rest.len()))
+            .filter(|ids| !ids.is_empty())
+        {
+            let gathering = Gathering::new(ids, looked, for_all);
+            gathering.add_live(view.live.iter()).await?;
+            self.add_blocks(view, &gathering, cost).await?;
+            let of_trace = gathering.joining.memory_bytes() / ids.len() + 1;
+            let mut chunk = gathering.joining.finish(breathe).await;
+            cost.inspected_bytes += chunk.bytes_read();
+            if visitor
+                .visit(&mut chunk)
+                .await
+                .map_err(live_error)?
+                .is_break()
+            {
+                break;
             }
-            if !view.blocks.is_empty() {
-                let of_blocks = self.of_blocks(view, ids, columns, cost).await?;
-                for batch in &of_blocks.batches {
-                    building.append(batch, &rows_of(batch, ids)).await?;
-                }
-            }
-            if let Some(batch) = building.builder.finish() {
-                let bytes = batch.as_bytes().len();
-                gathered.memory.grows(bytes)?;
-                cost.inspected_bytes += bytes as u64;
-                gathered.batches.push(batch);
-            }
+            let fitting = chunk_spans() as usize * JOINED_BYTES_PER_SPAN / of_trace;
+            count = fitting.clamp(FIRST_JOINED_TRACES, count * JOINED_GROWTH);
         }
-        Ok(gathered)
+        Ok(())
     }
 
-    /// What blocks have of traces, in the order of the blocks.
-    async fn of_blocks(
+    async fn add_blocks(
         &self,
         view: &View,
-        ids: &[TraceId],
-        columns: Option<&[Column]>,
+        gathering: &Gathering<'_>,
         cost: &mut Cost,
-    ) -> Result<Gathered, Error> {
-        let found = stream::iter(view.blocks.iter())
-            .map(async |meta| {
-                let maybe = self.those_in(&view.tenant, meta, ids).await?;
-                Ok((meta, maybe))
+    ) -> Result<(), Error> {
+        let costs = stream::iter((1..).zip(view.blocks.iter()))
+            .map(async |(place, meta)| {
+                let has_any = self.may_have_any(&view.tenant, meta, gathering.ids).await?;
+                Ok(has_any.then_some((place, meta)))
             })
             .buffered(FILTERS_AT_ONCE)
-            .try_filter(|(_, maybe)| std::future::ready(!maybe.is_empty()))
-            .map_ok(async |(meta, maybe)| match columns {
-                Some(columns) => {
-                    self.columns_of_block(&view.tenant, meta, &maybe, columns)
-                        .await
-                }
-                None => self.of_block(&view.tenant, meta, maybe).await,
+            .try_filter_map(async |block| Ok(block))
+            .map_ok(async |(place, meta)| {
+                let (mut place, mut cost) = (Place { place, gathering }, Cost::default());
+                self.walk_block(&view.tenant, meta, (0, 1), &mut place, &mut cost)
+                    .await?;
+                Ok::<_, Error>(cost)
             })
-            .try_buffered(BLOCKS_AT_ONCE);
-        let mut gathered = Gathered::default();
-        let mut found = pin!(found);
-        while let Some((of_block, its_cost)) = found.try_next().await? {
-            let bytes = of_block.batches.iter().map(|batch| batch.as_bytes().len());
-            let bytes = bytes.sum();
-            drop(of_block.memory);
-            gathered.memory.grows(bytes)?;
-            gathered.batches.extend(of_block.batches);
-            cost.add(its_cost);
+            .try_buffer_unordered(BLOCKS_AT_ONCE);
+        let mut costs = std::pin::pin!(costs);
+        // Those that looked for the traces have counted what they inspected.
+        while let Some(of_block) = costs.try_next().await? {
+            cost.reads += of_block.reads;
+            cost.read_bytes += of_block.read_bytes;
         }
-        Ok(gathered)
+        Ok(())
     }
 
-    /// Those of some traces, ascending, that a block may have.
-    async fn those_in(
+    /// `ids` ascending.
+    async fn may_have_any(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         ids: &[TraceId],
-    ) -> Result<Vec<TraceId>, Error> {
-        if ids.len() >= LISTED_TRACES {
-            // Whoever looks for so many has had the block's own list a moment ago.
+    ) -> Result<bool, Error> {
+        // Whoever looks for many has had the block's own list a moment ago.
+        if ids.len() >= LISTED_TRACES || self.caches().has_ids(tenant, meta) {
             let all = self.block_ids(tenant, meta, &mut Cost::default()).await?;
-            return Ok(common(ids, &all));
+            return Ok(in_both(ids, &all).next().is_some());
         }
-        let mut maybe = Vec::new();
         for &id in ids {
             if self.may_have(tenant, meta, id).await? {
-                maybe.push(id);
+                return Ok(true);
             }
         }
-        Ok(maybe)
-    }
-
-    pub(super) async fn of_block(
-        &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        ids: Vec<TraceId>,
-    ) -> Result<(Gathered, Cost), Error> {
-        let rows = self.rows(tenant, meta);
-        let mut gathered = Gathered::default();
-        let found = async {
-            let open = self.open_block(tenant, meta, &rows).await?;
-            let found = open.find_traces(&ids, &rows, vivace_shards::breathe).await;
-            let found = found.map_err(|error| self.block_error(meta, error.into()))?;
-            for batch in found.batches {
-                gathered.push(batch)?;
-            }
-            Ok(())
-        };
-        let found = found.await;
-        self.judged(meta, found).await?;
-        let (reads, read_bytes) = rows.cost();
-        let cost = Cost {
-            reads,
-            read_bytes,
-            ..Cost::default()
-        };
-        Ok((gathered, cost))
-    }
-
-    /// The same out of columns, which queries share.
-    pub(super) async fn columns_of_block(
-        &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        ids: &[TraceId],
-        columns: &[Column],
-    ) -> Result<(Gathered, Cost), Error> {
-        let mut copying = Copying {
-            ids,
-            copy: TraceCopy::new(columns),
-            builder: SpanBatchBuilder::new(),
-            gathered: Gathered::default(),
-        };
-        let mut cost = Cost::default();
-        self.walk_block(tenant, meta, (0, 1), &mut copying, &mut cost)
-            .await?;
-        // Those that looked for the traces have counted what they inspected.
-        let cost = Cost {
-            inspected_bytes: 0,
-            inspected_spans: 0,
-            ..cost
-        };
-        Ok((copying.gathered, cost))
+        Ok(false)
     }
 
     /// Those of some traces that may have spans in more than one place of the view.
@@ -189,10 +123,11 @@ impl Querier {
     ) -> Result<Vec<TraceId>, Error> {
         let mut places = vec![0_u32; ids.len()];
         for batch in view.live.iter() {
+            let batch = batch.view();
             for (&id, places) in ids.iter().zip(&mut places) {
-                *places += u32::from(batch.view().find_trace(id).is_some());
+                *places += u32::from(batch.find_trace(id).is_some());
             }
-            vivace_shards::breathe().await;
+            breathe().await;
         }
         let maybe = stream::iter(view.blocks.iter()).map(async |meta| {
             let mut maybe = Vec::new();
@@ -210,218 +145,109 @@ impl Querier {
                     *places += 1;
                 }
             }
-            vivace_shards::breathe().await;
+            breathe().await;
         }
         let several = ids.iter().zip(places).filter(|(_, places)| *places > 1);
         Ok(several.map(|(id, _)| *id).collect())
     }
 }
 
-impl Gathered {
-    fn push(&mut self, batch: SpanBatch) -> Result<(), Error> {
-        self.memory.grows(batch.as_bytes().len())?;
-        self.batches.push(batch);
+/// Some traces that are being joined, and their memory.
+struct Gathering<'i> {
+    ids: &'i [TraceId],
+    joining: Joining<'i>,
+    for_all: bool,
+    memory: RefCell<FoundMemory>,
+}
+
+impl<'i> Gathering<'i> {
+    fn new(ids: &'i [TraceId], looked: &Looked, for_all: bool) -> Self {
+        Self {
+            ids,
+            joining: Joining::new(ids, looked),
+            for_all,
+            memory: RefCell::default(),
+        }
+    }
+
+    async fn add_live(&self, batches: impl Iterator<Item = &SpanBatch>) -> Result<(), Error> {
+        let mut own = Vec::new();
+        for batch in batches {
+            own.clear();
+            own.extend(batch.view().trace_ids().iter().map(TraceId));
+            if in_both(&own, self.ids).next().is_some() {
+                self.add(0, &mut BatchChunk::new(batch, breathe))
+                    .await
+                    .map_err(live_error)?;
+            }
+            breathe().await;
+        }
         Ok(())
+    }
+
+    async fn add<C: Chunk>(&self, place: u32, chunk: &mut C) -> Result<(), VisitError<C::Error>> {
+        let added = self.joining.add(place, chunk, self.for_all, &breathe);
+        added.await.map_err(VisitError::load)?;
+        let bytes = self.joining.memory_bytes();
+        if bytes > JOINED_BYTES {
+            let why = format!(
+                "{} of them take more than {JOINED_BYTES} bytes",
+                self.ids.len()
+            );
+            return Err(VisitError::Other(Error::Gather { why }));
+        }
+        self.memory
+            .borrow_mut()
+            .is_now(2 * bytes)
+            .map_err(VisitError::Other)
     }
 }
 
-/// Copies traces out of the chunks of a block.
-struct Copying<'i> {
-    /// Ascending.
-    ids: &'i [TraceId],
-    copy: TraceCopy,
-    builder: SpanBatchBuilder,
-    gathered: Gathered,
+/// Adds the chunks of one block.
+struct Place<'g, 'i> {
+    place: u32,
+    gathering: &'g Gathering<'i>,
 }
 
-impl Visitor for Copying<'_> {
+impl Visitor for Place<'_, '_> {
+    fn only(&self) -> Option<&[TraceId]> {
+        Some(self.gathering.ids)
+    }
+
     async fn visit<C: Chunk>(
         &mut self,
         chunk: &mut C,
     ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
-        chunk.load_trace_ids().await.map_err(VisitError::load)?;
-        let all = chunk.trace_ids().unwrap_or_default();
-        let numbers: Vec<u32> = (0..)
-            .zip(all)
-            .filter(|(_, id)| self.ids.binary_search(id).is_ok())
-            .map(|(number, _)| number)
-            .collect();
-        if numbers.is_empty() {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let loaded = self.copy.load(chunk, &numbers).await;
-        loaded.map_err(VisitError::load)?;
-        // Some at a time, so that what they take is known before much of it is taken.
-        for some in numbers.chunks(COPIED_TRACES) {
-            let (builder, pause) = (&mut self.builder, &vivace_shards::breathe);
-            let copied = self.copy.copy(&*chunk, some, builder, pause).await;
-            copied.map_err(|full| {
-                VisitError::Other(Error::Gather {
-                    why: full.to_string(),
-                })
-            })?;
-            if let Some(batch) = self.builder.finish() {
-                self.gathered.push(batch).map_err(VisitError::Other)?;
-            }
-        }
-        Ok(ControlFlow::Continue(()))
-    }
-}
-
-/// A batch in the making, charged by what it takes of the batches it is made of.
-#[derive(Default)]
-struct Building {
-    builder: SpanBatchBuilder,
-    seen: Seen,
-    memory: FoundMemory,
-}
-
-impl Building {
-    /// Copies rows of traces without spans that are there already.
-    async fn append(
-        &mut self,
-        batch: &SpanBatch,
-        rows: &[(TraceId, Range<usize>)],
-    ) -> Result<(), Error> {
-        let view = batch.view();
-        let (ids, kinds) = (view.span_ids(), view.kinds());
-        let row_bytes = batch.as_bytes().len() / view.span_count().max(1);
-        let mut ranges: Vec<Range<usize>> = Vec::new();
-        let mut waiting = 0;
-        for (trace, range) in rows {
-            for row in range.clone() {
-                if !self
-                    .seen
-                    .insert((*trace, ids.get(row), known_kind(kinds.get(row))))
-                {
-                    continue;
-                }
-                match ranges.last_mut() {
-                    Some(last) if last.end == row => last.end = row + 1,
-                    _ => ranges.push(row..row + 1),
-                }
-                waiting += 1;
-                if waiting >= GATHERED_ROWS_PER_BREATH {
-                    self.copy(&view, &mut ranges, waiting * row_bytes)?;
-                    waiting = 0;
-                    vivace_shards::breathe().await;
-                }
-            }
-        }
-        self.copy(&view, &mut ranges, waiting * row_bytes)?;
-        vivace_shards::breathe().await;
-        Ok(())
-    }
-
-    fn copy(
-        &mut self,
-        view: &vivace_model::View<'_>,
-        ranges: &mut Vec<Range<usize>>,
-        bytes: usize,
-    ) -> Result<(), Error> {
-        if ranges.is_empty() {
-            return Ok(());
-        }
-        self.memory.grows(bytes)?;
-        let appended = self.builder.append_row_ranges(view, ranges.drain(..));
-        appended.map_err(|full| Error::Gather {
-            why: full.to_string(),
+        self.gathering.add(self.place, chunk).await?;
+        let last = chunk.trace_ids().and_then(<[TraceId]>::last);
+        Ok(match last > self.gathering.ids.last() {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
         })
     }
-}
-
-/// What two ascending lists have in common.
-fn common(few: &[TraceId], all: &[TraceId]) -> Vec<TraceId> {
-    let mut found = Vec::new();
-    let mut rest = all;
-    for &id in few {
-        // The next one is mostly near.
-        let mut step = 1;
-        while rest.get(step).is_some_and(|one| *one < id) {
-            step *= 2;
-        }
-        let near = &rest[..rest.len().min(step + 1)];
-        rest = &rest[near.partition_point(|one| *one < id)..];
-        if rest.first() == Some(&id) {
-            found.push(id);
-        }
-    }
-    found
-}
-
-/// The rows of some traces; `ids` ascending.
-fn rows_of(batch: &SpanBatch, ids: &[TraceId]) -> Vec<(TraceId, Range<usize>)> {
-    let view = batch.view();
-    // Few of many are searched for, many of few are met on the way.
-    if ids.len() * 8 < view.trace_count() {
-        let found = ids
-            .iter()
-            .filter_map(|&id| Some((id, view.find_trace(id)?)));
-        return found.collect();
-    }
-    let mut wanted = ids.iter().peekable();
-    let mut rows = Vec::new();
-    for (id, range) in view.trace_runs() {
-        while wanted.next_if(|&&one| one < id).is_some() {}
-        if wanted.peek() == Some(&&id) {
-            rows.push((id, range));
-        }
-    }
-    rows
 }
 
 /// Ids of the spans of one trace's fragments that pass a query, evaluated together.
 pub async fn matching_spans(query: &Query, fragments: &[Fragment]) -> Result<Vec<[u8; 8]>, Error> {
     let plan = pipeline_plan(query, &Dedicated::default())?;
-    let mut building = Building::default();
-    for fragment in fragments {
-        let trace = fragment.batch.view().trace_id(fragment.rows.start);
-        let rows = [(trace, fragment.rows.clone())];
-        building.append(&fragment.batch, &rows).await?;
-    }
-    let Some(batch) = building.builder.finish() else {
-        return Ok(Vec::new());
-    };
-    let mut chunk = BatchChunk::new(&batch, vivace_shards::breathe);
-    let matches = find(
-        &plan,
-        &mut chunk,
-        &Scope::default(),
-        &vivace_shards::breathe,
-    )
-    .await;
-    let matches = matches.map_err(|error| match error {
-        EngineError::Query(error) => Error::Query(error),
-        EngineError::Load(never) => match never {},
-    })?;
-    let ids = batch.view().span_ids();
-    let spans = matches.selection.spans.iter();
-    Ok(spans.map(|span| ids.get(span as usize)).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn lists_have_in_common_what_sets_have() {
-        let list = |step: u128, count: u128| -> Vec<TraceId> {
-            (0..count)
-                .map(|n| TraceId((n * step).to_be_bytes()))
-                .collect()
-        };
-        for (one, other) in [
-            (list(3, 50), list(5, 40)),
-            (list(1, 7), list(100, 9)),
-            (list(100, 9), list(1, 700)),
-            (list(1, 0), list(1, 5)),
-            (list(1, 5), list(1, 0)),
-        ] {
-            let sets = [&one, &other].map(|list| list.iter().copied().collect::<BTreeSet<_>>());
-            let expected: Vec<_> = (&sets[0] & &sets[1]).into_iter().collect();
-            assert_eq!(common(&one, &other), expected);
-        }
-    }
+    let trace = fragments
+        .first()
+        .map(|first| first.batch.view().trace_id(first.rows.start));
+    let gathering = Gathering::new(trace.as_slice(), &plan.looked(), false);
+    gathering
+        .add_live(fragments.iter().map(|fragment| &fragment.batch))
+        .await?;
+    let mut chunk = gathering.joining.finish(breathe).await;
+    let matches = find(&plan, &mut chunk, &Scope::default(), &breathe).await;
+    let spans = matches
+        .map_err(|error| live_error(error.into()))?
+        .selection
+        .spans;
+    let column = [Column::Intrinsic(Intrinsic::SpanId)];
+    let Ok(()) = chunk.load(&column, None).await;
+    let ids = chunk.cells(&column[0]);
+    Ok(spans
+        .iter()
+        .filter_map(|span| Some(ids?.bits_of(span).to_be_bytes()))
+        .collect())
 }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use vivace_columns::{Bitmap, Chunk, Column, Selection};
+use vivace_columns::{Bitmap, Chunk, Selection};
 use vivace_engine::{Compiler, Dedicated, Filter, Keep, Met, Part, Plan, Scope, find, select};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Found, MetricsQuestion, Partial, TraceSet};
@@ -34,7 +34,11 @@ impl CountPlan {
         let mut plans = Vec::new();
         let mut compared = Vec::new();
         for leaf in metrics.leaves() {
-            plans.push(Plan::new(leaf.pipeline(), leaf.fields(), dedicated)?);
+            plans.push(Plan::new(
+                leaf.pipeline(),
+                &leaf.fields_of_function(),
+                dedicated,
+            )?);
             let filter = leaf.compare_filter();
             let compiled = filter.map(|filter| Compiler::default().filter(filter));
             compared.push(compiled.transpose()?);
@@ -54,19 +58,6 @@ impl CountPlan {
     /// Whether a trace whose parts have met these filters can have a span that counts.
     pub fn may_match(&self, met: Met) -> bool {
         self.plans.iter().any(|plan| plan.may_match(met))
-    }
-
-    /// What it looks at, for `Querier::gather`; None: all, as `compare` does.
-    pub fn columns(&self) -> Option<Vec<Column>> {
-        if self.compared.iter().any(Option::is_some) {
-            return None;
-        }
-        let leaves = self.metrics.leaves().iter();
-        let columns = leaves.flat_map(|leaf| {
-            let of_fields = leaf.fields().iter().flat_map(Column::of_field);
-            of_fields.chain(leaf.columns())
-        });
-        Some(columns.collect())
     }
 }
 
@@ -124,6 +115,7 @@ impl Visitor for Counting<'_> {
         for (number, plan) in plans.iter().enumerate() {
             let scope = Scope {
                 window: None,
+                enough: None,
                 among: sampled.as_ref(),
                 elsewhere: match apart {
                     Some(_) => Some(&is_elsewhere),
@@ -158,10 +150,7 @@ impl Counting<'_> {
         let shape = chunk.shape();
         let mut traces = Bitmap::full(shape.traces());
         sampler.keep_traces(&mut traces);
-        let mut spans = Bitmap::empty(shape.spans());
-        for trace in traces.iter() {
-            spans.insert_range(shape.spans_of(trace));
-        }
+        let mut spans = shape.spans_of_all(&traces);
         sampler.keep_spans(&mut spans);
         Some(spans)
     }
@@ -179,7 +168,6 @@ impl Counting<'_> {
                 why: error.to_string(),
             })
         };
-        let keep = vivace_engine::traces_of(chunk.shape(), &selection.spans);
         let load = VisitError::load;
         if let Some(filter) = &self.plan.compared[number] {
             // Columns that the filter needs and nobody has loaded yet are loaded for all traces: another leaf may need them.
@@ -200,8 +188,14 @@ impl Counting<'_> {
             });
         }
         let leaf = &metrics.leaves()[number];
-        let only = (metrics.leaves().len() == 1).then_some(&keep);
-        chunk.load(&leaf.columns(), only).await.map_err(load)?;
+        let mut keep = Keep::all();
+        if metrics.leaves().len() == 1 {
+            keep.set(chunk.shape(), &selection.spans);
+        }
+        chunk
+            .load(&leaf.columns(), keep.traces())
+            .await
+            .map_err(load)?;
         if leaf.needs_events() {
             chunk.load_events().await.map_err(load)?;
         }

@@ -10,13 +10,14 @@ mod replaced;
 mod room;
 mod run;
 mod search;
+mod span_ids;
 mod stored;
 mod tags;
 mod view;
 mod walk;
 
 pub use found::FoundMemory;
-pub use gather::{Gathered, matching_spans};
+pub use gather::matching_spans;
 pub use overlap::Overlap;
 pub use plan::QueryPlan;
 pub(crate) use plans::Plans;

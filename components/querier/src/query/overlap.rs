@@ -1,7 +1,6 @@
 //! Traces that have spans in more than one place.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use super::found::FoundMemory;
 use super::room::chunk_spans;
 use super::view::View;
 use crate::error::Error;
-use crate::limits::{CHUNK_BYTES, IDS_PER_BREATH};
+use crate::limits::{CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE};
 use crate::lookup::Querier;
 
 /// Traces with spans in several batches or blocks of a view.
@@ -26,14 +25,6 @@ pub struct Overlap {
 
 /// What a trace takes in the set.
 const SEEN_TRACE_BYTES: usize = 32;
-
-/// One place's ids, ascending.
-enum Ids<'l> {
-    Block(Arc<[TraceId]>),
-    /// Of another process.
-    List(&'l [TraceId]),
-    Batch(usize),
-}
 
 impl Querier {
     /// Finds the traces of a view that lie in several places. `elsewhere` are those that other processes have, each list ascending, with a trace
@@ -53,45 +44,16 @@ impl Querier {
             }
             let ids = self.block_ids(&view.tenant, meta, cost).await?;
             of_places.grows(size_of_val(&ids[..]))?;
-            places.push(Ids::Block(ids));
+            places.push(ids);
         }
-        places.extend((0..view.live.len()).map(Ids::Batch));
-        places.extend(elsewhere.iter().map(|ids| Ids::List(ids)));
-        let views: Vec<_> = view.live.iter().map(|batch| batch.view()).collect();
-        let id_at = |place: &Ids<'_>, at: usize| match place {
-            Ids::Block(ids) => ids.get(at).copied(),
-            Ids::List(ids) => ids.get(at).copied(),
-            Ids::Batch(number) => {
-                let ids = views[*number].trace_ids();
-                (at < ids.len()).then(|| TraceId(ids.get(at)))
-            }
-        };
-        let mut heads: BinaryHeap<Reverse<(TraceId, usize, usize)>> = places
-            .iter()
-            .enumerate()
-            .filter_map(|(number, place)| Some(Reverse((id_at(place, 0)?, number, 0))))
-            .collect();
-        let mut found = Overlap::default();
-        let mut last = None;
-        let mut steps = 0;
-        while let Some(mut head) = heads.peek_mut() {
-            let Reverse((id, number, at)) = *head;
-            if last == Some(id) && found.traces.insert(id) {
-                found.memory.grows(SEEN_TRACE_BYTES)?;
-            }
-            last = Some(id);
-            match id_at(&places[number], at + 1) {
-                Some(next) => *head = Reverse((next, number, at + 1)),
-                None => {
-                    std::collections::binary_heap::PeekMut::pop(head);
-                }
-            }
-            steps += 1;
-            if steps % IDS_PER_BREATH == 0 {
-                vivace_shards::breathe().await;
-            }
+        for batch in view.live.iter() {
+            let ids = batch.view().trace_ids();
+            of_places.grows(ids.len() * size_of::<TraceId>())?;
+            places.push(ids.iter().map(TraceId).collect());
+            vivace_shards::breathe().await;
         }
-        Ok(found)
+        let lists = places.iter().map(|ids| &ids[..]);
+        repeated(lists.chain(elsewhere.iter().map(|ids| &ids[..])).collect()).await
     }
 
     /// All trace ids of a block, ascending.
@@ -146,5 +108,84 @@ impl Querier {
             }
         }
         Ok(ids.into())
+    }
+}
+
+/// The ids that ascending lists have more than once. They are counted range by range, in a table that stays in the CPU's cache.
+async fn repeated(mut lists: Vec<&[TraceId]>) -> Result<Overlap, Error> {
+    /// Ids that are looked at for each border between two ranges.
+    const SAMPLES: usize = 8;
+    let step = IDS_PER_RANGE.max(lists.len() * IDS_PER_PLACE) / SAMPLES;
+    let mut samples: Vec<TraceId> = lists
+        .iter()
+        .copied()
+        .flatten()
+        .step_by(step)
+        .copied()
+        .collect();
+    samples.sort_unstable();
+    let borders = samples.into_iter().step_by(SAMPLES).skip(1).map(Some);
+    let mut counts: HashMap<TraceId, u32, foldhash::fast::RandomState> = HashMap::default();
+    let (mut ids, mut memory) = (Vec::new(), FoundMemory::default());
+    for border in borders.chain([None]) {
+        for list in &mut lists {
+            let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
+            for &id in list.split_off(..count).unwrap_or_default() {
+                *counts.entry(id).or_default() += 1;
+            }
+            vivace_shards::breathe().await;
+        }
+        ids.extend(
+            counts
+                .drain()
+                .filter(|(_, count)| *count > 1)
+                .map(|(id, _)| id),
+        );
+        memory.is_now(ids.len() * (SEEN_TRACE_BYTES + size_of::<TraceId>()))?;
+    }
+    // Of its size from the start: growing is one long step.
+    let mut traces = TraceSet::with_capacity_and_hasher(ids.len(), Default::default());
+    for some in ids.chunks(IDS_PER_RANGE) {
+        traces.extend(some);
+        vivace_shards::breathe().await;
+    }
+    memory.is_now(traces.len() * SEEN_TRACE_BYTES)?;
+    Ok(Overlap { traces, memory })
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_shards::sim::Sim;
+
+    use super::*;
+
+    #[test]
+    fn repeated_ids_are_found_in_every_range() {
+        const END: u128 = 100_000;
+        const STEPS: [usize; 4] = [2, 3, 7, 50_021];
+        let sim = Sim::new(1);
+        sim.start(Sim::MAIN, || async {
+            let id = |number: u128| TraceId(number.to_be_bytes());
+            let lists = STEPS.map(|step| (0..END).step_by(step).map(id).collect::<Vec<_>>());
+            let twice = [id(1), id(1)];
+            let found = repeated(
+                lists
+                    .iter()
+                    .map(|ids| &ids[..])
+                    .chain([&twice[..], &[]])
+                    .collect(),
+            )
+            .await?;
+            let places = |number: u128| {
+                STEPS
+                    .iter()
+                    .filter(|step| number.is_multiple_of(**step as u128))
+                    .count()
+            };
+            let expected = (0..END).filter(|number| *number == 1 || places(*number) > 1);
+            assert!(found.traces == expected.map(id).collect::<TraceSet>());
+            Ok(())
+        });
+        sim.run_until_ended(Sim::MAIN).unwrap();
     }
 }

@@ -1,6 +1,6 @@
 //! A query made ready to run.
 
-use vivace_columns::Column;
+use vivace_columns::Looked;
 use vivace_engine::Met;
 use vivace_protocol::internal::{QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
@@ -41,7 +41,7 @@ impl QueryPlan {
     /// Whether traces must be seen with all of their spans at once.
     pub fn needs_whole_traces(&self) -> bool {
         match &self.0 {
-            Kind::Search(plan) => plan.plan.needs_whole_traces(),
+            Kind::Search(plan) => plan.needs_whole_traces(),
             Kind::Metrics(plan) => plan.needs_whole_traces(),
             Kind::Tags(plan) => plan.needs_whole_traces(),
         }
@@ -56,12 +56,15 @@ impl QueryPlan {
         }
     }
 
-    /// What it looks at, so that whole traces need no more; None: everything.
-    pub(super) fn columns(&self) -> Option<Vec<Column>> {
+    /// What it looks at, so that whole traces need no more.
+    pub(super) fn looked(&self) -> Looked {
         match &self.0 {
-            Kind::Search(plan) => Some(plan.plan.fields().flat_map(Column::of_field).collect()),
-            Kind::Metrics(plan) => plan.columns(),
-            Kind::Tags(plan) => Some(plan.filtered.clone()),
+            Kind::Search(plan) => plan.plan.looked(),
+            Kind::Metrics(plan) => plan.metrics.looked(),
+            Kind::Tags(plan) => Looked {
+                columns: plan.filtered.clone(),
+                tables: Vec::new(),
+            },
         }
     }
 

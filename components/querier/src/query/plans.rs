@@ -80,8 +80,7 @@ mod tests {
                 window: 0..=1,
                 options: AnswerOptions {
                     spans_per_set: 0,
-                    limit: 0,
-                    most_recent: false,
+                    ..AnswerOptions::default()
                 },
             }),
             dedicated: Arc::default(),

@@ -202,16 +202,11 @@ impl Querier {
         meta: &Meta,
         ids: &[TraceId],
     ) -> Result<HashSet<(TraceId, [u8; 8], i32)>, Error> {
-        let (found, _) = self.of_block(tenant, meta, ids.to_vec()).await?;
-        let mut spans = HashSet::new();
-        for batch in &found.batches {
-            let view = batch.view();
-            for (trace, rows) in view.trace_runs() {
-                let (ids, kinds) = (view.span_ids(), view.kinds());
-                spans.extend(rows.map(|row| (trace, ids.get(row), kinds.get(row))));
-            }
-        }
-        Ok(spans)
+        Ok(self
+            .span_ids(tenant, meta, ids)
+            .await?
+            .into_iter()
+            .collect())
     }
 }
 

@@ -71,11 +71,8 @@ impl Querier {
                     live,
                     blocks,
                 };
-                let columns = plan.columns();
-                let whole = self.gather(&view, ids, columns.as_deref(), cost).await?;
-                // What was inspected has been counted on the way.
-                let mut again = Cost::default();
-                self.walk_live(&whole.batches, visitor, &mut again).await
+                self.walk_traces(&view, ids, &plan.looked(), visitor, cost)
+                    .await
             }
         }
     }

@@ -4,7 +4,9 @@ use std::collections::HashSet;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use vivace_columns::Chunk;
-use vivace_engine::{AnswerOptions, Dedicated, Part, Plan, Scope, TraceResult, answer, find};
+use vivace_engine::{
+    AnswerOptions, Dedicated, Order, Part, Place, Plan, Scope, TraceResult, answer, find,
+};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Found, Partial, SearchQuestion, TraceSet};
 use vivace_traceql::{Query, parse};
@@ -22,6 +24,11 @@ pub(super) struct SearchPlan {
 }
 
 impl SearchPlan {
+    /// The longest traces can't be told by their parts; those that start last can be found by them.
+    pub fn needs_whole_traces(&self) -> bool {
+        self.plan.needs_whole_traces() || self.options.order == Order::Slowest
+    }
+
     pub fn new(question: &SearchQuestion, dedicated: &Dedicated) -> Result<Self, Error> {
         Ok(Self {
             plan: pipeline_plan(&parse(&question.query)?, dedicated)?,
@@ -61,6 +68,25 @@ impl<'j> Search<'j> {
         }
     }
 
+    /// Keeps no more of an order than is wanted, and says where that ends.
+    fn until(&mut self) -> Result<Option<Place>, Error> {
+        let AnswerOptions { limit, order, .. } = self.plan.options;
+        let limit = limit as usize;
+        if order == Order::Any || limit == 0 || self.traces.len() < limit {
+            return Ok(None);
+        }
+        if self.traces.len() > limit {
+            self.traces.sort_unstable_by_key(|trace| trace.place(order));
+            for trace in self.traces.drain(limit..) {
+                self.ids.remove(&trace.trace_id);
+            }
+            let traces = self.traces.iter().map(TraceResult::memory_bytes);
+            let parts = size_of_val(&self.parts[..]);
+            self.memory.is_now(traces.sum::<usize>() + parts)?;
+        }
+        Ok(self.traces.iter().map(|trace| trace.place(order)).max())
+    }
+
     pub fn answer(self) -> Answer {
         Answer {
             partial: Partial {
@@ -88,6 +114,7 @@ impl Visitor for Search<'_> {
         let scope = Scope {
             window: Some(window.clone()),
             among: None,
+            enough: options.enough(),
             elsewhere: match apart {
                 Some(_) => Some(&is_elsewhere),
                 None => None,
@@ -97,7 +124,9 @@ impl Visitor for Search<'_> {
         let parts = size_of_val(&matches.elsewhere[..]);
         self.memory.grows(parts).map_err(VisitError::Other)?;
         self.parts.append(&mut matches.elsewhere);
-        let traces = answer(plan, chunk, matches, *options, &vivace_shards::breathe);
+        let until = self.until().map_err(VisitError::Other)?;
+        let pause = &vivace_shards::breathe;
+        let traces = answer(plan, chunk, matches, *options, until, pause);
         // A trace may have parts in several chunks; one stands for it until it is completed.
         for trace in traces.await? {
             if self.ids.insert(trace.trace_id) {
@@ -106,8 +135,10 @@ impl Visitor for Search<'_> {
                 self.traces.push(trace);
             }
         }
-        let limit = options.limit as usize;
-        let enough = limit > 0 && !options.most_recent && self.traces.len() >= limit;
+        self.until().map_err(VisitError::Other)?;
+        let enough = options
+            .enough()
+            .is_some_and(|enough| self.traces.len() >= enough);
         Ok(match enough {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),

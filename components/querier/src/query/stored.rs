@@ -158,20 +158,14 @@ impl Querier {
             .buffered(FILTERS_AT_ONCE)
             .try_filter(|(_, maybe)| std::future::ready(!maybe.is_empty()))
             .map_ok(async |(meta, maybe)| {
-                let found = self.columns_of_block(tenant, &meta, &maybe, &[]).await;
-                unless_corrupt(found.map(|(found, _)| found))
+                unless_corrupt(self.span_ids(tenant, &meta, &maybe).await)
             })
             .try_buffered(BLOCKS_AT_ONCE);
         let mut found = std::pin::pin!(found);
         let mut spans = Spans::default();
         while let Some(of_block) = found.try_next().await? {
-            for batch in of_block.iter().flat_map(|found| &found.batches) {
-                let view = batch.view();
-                let (ids, kinds) = (view.span_ids(), view.kinds());
-                for (trace, rows) in view.trace_runs() {
-                    let of_trace = spans.entry(trace).or_default();
-                    of_trace.extend(rows.map(|row| (ids.get(row), known_kind(kinds.get(row)))));
-                }
+            for (trace, id, kind) in of_block.into_iter().flatten() {
+                spans.entry(trace).or_default().insert((id, kind));
                 vivace_shards::breathe().await;
             }
         }

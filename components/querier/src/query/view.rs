@@ -8,6 +8,9 @@ use vivace_protocol::internal::Source;
 
 use crate::limits::LIVE_UNIT_BYTES;
 
+/// In a second.
+const NANOS: u64 = 1_000_000_000;
+
 /// Every span of a tenant, each in one place: live batches, and blocks that hold none of them.
 #[derive(Clone, Debug)]
 pub struct View {
@@ -25,6 +28,8 @@ pub struct Unit {
     pub bytes: u64,
     /// Unix nanoseconds: no span starts later; `u64::MAX` for live data.
     pub newest: u64,
+    /// The same: none starts earlier; 0 for live data.
+    pub oldest: u64,
 }
 
 impl View {
@@ -65,6 +70,7 @@ impl View {
                     source: Source::Live(std::mem::take(batches)),
                     bytes: std::mem::take(bytes),
                     newest: u64::MAX,
+                    oldest: 0,
                 });
             }
         };
@@ -87,6 +93,7 @@ impl View {
                     },
                     bytes: meta.size / u64::from(parts),
                     newest: newest_of(meta),
+                    oldest: seconds(meta.start_time.timestamp()).saturating_mul(NANOS),
                 });
             }
         }
@@ -100,12 +107,14 @@ impl View {
 
 /// Whether a block may have spans of a time (Unix seconds, both ends included).
 pub(super) fn overlaps(meta: &BlockMeta, start: u64, end: u64) -> bool {
-    let seconds = |value: i64| u64::try_from(value).unwrap_or(0);
     seconds(meta.start_time.timestamp()) <= end && seconds(meta.end_time.timestamp()) >= start
 }
 
 /// The block's end as nanoseconds, rounded up to a whole second: metas may be cut to seconds.
 fn newest_of(meta: &BlockMeta) -> u64 {
-    let seconds = u64::try_from(meta.end_time.timestamp()).unwrap_or(0);
-    (seconds + 1).saturating_mul(1_000_000_000)
+    (seconds(meta.end_time.timestamp()) + 1).saturating_mul(NANOS)
+}
+
+fn seconds(time: i64) -> u64 {
+    u64::try_from(time).unwrap_or(0)
 }

@@ -9,18 +9,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
-use vivace_block_reader::{OpenBlock, Ranges, ReadError};
+use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
 use vivace_columns::{BatchChunk, Chunk, ChunkMemory, GroupChunk, LoadError, plan_rows, spans_in};
 use vivace_engine::EngineError;
-use vivace_model::SpanBatch;
+use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 
 use super::room::{ChunkRoom, chunk_spans};
-use crate::cache::ChunkParts;
+use crate::cache::{BlockPages, ChunkParts};
 use crate::error::Error;
 use crate::limits::CHUNK_BYTES;
-use crate::lookup::Querier;
+use crate::lookup::{Querier, total};
 use crate::source::{Part, StoreError};
 
 /// Why a chunk could not be visited.
@@ -44,6 +44,11 @@ impl<E: std::error::Error + 'static> VisitError<E> {
 
 /// Looks at chunks.
 pub(crate) trait Visitor {
+    /// The only traces that it looks for, ascending.
+    fn only(&self) -> Option<&[TraceId]> {
+        None
+    }
+
     /// `Break`: it has enough.
     async fn visit<C: Chunk>(
         &mut self,
@@ -107,6 +112,14 @@ impl Querier {
         let groups = open.row_groups().len();
         let border = |part: u32| groups * part as usize / parts.max(1) as usize;
         for group in border(part)..border(part + 1) {
+            let is_in_vain = |ids| {
+                open.row_groups()
+                    .get(group)
+                    .is_some_and(|group| !group.may_have_any(ids))
+            };
+            if visitor.only().is_some_and(is_in_vain) {
+                continue;
+            }
             for range in plan_rows(&open, group, chunk_spans()) {
                 let parts = ChunkParts {
                     caches: self.shared_caches(),
@@ -169,6 +182,7 @@ impl Querier {
             querier: self,
             meta,
             key: keys::block_object(tenant, meta.block_id, BlockObject::Data),
+            pages: BlockPages::new(self.caches(), tenant, meta),
             state: RefCell::default(),
         }
     }
@@ -197,7 +211,7 @@ impl Querier {
     }
 }
 
-fn live_error(error: VisitError<Infallible>) -> Error {
+pub(super) fn live_error(error: VisitError<Infallible>) -> Error {
     match error {
         VisitError::Engine(EngineError::Query(error)) => Error::Query(error),
         VisitError::Engine(EngineError::Load(never)) => match never {},
@@ -210,6 +224,7 @@ pub(crate) struct DataRanges<'q> {
     querier: &'q Querier,
     meta: &'q Arc<BlockMeta>,
     key: String,
+    pages: BlockPages<'q>,
     state: RefCell<RangesState>,
 }
 
@@ -259,6 +274,23 @@ impl Ranges for DataRanges<'_> {
     async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
         self.read(range, Part::Pages).await
     }
+
+    async fn read_many(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+        self.charge(total(ranges))?;
+        let read = self.querier.blocks().read_pages(&self.key, ranges).await;
+        let parts = read.map_err(|source| self.failed(source))?;
+        let bytes = parts.iter().map(|bytes| bytes.len() as u64);
+        self.count(parts.len() as u64, bytes.sum());
+        Ok(parts)
+    }
+
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        Some(&self.pages)
+    }
+
+    fn request_bytes(&self) -> u64 {
+        self.querier.blocks().request_bytes()
+    }
 }
 
 /// What is read while a block is opened.
@@ -277,16 +309,24 @@ impl DataRanges<'_> {
         let wanted = range.end.saturating_sub(range.start);
         self.charge(wanted)?;
         let read = self.querier.blocks().read(&self.key, part(range)).await;
-        let bytes = read.map_err(|source: StoreError| Error::Read {
+        let bytes = read.map_err(|source| self.failed(source))?;
+        self.count(1, bytes.len() as u64);
+        Ok(bytes)
+    }
+
+    fn failed(&self, source: StoreError) -> Error {
+        Error::Read {
             tenant: self.meta.tenant_id.clone(),
             block: self.meta.block_id,
             object: BlockObject::Data.file_name().into_owned(),
             source,
-        })?;
+        }
+    }
+
+    fn count(&self, reads: u64, bytes: u64) {
         let mut state = self.state.borrow_mut();
-        state.reads += 1;
-        state.bytes += bytes.len() as u64;
-        self.querier.count_read(bytes.len() as u64);
-        Ok(bytes)
+        state.reads += reads;
+        state.bytes += bytes;
+        self.querier.count_read(reads, bytes);
     }
 }

@@ -14,14 +14,14 @@ use crate::column::Column;
 use crate::strings::Strings;
 
 /// What a column of another kind needs first.
-pub(super) enum Needs {
+pub(crate) enum Needs {
     Facts,
     Nested,
     /// The column has no values anywhere.
     Nothing,
 }
 
-pub(super) fn needs(column: &Column) -> Option<Needs> {
+pub(crate) fn needs(column: &Column) -> Option<Needs> {
     match column {
         Column::TraceStart | Column::TraceEnd => Some(Needs::Facts),
         Column::Intrinsic(
@@ -39,7 +39,7 @@ pub(super) fn needs(column: &Column) -> Option<Needs> {
 }
 
 /// A dense column.
-fn cells(column: &Column, kind: CellKind, bits: Vec<u64>, strings: Strings) -> Cells {
+pub(crate) fn cells(column: &Column, kind: CellKind, bits: Vec<u64>, strings: Strings) -> Cells {
     Cells {
         level: column.level(),
         owners: bits.len() as u32,
@@ -52,7 +52,7 @@ fn cells(column: &Column, kind: CellKind, bits: Vec<u64>, strings: Strings) -> C
     }
 }
 
-fn numbers(column: &Column, kind: CellKind, bits: Vec<u64>) -> Cells {
+pub(crate) fn numbers(column: &Column, kind: CellKind, bits: Vec<u64>) -> Cells {
     cells(column, kind, bits, Strings::none())
 }
 
@@ -176,7 +176,7 @@ fn last_8(id: &[u8]) -> u64 {
         .fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-async fn hex<I: AsRef<[u8]>, P: AsyncFn()>(
+pub(crate) async fn hex<I: AsRef<[u8]>, P: AsyncFn()>(
     column: &Column,
     len: usize,
     id: impl Fn(usize) -> I,
@@ -212,7 +212,7 @@ async fn since_start<P: AsyncFn()>(view: &View<'_>, pause: &mut Pause<P>) -> Vec
 }
 
 /// A column of traces.
-pub(super) fn of_traces(facts: &[TraceFacts], strings: &Strings, column: &Column) -> Cells {
+pub(crate) fn of_traces(facts: &[TraceFacts], strings: &Strings, column: &Column) -> Cells {
     let bits = |of: fn(&TraceFacts) -> u64| facts.iter().map(of).collect();
     let texts = |of| cells(column, CellKind::String, bits(of), strings.clone());
     match column {
@@ -228,7 +228,7 @@ pub(super) fn of_traces(facts: &[TraceFacts], strings: &Strings, column: &Column
 }
 
 /// A column of the trees.
-pub(super) fn of_nested(nested: &[Nested], column: &Column) -> Cells {
+pub(crate) fn of_nested(nested: &[Nested], column: &Column) -> Cells {
     let number = |number: i32| i64::from(number).cast_unsigned();
     let bits = |of: fn(&Nested) -> i32| nested.iter().map(|node| number(of(node))).collect();
     let bits = match column {

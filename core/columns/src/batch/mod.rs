@@ -1,11 +1,11 @@
 //! Chunks of live data: one batch, read in place.
 
 mod attributes;
-mod intrinsics;
+pub(crate) mod intrinsics;
 mod nested;
-mod pause;
+pub(crate) mod pause;
 mod text;
-mod traces;
+pub(crate) mod traces;
 mod values;
 
 use std::collections::HashMap;
@@ -226,7 +226,7 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         Ok(traces::service_stats(&view, rows, doubles, &mut self.pause).await)
     }
 
-    async fn load_table(&mut self, level: Level) -> Result<(), Infallible> {
+    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), Infallible> {
         if !self.tables.contains_key(&level) {
             let view = self.batch.view();
             let table = attributes::table(&view, &self.strings, level, &mut self.pause).await;
@@ -262,17 +262,11 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         let members = [&self.events, &self.links].into_iter().flatten();
         let members: usize = members.map(|members| members.starts.capacity()).sum();
         let columns: usize = self.columns.values().map(Cells::memory_bytes).sum();
-        let tables: usize = self.tables.values().map(table_bytes).sum();
+        let tables: usize = self.tables.values().map(AttributeTable::memory_bytes).sum();
         let ids = self.trace_ids.as_ref().map_or(0, Vec::capacity) * size_of::<TraceId>();
         let facts = self.facts.as_ref().map_or(0, Vec::capacity) * size_of::<TraceFacts>();
         let doubles = self.doubles.as_ref().map_or(0, Doubles::memory_bytes);
         let own = columns + tables + ids + facts + doubles + self.own_strings;
         own + (numbers + members) * size_of::<u32>()
     }
-}
-
-fn table_bytes(table: &AttributeTable) -> usize {
-    (table.owners.capacity() + table.keys.capacity()) * size_of::<u32>()
-        + table.kinds.capacity()
-        + (table.bits.capacity() + table.elements.capacity()) * size_of::<u64>()
 }

@@ -14,8 +14,8 @@ use crate::chunk::ServiceStats;
 const ERROR: i32 = 2;
 
 /// A link with this attribute and value names a parent in the same trace: its span is no root.
-const REFERENCE_TYPE: &str = "opentracing.ref_type";
-const CHILD_OF: &str = "child_of";
+pub(crate) const REFERENCE_TYPE: &str = "opentracing.ref_type";
+pub(crate) const CHILD_OF: &str = "child_of";
 
 /// Spans whose id and kind another span of the trace has, with that one. Of several the one that started first stays, of those the
 /// one with the shortest duration.
@@ -87,14 +87,14 @@ impl Doubles {
 
 /// Times and names of a trace (block-format.md §3.5).
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct TraceFacts {
+pub(crate) struct TraceFacts {
     /// Earliest start that is not 0, which is no time.
-    pub(super) start: u64,
+    pub(crate) start: u64,
     /// Latest end.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// String ids of the root, 0 without one.
-    pub(super) root_name: u32,
-    pub(super) root_service: u32,
+    pub(crate) root_name: u32,
+    pub(crate) root_service: u32,
 }
 
 /// By trace.

@@ -101,6 +101,12 @@ impl LevelAttributes {
         missing
     }
 
+    /// The traces that are decoded, if these are among them; else these.
+    pub fn covering(&self, traces: Range<u32>) -> Range<u32> {
+        let extent = self.extent.as_ref().filter(|_| self.covers(&traces));
+        extent.map_or(traces, |extent| extent.traces.clone())
+    }
+
     fn covers(&self, traces: &Range<u32>) -> bool {
         self.extent.as_ref().is_some_and(|extent| {
             extent.traces.start <= traces.start && traces.end <= extent.traces.end

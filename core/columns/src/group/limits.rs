@@ -11,3 +11,9 @@ pub(super) const KEYS_AT_ONCE: usize = 16;
 
 /// What the shape takes for each span: its resource and its scope.
 pub(super) const SHAPE_BYTES_PER_SPAN: usize = 8;
+
+/// About so many spans have their values in one page: loading fewer saves little.
+pub(super) const PAGE_SPANS: u32 = 65_536;
+
+/// A shared column keeps no larger dictionary in memory: it gets one of the strings that it has.
+pub(super) const SHARED_DICTIONARY_BYTES: usize = 256 << 10;

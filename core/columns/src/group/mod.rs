@@ -23,5 +23,6 @@ mod table;
 pub use chunk::{ChunkMemory, GroupChunk};
 pub use error::LoadError;
 pub use parts::{NoParts, PartName, SharedPart, SharedParts};
+pub(crate) use places::kinds_of;
 pub use plan::{plan_rows, spans_in};
 pub use room::{OwnLimit, Room};

@@ -11,6 +11,7 @@ use crate::cells::Cells;
 use crate::column::{Column, Level};
 use crate::shape::Members;
 use crate::strings::Strings;
+use crate::table::AttributeTable;
 
 /// Which part of a chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -26,6 +27,7 @@ pub enum PartName {
     TraceIds,
     ServiceStats,
     Keys(Level),
+    Table(Level),
 }
 
 /// Rows of a leaf; no rows stand for its dictionary alone.
@@ -48,6 +50,7 @@ pub(super) enum Shared {
     TraceIds(Arc<[TraceId]>),
     ServiceStats(Arc<Stats>),
     Keys(Arc<[Box<str>]>),
+    Table(Arc<AttributeTable>),
 }
 
 /// What one `SharedPart` costs beyond its content.
@@ -56,12 +59,18 @@ const PART_BYTES: usize = 64;
 impl SharedPart {
     /// About what it takes in memory, strings of dictionaries included each time.
     pub fn memory_bytes(&self) -> usize {
+        let of_strings = |strings: &Strings| strings.memory_bytes() + strings.dictionary_bytes();
         PART_BYTES
             + size_of_val(&self.made_of[..])
             + match &self.shared {
                 Shared::Layout(layout) => layout.memory_bytes(),
-                Shared::Cells(cells) => cells.memory_bytes() + cells.strings.memory_bytes(),
-                Shared::Texts(texts) => texts.as_ref().map_or(0, Strings::memory_bytes),
+                Shared::Cells(cells) => cells.memory_bytes() + of_strings(&cells.strings),
+                Shared::Table(table) => {
+                    table.memory_bytes()
+                        + of_strings(&table.strings)
+                        + of_strings(&table.key_strings)
+                }
+                Shared::Texts(texts) => texts.as_ref().map_or(0, of_strings),
                 Shared::Members(members) => members.starts.len() * 4,
                 Shared::TraceIds(ids) => size_of_val(&ids[..]),
                 Shared::ServiceStats(stats) => stats.memory_bytes(),

@@ -152,7 +152,7 @@ impl Extent {
 }
 
 /// One kind for all where that is so.
-pub(super) fn kinds_of(kinds: Vec<CellKind>) -> Kinds {
+pub(crate) fn kinds_of(kinds: Vec<CellKind>) -> Kinds {
     match kinds.split_first() {
         Some((first, rest)) if rest.iter().any(|kind| kind != first) => Kinds::Each(kinds),
         Some((first, _)) => Kinds::All(*first),

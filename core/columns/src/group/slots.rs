@@ -2,6 +2,8 @@
 
 use vivace_block_reader::{ColumnPage, Values};
 
+use crate::bitmap::Bitmap;
+use crate::shape::leading;
 use crate::strings::Strings;
 
 /// Slots of a leaf by slots of the `Key` leaf beside it, which has one for each attribute.
@@ -10,36 +12,12 @@ pub(super) struct ValueSlots {
     present: Vec<u64>,
     /// By word of `present`: values before.
     ranks: Vec<u32>,
-    /// By slot of `Key`: the first slot here, where attributes have several; one more than there are.
-    starts: Option<Vec<u32>>,
+    /// For each slot that goes on with an array: its slot of `Key`. Most attributes have one slot.
+    further: Vec<u32>,
+    /// For every 64 slots of `Key`, and behind the last: how many of `further` come before.
+    further_before: Vec<u32>,
     pub values: Values,
     pub strings: Strings,
-}
-
-/// Bits of the eight levels that equal `max`. Levels are at most 127.
-fn equal_bits(levels: [u8; 8], max: u8) -> u8 {
-    const LOW: u64 = 0x0101_0101_0101_0101;
-    let differing = u64::from_le_bytes(levels) ^ (LOW * u64::from(max));
-    // The high bit of each byte that is not 0.
-    let differing = (differing + (0x7f * LOW)) & (0x80 * LOW);
-    let equal = (differing ^ (0x80 * LOW)) >> 7;
-    (equal.wrapping_mul(0x0102_0408_1020_4080) >> 56) as u8
-}
-
-fn bitmap(levels: &[u8], max: u8) -> Vec<u64> {
-    let mut words = Vec::with_capacity(levels.len().div_ceil(64));
-    for word in levels.chunks(64) {
-        let (groups, rest) = word.as_chunks::<8>();
-        let mut bits = 0;
-        for (number, group) in groups.iter().enumerate() {
-            bits |= u64::from(equal_bits(*group, max)) << (8 * number);
-        }
-        for (number, &level) in rest.iter().enumerate() {
-            bits |= u64::from(level == max) << (8 * groups.len() + number);
-        }
-        words.push(bits);
-    }
-    words
 }
 
 impl ValueSlots {
@@ -50,25 +28,20 @@ impl ValueSlots {
         key_slots: usize,
         strings: Strings,
     ) -> Option<Self> {
-        let mut starts = None;
-        if page.rep_levels.is_empty() {
-            if page.slots != key_slots {
-                return None;
-            }
-        } else {
-            let mut firsts = Vec::with_capacity(key_slots + 1);
-            let reps = (0..).zip(&page.rep_levels);
-            firsts.extend(
-                reps.filter(|(_, rep)| **rep < max_rep)
-                    .map(|(slot, _)| slot),
-            );
-            if firsts.len() != key_slots {
-                return None;
-            }
-            firsts.push(page.slots as u32);
-            starts = Some(firsts);
+        let mut further = Vec::new();
+        for slot in Bitmap::equal(&page.rep_levels, max_rep).iter() {
+            further.push(slot.checked_sub(further.len() as u32 + 1)?);
         }
-        let present = bitmap(&page.def_levels, max_def);
+        if page.slots != key_slots + further.len() {
+            return None;
+        }
+        let mut before = 0;
+        let further_before = (0..=key_slots.div_ceil(64)).map(|word| {
+            before += leading(&further[before..], |slot| (*slot as usize) < word * 64);
+            before as u32
+        });
+        let further_before = further_before.collect();
+        let present = vivace_simd::equal(&page.def_levels, max_def);
         let mut count = 0;
         let rank = |word: &u64| {
             let before = count;
@@ -80,7 +53,8 @@ impl ValueSlots {
         (count as usize == page.values.len()).then_some(Self {
             present,
             ranks,
-            starts,
+            further,
+            further_before,
             values: page.values,
             strings,
         })
@@ -89,16 +63,11 @@ impl ValueSlots {
     /// First value and number of values of a slot of `Key`.
     #[inline]
     pub fn find(&self, key_slot: usize) -> Option<(usize, usize)> {
-        let (slot, count) = match &self.starts {
-            None => (key_slot, 1),
-            Some(starts) => {
-                let first = *starts.get(key_slot)? as usize;
-                (
-                    first,
-                    (*starts.get(key_slot + 1)? as usize).saturating_sub(first),
-                )
-            }
-        };
+        let &[first, end] = self.further_before.get(key_slot / 64..)?.first_chunk()?;
+        let near = &self.further[first as usize..end as usize];
+        let before = near.partition_point(|slot| (*slot as usize) < key_slot);
+        let count = 1 + leading(&near[before..], |slot| *slot as usize == key_slot);
+        let slot = key_slot + first as usize + before;
         let word = *self.present.get(slot / 64)?;
         let bit = slot % 64;
         if word >> bit & 1 == 0 {
@@ -110,9 +79,9 @@ impl ValueSlots {
 
     /// Strings not counted: dictionaries are by whoever keeps them.
     pub fn memory_bytes(&self) -> usize {
-        let starts = self.starts.as_ref().map_or(0, Vec::capacity);
+        let further = self.further.capacity() + self.further_before.capacity();
         self.present.capacity() * 8
-            + (self.ranks.capacity() + starts) * 4
+            + (self.ranks.capacity() + further) * 4
             + self.values.memory_bytes()
     }
 }

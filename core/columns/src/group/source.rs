@@ -22,7 +22,7 @@ pub(super) struct Source<R, P> {
     group: usize,
     pub rows: Range<u32>,
     ranges: R,
-    pause: P,
+    pub pause: P,
     fetched: Fetched,
     /// What was looked at, whether it was fetched or another query had left it decoded. A leaf may be there several times.
     looked_at: Vec<LeafRows>,
@@ -342,6 +342,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     ) -> Result<(), LoadError<R::Error>> {
         self.hold(leaf, dictionary.memory_bytes())?;
         self.dictionaries.insert(leaf, dictionary.clone());
+        self.fetched.leave_pages(&self.ranges);
         Ok(())
     }
 

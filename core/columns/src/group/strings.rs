@@ -55,9 +55,12 @@ impl LeafData {
 }
 
 /// An id of at most eight bytes as a big-endian number; of a longer one the end.
+#[inline]
 pub(super) fn span_id(bytes: &[u8]) -> u64 {
-    let end = &bytes[bytes.len().saturating_sub(8)..];
-    end.iter().fold(0, |id, &byte| id << 8 | u64::from(byte))
+    match bytes.last_chunk() {
+        Some(end) => u64::from_be_bytes(*end),
+        None => bytes.iter().fold(0, |id, &byte| id << 8 | u64::from(byte)),
+    }
 }
 
 /// Lower-case hex without leading zeros.

@@ -11,14 +11,7 @@ use crate::several::Rows;
 use crate::strings::Strings;
 use crate::table::AttributeTable;
 
-impl AttributeTable {
-    fn memory_bytes(&self) -> usize {
-        let numbers = (self.owners.capacity() + self.keys.capacity()) * 4;
-        numbers + self.kinds.capacity() + (self.bits.capacity() + self.elements.capacity()) * 8
-    }
-}
-
-/// The leaves of the level must have been fetched for the whole chunk.
+/// The leaves of the level must have been fetched for the wanted traces.
 pub(super) async fn load<R: Ranges, P: AsyncFn()>(
     source: &mut Source<R, P>,
     attributes: &mut LevelAttributes,
@@ -45,7 +38,7 @@ pub(super) async fn load<R: Ranges, P: AsyncFn()>(
     let count = keys.codes.len();
     // Owners, keys, kinds and bits of each.
     source.hold(attributes.leaves.key, count * 17)?;
-    source.held -= count * 17;
+    source.release(count * 17);
     table.owners.reserve_exact(count);
     table.keys.reserve_exact(count);
     table.kinds.reserve_exact(count);

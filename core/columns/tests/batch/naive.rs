@@ -341,7 +341,7 @@ fn check_shape<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>) {
 
 fn check_table<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>, level: Level) {
     assert!(chunk.table(level).is_none());
-    finish(chunk.load_table(level)).unwrap();
+    finish(chunk.load_table(level, None)).unwrap();
     let table = chunk.table(level).unwrap();
     assert_eq!(table.level, level);
     let count = table.owners.len();

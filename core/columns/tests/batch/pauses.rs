@@ -80,7 +80,7 @@ fn columns_pause_every_few_cells_and_count_their_memory() {
     }
     for level in [Level::Span, Level::Event, Level::Link] {
         pauses.set(0);
-        finish(chunk.load_table(level)).unwrap();
+        finish(chunk.load_table(level, None)).unwrap();
         assert!(pauses.get() >= SPANS / 20_000);
         let grown = chunk.memory_bytes() - memory;
         assert_eq!(grown, SPANS as usize * (4 + 4 + 1 + 8));

@@ -62,7 +62,7 @@ async fn read_all(
         result = result.and(chunk.load_trace_ids().await);
         result = result.and(chunk.service_stats(0).await.map(drop));
         for level in [Level::Resource, Level::Span, Level::Event, Level::Link] {
-            result = result.and(chunk.load_table(level).await);
+            result = result.and(chunk.load_table(level, None).await);
             result = result.and(chunk.keys(level).await.map(drop));
         }
         // One fetch may bring more than was reckoned with; then nothing more is read.

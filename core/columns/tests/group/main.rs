@@ -1,8 +1,8 @@
 //! Chunks of blocks against a walk over assembled traces.
 
 mod broken;
-mod copy;
 mod intrinsics;
+mod joined;
 mod naive;
 mod rewritten;
 mod shared;

@@ -206,17 +206,18 @@ fn a_chunk_takes_no_more_than_its_room_has() {
         })
     };
     let work = |kept: &Kept, room: &Rc<Counted>| -> Result<(), LoadError<Infallible>> {
+        block.file.fetched.set(0);
         let mut chunk = open_in(&block, rows.clone(), kept, room.clone())?;
         for column in &columns {
             now(chunk.load(std::slice::from_ref(column), None))?;
         }
         now(chunk.load_trace_ids())?;
         for level in [Level::Resource, Level::Span, Level::Event] {
-            now(chunk.load_table(level))?;
+            now(chunk.load_table(level, None))?;
             now(chunk.keys(level))?;
         }
-        // Nothing of what was taken for a moment is left.
-        assert!(room.taken.get() >= chunk.memory_bytes() - chunk.bytes_read() as usize);
+        // All that is decoded is counted.
+        assert!(room.taken.get() >= chunk.memory_bytes() - block.file.fetched.get());
         Ok(())
     };
     let roomy = counted(usize::MAX);

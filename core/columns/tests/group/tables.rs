@@ -51,7 +51,7 @@ fn tables_have_what_columns_have() {
         let mut others = open(&block, 0, 2..rows);
         load_all(&mut others, &naive::columns(&keys), None);
         for level in LEVELS {
-            now(chunk.load_table(level)).unwrap();
+            now(chunk.load_table(level, None)).unwrap();
             let named: Vec<Arc<str>> = chunk
                 .named(level)
                 .into_iter()

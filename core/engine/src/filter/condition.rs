@@ -15,6 +15,9 @@ use crate::value::{Val, holds, of_elements, span_id_text};
 /// Values of a status, kind or truth that are compared once for a column, not once for each span. There are no more of them.
 const FEW: usize = 8;
 
+/// With so many cells for each string, all strings are tried before any cell.
+const CELLS_PER_STRING: usize = 32;
+
 /// What is compared with.
 #[derive(Clone, Debug)]
 pub enum Literal {
@@ -192,15 +195,30 @@ impl Test {
         Truth { yes, no }
     }
 
+    /// The number of the one string that passes, where there are few for many cells.
+    fn only_string(&self, cells: &Cells) -> Option<u64> {
+        let strings = Some(&cells.strings)
+            .filter(|strings| strings.len() * CELLS_PER_STRING <= cells.len())?;
+        let mut passing =
+            (0..strings.len() as u64).filter(|number| self.accepts_text(strings.get(*number)));
+        passing.next().filter(|_| passing.next().is_none())
+    }
+
     fn passing(&self, cells: &Cells) -> Bitmap {
         match (&cells.kinds, &self.literal) {
             (Kinds::All(CellKind::Nil), _) => Bitmap::empty(cells.owners),
             (Kinds::All(CellKind::String), _) => {
+                if let Some(only) = self.only_string(cells) {
+                    return cells.between(only, 0);
+                }
                 let mut texts = Texts::new(self, &cells.strings);
                 scan(cells, |bits| texts.accepts(bits))
             }
             (Kinds::All(CellKind::Int | CellKind::Duration), Literal::Numbers(numbers)) => {
-                scan(cells, |bits| numbers.has_int(bits.cast_signed()))
+                match numbers.of_ints() {
+                    Some((first, more)) => cells.between(first, more),
+                    None => Bitmap::empty(cells.owners),
+                }
             }
             (Kinds::All(CellKind::Float), Literal::Numbers(numbers)) => {
                 scan(cells, |bits| numbers.has_float(f64::from_bits(bits)))
@@ -208,6 +226,11 @@ impl Test {
             (Kinds::All(kind @ (CellKind::Status | CellKind::Kind | CellKind::Bool)), _) => {
                 let accepts = |bits| self.accepts_scalar(Val::of_cell(cells, *kind, bits));
                 let known: [bool; FEW] = std::array::from_fn(|bits| accepts(bits as u64));
+                // Codes that nobody knows count as 0, or as true: as the last of the few does.
+                let mut passing = (0..).zip(known).filter(|(_, passes)| *passes);
+                if let (Some((only, _)), None) = (passing.next(), passing.next()) {
+                    return cells.between(only, 0);
+                }
                 scan(cells, |bits| match known.get(bits as usize) {
                     Some(passes) => *passes,
                     None => accepts(bits),

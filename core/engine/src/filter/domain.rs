@@ -115,6 +115,9 @@ impl Domain {
             return Bitmap::empty(self.rows);
         }
         let through = |of_span: &[u32]| {
+            if self.span_of_row.is_none() {
+                return owners.look_up(of_span);
+            }
             Bitmap::from_fn(self.rows, |row| {
                 let owner = of_span.get(self.span(row) as usize);
                 owner.is_some_and(|&owner| owners.contains(owner))
@@ -125,13 +128,7 @@ impl Domain {
             Level::Span => Bitmap::from_fn(self.rows, |row| owners.contains(self.span(row))),
             Level::Resource => through(&shape.resource_of_span),
             Level::Scope => through(&shape.scope_of_span),
-            Level::Trace if self.span_of_row.is_none() => {
-                let mut rows = Bitmap::empty(self.rows);
-                for trace in owners.iter() {
-                    rows.insert_range(shape.spans_of(trace));
-                }
-                rows
-            }
+            Level::Trace if self.span_of_row.is_none() => shape.spans_of_all(owners),
             Level::Trace => through(&shape.trace_of_span()),
             Level::Event => Bitmap::from_fn(self.rows, |row| {
                 self.event(row).is_some_and(|event| owners.contains(event))

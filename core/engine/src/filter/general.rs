@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use vivace_columns::{CellKind, Cells, Chunk, Column, Level, Members, Selection, Shape};
+use vivace_columns::{CellKind, Cells, Chunk, Column, Kinds, Level, Members, Selection, Shape};
 use vivace_traceql::regex::Matcher;
 use vivace_traceql::{Arithmetic, BinaryOp, Compare, Expr, Field, Intrinsic, Static, UnaryOp};
 
@@ -64,6 +64,32 @@ impl General {
     /// The value on a row.
     pub fn value<'c>(&'c self, rows: &Rows<'c>, row: u32) -> Result<Val<'c>, QueryError> {
         evaluate(self, &self.root, rows, row)
+    }
+
+    /// By span, numbers that are equal where its values are: if it is a field of which every span has a string of a dictionary.
+    pub fn codes(&self, rows: &Rows<'_>) -> Option<Vec<u32>> {
+        let (Node::Field(_), [(columns, _)]) = (&self.root, &rows.fields[..]) else {
+            return None;
+        };
+        let are_codes = |cells: &Cells| {
+            cells.len() == cells.owners as usize
+                && matches!(cells.kinds, Kinds::All(CellKind::String))
+                && cells.strings.is_dictionary()
+        };
+        let cells = columns.first().filter(|cells| are_codes(cells))?;
+        let code = |owner: u32| cells.bits_of(owner) as u32;
+        match cells.level {
+            Level::Span => Some((0..cells.owners).map(code).collect()),
+            Level::Resource => Some(
+                rows.shape
+                    .resource_of_span
+                    .iter()
+                    .copied()
+                    .map(code)
+                    .collect(),
+            ),
+            _ => None,
+        }
     }
 
     /// A side of a comparison. A dedicated column that is missing reads as a text there (traceql.md §5.3 R7).

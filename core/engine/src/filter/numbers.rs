@@ -104,6 +104,20 @@ impl Numbers {
         (self.ints.0 <= value && value <= self.ints.1) != self.are_others
     }
 
+    /// The bits of the first integer, and how many more follow it, with the least one behind the greatest. None: there is none.
+    pub fn of_ints(&self) -> Option<(u64, u64)> {
+        let (first, last) = self.ints;
+        match (first <= last, self.are_others) {
+            (true, false) => Some((first.cast_unsigned(), last.abs_diff(first))),
+            (true, true) => Some((
+                last.wrapping_add(1).cast_unsigned(),
+                (!last.abs_diff(first)).checked_sub(1)?,
+            )),
+            (false, true) => Some((0, u64::MAX)),
+            (false, false) => None,
+        }
+    }
+
     #[inline]
     pub fn has_float(&self, value: f64) -> bool {
         (self.floats.0 <= value && value <= self.floats.1) != self.are_others

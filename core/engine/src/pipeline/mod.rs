@@ -4,6 +4,7 @@ mod aggregate;
 mod parts;
 mod plan;
 mod run;
+mod spansets;
 mod structural;
 mod visible;
 

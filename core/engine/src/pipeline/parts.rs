@@ -1,14 +1,20 @@
 //! Traces that lie in several places: what each place knows of its part, and which of them are worth to be put together.
 
-use vivace_columns::{Chunk, Shape};
+use vivace_columns::Shape;
 use vivace_model::TraceId;
 use vivace_traceql::{Form, SpansetOp};
 
 use super::plan::{Plan, SetExpr, Step};
 use super::run::First;
 
+/// Filters that have a bit of their own; others count as met.
+const FILTERS: usize = 56;
+const MANY: u64 = 255;
+
 /// Which filters of a plan have let a span of a trace pass. Of a whole trace it is what all of its parts say together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+///
+/// The highest byte says how many spans these are. `MANY` stands for any number, and so does 0, which releases send that don't count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Met(u64);
 
 impl Met {
@@ -24,15 +30,25 @@ impl Met {
         Self(bits)
     }
 
+    /// With what another part says.
+    #[inline]
     pub fn or(self, other: Self) -> Self {
-        Self(self.0 | other.0)
+        Self::new(self.0 | other.0, self.spans() + other.spans())
     }
 
-    /// Filters beyond the last bit count as met.
+    fn new(filters: u64, spans: u64) -> Self {
+        Self(filters & ((1 << FILTERS) - 1) | spans.min(MANY) << FILTERS)
+    }
+
+    fn spans(self) -> u64 {
+        match self.0 >> FILTERS {
+            0 => MANY,
+            spans => spans,
+        }
+    }
+
     fn has(self, filter: usize) -> bool {
-        self.0
-            .checked_shr(filter as u32)
-            .is_none_or(|bits| bits & 1 == 1)
+        filter >= FILTERS || self.0 >> filter & 1 == 1
     }
 }
 
@@ -44,37 +60,39 @@ pub struct Part {
 }
 
 impl First {
-    /// Of the filters that were looked at, those with a span in the trace.
-    fn met(&self, shape: &Shape, trace: u32) -> Met {
+    /// What a place says of a trace: of the filters that were looked at, those with a span in it.
+    #[inline]
+    pub(super) fn met(&self, plan: &Plan, shape: &Shape, trace: u32) -> Met {
+        if plan.needs.traces {
+            // A part can't judge what depends on the whole.
+            return Met::ANY;
+        }
         let mut met = 0;
-        for (number, selection) in self.selections.iter().enumerate().take(64) {
+        for (number, selection) in self.selections.iter().enumerate().take(FILTERS) {
             let passes = match selection {
                 Some(selection) => selection.spans.any_of(shape.spans_of(trace)),
                 None => true,
             };
             met |= u64::from(passes) << number;
         }
-        Met(met)
-    }
-
-    /// What a place says of a trace.
-    pub(super) fn part<C: Chunk>(&self, plan: &Plan, chunk: &C, trace: u32) -> Option<Part> {
-        let id = chunk.trace_ids()?.get(trace as usize)?;
-        Some(Part {
-            trace: *id,
-            met: match plan.needs.traces {
-                // A part can't judge what depends on the whole.
-                true => Met::ANY,
-                false => self.met(chunk.shape(), trace),
-            },
-        })
+        match plan.counts_parts() {
+            true => Met::new(met, self.candidates.count_of(shape.spans_of(trace)).into()),
+            false => Met::new(met, MANY),
+        }
     }
 }
 
 impl Plan {
     /// Whether a trace of which these filters let spans pass can match. False only if it can't.
     pub fn may_match(&self, met: Met) -> bool {
-        self.first.is_empty() || self.begins(&self.steps, met)
+        let has_too_few = self.counts_parts() && met.spans() < MANY.min(self.least_spans as u64);
+        !has_too_few && (self.first.is_empty() || self.begins(&self.steps, met))
+    }
+
+    /// Whether it helps to count the candidates of parts. Beside a structural operator the whole may have more than its parts; with more
+    /// filters, releases that don't count use the highest byte for them.
+    fn counts_parts(&self) -> bool {
+        self.least_spans > 1 && !self.is_structural && self.filters.len() <= FILTERS
     }
 
     fn begins(&self, steps: &[Step], met: Met) -> bool {
@@ -104,5 +122,28 @@ impl Plan {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dedicated::Dedicated;
+
+    #[test]
+    fn parts_with_too_few_spans_are_not_joined() {
+        let may_match = |text: &str, met| {
+            let query = vivace_traceql::parse(text).unwrap();
+            Plan::new(query.search_pipeline().unwrap(), &[], &Dedicated::default())
+                .unwrap()
+                .may_match(met)
+        };
+        let (two, many) = (Met::new(1, 2), Met::new(1, 200));
+        assert!(may_match("{} | by(name) | count() > 3", two.or(two)));
+        assert!(!may_match("{} | by(name) | count() > 4", two.or(two)));
+        assert!(may_match("{} | count() < 9", two));
+        assert!(may_match("{} | count() > 300", many.or(many)));
+        // Of a release that does not count.
+        assert!(may_match("{} | count() > 4", two.or(Met::of_bits(1))));
     }
 }

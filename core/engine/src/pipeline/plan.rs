@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use vivace_columns::Column;
+use vivace_columns::{Column, Looked};
 use vivace_traceql::{
     Aggregate, Compare, Element, Expr, Field, Intrinsic, Pipeline, ScalarExpr, ScalarFilter,
     SpansetExpr, SpansetOp, Static,
@@ -28,6 +28,8 @@ pub struct Plan {
     /// Filters and selects only: what holds for a span does not depend on other spans.
     pub(crate) is_simple: bool,
     pub(crate) is_structural: bool,
+    /// No trace with fewer candidates matches.
+    pub(crate) least_spans: usize,
     pub(crate) needs: Needs,
     pub(crate) visible: Vec<VisibleField>,
     pub(crate) dedicated: Dedicated,
@@ -70,6 +72,30 @@ pub(crate) enum Folding {
     Min(usize),
     Avg(usize),
     Sum(usize),
+}
+
+/// How many spans a spanset needs for anything of it to get through these steps: up to a `coalesce` spansets only get smaller.
+pub(super) fn least_spans(steps: &[Step]) -> usize {
+    let steps = steps
+        .iter()
+        .take_while(|step| !matches!(step, Step::Coalesce));
+    let counts = steps.map(|step| match step {
+        Step::Scalar {
+            aggregate: Folding::Count,
+            op,
+            than: Static::Int(than),
+            ..
+        } => match op {
+            Compare::Greater => than.saturating_add(1),
+            Compare::GreaterEqual | Compare::Equal => *than,
+            _ => 0,
+        },
+        _ => 0,
+    });
+    counts
+        .max()
+        .and_then(|least| usize::try_from(least).ok())
+        .unwrap_or(0)
 }
 
 struct Builder {
@@ -131,6 +157,7 @@ impl Plan {
             needs.links |= of_field.links;
         }
         Ok(Self {
+            least_spans: least_spans(&steps),
             steps,
             first: match builder.looks_at_all {
                 true => Vec::new(),
@@ -169,9 +196,13 @@ impl Plan {
         of_name.map(|one| &one.values)
     }
 
-    /// Fields that the query looks at.
-    pub fn fields(&self) -> impl Iterator<Item = &Field> {
-        self.visible.iter().map(|one| &one.field)
+    /// What the query looks at.
+    pub fn looked(&self) -> Looked {
+        let fields = self.visible.iter().map(|one| &one.field);
+        Looked {
+            columns: fields.flat_map(Column::of_field).collect(),
+            tables: Vec::new(),
+        }
     }
 
     /// Columns of expressions.

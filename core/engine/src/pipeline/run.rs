@@ -1,21 +1,19 @@
 //! A pipeline over the traces of a chunk.
 
-use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use vivace_columns::{Bitmap, Chunk, Column, Level, Selection, Shape};
+use vivace_columns::{Bitmap, Chunk, Column, Level, Selection};
 use vivace_model::TraceId;
-use vivace_traceql::{Intrinsic, SpansetOp, Static};
+use vivace_traceql::{Intrinsic, Static};
 
-use super::aggregate::fold;
 use super::parts::{Met, Part};
-use super::plan::{Plan, SetExpr, Step};
-use super::structural::{Numbers, relate};
-use crate::error::{EngineError, QueryError};
+use super::plan::Plan;
+use super::spansets::Evaluation;
+use super::structural::Numbers;
+use crate::error::EngineError;
 use crate::filter::{General, Rows, select};
-use crate::keep::{Keep, traces_of};
-use crate::value::{Key, Val, compare};
+use crate::keep::Keep;
 
 /// Spans between two pauses where every trace is looked at on its own.
 const SPANS_PER_PAUSE: usize = 2048;
@@ -36,6 +34,8 @@ pub struct Scope<'a> {
     pub among: Option<&'a Bitmap>,
     /// Traces that have parts elsewhere: they are not evaluated here, only told.
     pub elsewhere: Option<&'a dyn Fn(TraceId) -> bool>,
+    /// So many matching traces will do.
+    pub enough: Option<usize>,
 }
 
 /// What passed.
@@ -70,96 +70,79 @@ pub async fn find<C: Chunk>(
     if let Some(window) = &scope.window {
         among.and(&overlapping(chunk, window).await?);
     }
-    let mut elsewhere = Vec::new();
-    let mut apart = None;
     if let Some(is_elsewhere) = scope.elsewhere {
         chunk.load_trace_ids().await.map_err(EngineError::Load)?;
-        let ids = chunk.trace_ids().unwrap_or_default();
-        let traces = Bitmap::from_fn(chunk.shape().traces(), |trace| {
-            ids.get(trace as usize).is_some_and(|&id| is_elsewhere(id))
-        });
         // Time and sample are judged of the whole: a part says what it has met, wherever it lies.
-        for trace in traces.iter() {
+        let mut others = among.clone();
+        others.negate();
+        for (trace, _) in apart(chunk, &others, is_elsewhere) {
             among.insert_range(chunk.shape().spans_of(trace));
         }
-        apart = (!traces.is_empty()).then_some(traces);
     }
-    let (selection, sets) = if plan.is_simple {
-        let mut keep = Keep::narrowing();
-        keep.narrow(chunk.shape(), &among);
-        let mut left = Selection::of(among);
-        for filter in &plan.filters {
-            let next = select(filter, chunk, &left.spans, &mut keep, pause).await?;
-            merge_members(&mut left, &next);
-            left.spans = next.spans;
-        }
-        (left, None)
-    } else {
-        (Selection::of(among), Some(()))
-    };
-    let mut matches = match sets {
-        None => Matches {
-            selection,
-            ..Matches::default()
-        },
-        Some(()) => {
-            let all = first_candidates(plan, chunk, selection.spans, pause).await?;
-            let mut candidates = all.candidates.clone();
-            if let Some(apart) = &apart {
-                let part = |trace| all.part(plan, chunk, trace);
-                tell(
-                    plan,
-                    chunk.shape(),
-                    apart,
-                    &candidates,
-                    part,
-                    &mut elsewhere,
-                );
-                without(chunk.shape(), apart, &mut candidates);
-            }
-            return Ok(Matches {
-                elsewhere,
-                ..complex(plan, chunk, all, candidates, pause).await?
-            });
-        }
-    };
-    if let Some(apart) = &apart {
-        let ids = chunk.trace_ids().unwrap_or_default();
-        let part = |trace: u32| {
-            let trace = *ids.get(trace as usize)?;
-            let met = Met::ANY;
-            Some(Part { trace, met })
-        };
-        let passing = &matches.selection.spans;
-        tell(plan, chunk.shape(), apart, passing, part, &mut elsewhere);
-        without(chunk.shape(), apart, &mut matches.selection.spans);
+    if !plan.is_simple {
+        let first = first_candidates(plan, chunk, among, pause).await?;
+        let mut candidates = first.candidates.clone();
+        let met = |trace| first.met(plan, chunk.shape(), trace);
+        let elsewhere = set_apart(plan, chunk, scope, &mut candidates, met);
+        let matches = complex(plan, chunk, first, candidates, scope.enough, pause).await?;
+        return Ok(Matches {
+            elsewhere,
+            ..matches
+        });
     }
-    matches.elsewhere = elsewhere;
-    Ok(matches)
+    let mut keep = Keep::narrowing();
+    keep.narrow(chunk.shape(), &among);
+    let mut selection = Selection::of(among);
+    for filter in &plan.filters {
+        let next = select(filter, chunk, &selection.spans, &mut keep, pause).await?;
+        merge_members(&mut selection, &next);
+        selection.spans = next.spans;
+    }
+    Ok(Matches {
+        elsewhere: set_apart(plan, chunk, scope, &mut selection.spans, |_| Met::ANY),
+        selection,
+        sets: None,
+    })
 }
 
-/// Parts of traces apart that have a candidate, or of traces that may match though no part of theirs does.
-fn tell(
+/// The traces of some spans that have parts elsewhere.
+fn apart<'a, C: Chunk>(
+    chunk: &'a C,
+    spans: &'a Bitmap,
+    is_elsewhere: &'a dyn Fn(TraceId) -> bool,
+) -> impl Iterator<Item = (u32, TraceId)> + 'a {
+    let ids = chunk.trace_ids().unwrap_or_default();
+    let traces = chunk.shape().traces_with(spans);
+    traces
+        .filter_map(|trace| Some((trace, *ids.get(trace as usize)?)))
+        .filter(|(_, id)| is_elsewhere(*id))
+}
+
+/// Takes traces with parts elsewhere out of the candidates. Tells the parts that had one, or all if a trace may match though none of its parts does.
+fn set_apart<C: Chunk>(
     plan: &Plan,
-    shape: &Shape,
-    apart: &Bitmap,
-    candidates: &Bitmap,
-    part: impl Fn(u32) -> Option<Part>,
-    out: &mut Vec<Part>,
-) {
-    for trace in apart.iter() {
-        if plan.needs.traces || candidates.any_of(shape.spans_of(trace)) {
-            out.extend(part(trace));
+    chunk: &C,
+    scope: &Scope<'_>,
+    candidates: &mut Bitmap,
+    met: impl Fn(u32) -> Met,
+) -> Vec<Part> {
+    let Some(is_elsewhere) = scope.elsewhere else {
+        return Vec::new();
+    };
+    let all = plan.needs.traces.then(|| Bitmap::full(candidates.len()));
+    // A loop of its own: look-ups in a large set then wait for memory side by side.
+    let traces: Vec<_> = apart(chunk, all.as_ref().unwrap_or(candidates), is_elsewhere).collect();
+    let mut taken = Bitmap::empty(candidates.len());
+    let parts = traces.into_iter().map(|(number, trace)| {
+        taken.insert_range(chunk.shape().spans_of(number));
+        Part {
+            trace,
+            met: met(number),
         }
-    }
-}
-
-fn without(shape: &Shape, traces: &Bitmap, spans: &mut Bitmap) {
-    for trace in traces.iter() {
-        for span in shape.spans_of(trace) {
-            spans.remove(span);
-        }
-    }
+    });
+    let parts = parts.collect();
+    candidates.subtract(&taken);
+    parts
 }
 
 /// Spans of traces that overlap a time.
@@ -172,20 +155,15 @@ async fn overlapping<C: Chunk>(
         .load(&columns, None)
         .await
         .map_err(EngineError::Load)?;
-    let shape = chunk.shape();
-    let (starts, ends) = (chunk.cells(&columns[0]), chunk.cells(&columns[1]));
-    let mut spans = Bitmap::empty(shape.spans());
-    if let (Some(starts), Some(ends)) = (starts, ends) {
-        for trace in 0..shape.traces() {
-            // Blocks may have traces that end before they start.
-            let start = starts.get(trace).1;
-            let end = ends.get(trace).1.max(start);
-            if start <= *window.end() && end >= *window.start() {
-                spans.insert_range(shape.spans_of(trace));
-            }
-        }
-    }
-    Ok(spans)
+    let (shape, first, last) = (chunk.shape(), *window.start(), *window.end());
+    let [Some(starts), Some(ends)] = columns.map(|column| chunk.cells(&column)) else {
+        return Ok(Bitmap::empty(shape.spans()));
+    };
+    let mut traces = ends.between(first, u64::MAX - first);
+    // Blocks may have traces that end before they start.
+    traces.or(&starts.between(first, u64::MAX - first));
+    traces.and(&starts.between(0, last));
+    Ok(shape.spans_of_all(&traces))
 }
 
 fn merge_members(into: &mut Selection, from: &Selection) {
@@ -208,7 +186,7 @@ pub(super) struct First {
     /// By filter of the plan; None: not evaluated yet.
     pub(super) selections: Vec<Option<Selection>>,
     /// Spans that some first filter lets pass, or all.
-    candidates: Bitmap,
+    pub(super) candidates: Bitmap,
 }
 
 async fn first_candidates<C: Chunk>(
@@ -218,7 +196,7 @@ async fn first_candidates<C: Chunk>(
     pause: &impl AsyncFn(),
 ) -> Result<First, EngineError<C::Error>> {
     let mut keep = Keep::all();
-    keep.set(traces_of(chunk.shape(), &among));
+    keep.set(chunk.shape(), &among);
     let mut selections: Vec<Option<Selection>> = vec![None; plan.filters.len()];
     let mut candidates = Bitmap::empty(among.len());
     let mut everything = Vec::new();
@@ -281,25 +259,16 @@ async fn numbered<C: Chunk>(
     Ok(spans)
 }
 
-/// Everything that is looked at while traces are evaluated one by one.
-struct Evaluation<'c> {
-    plan: &'c Plan,
-    /// By filter of the plan.
-    passing: Vec<Bitmap>,
-    /// By expression of the plan.
-    rows: Vec<Rows<'c>>,
-    numbers: Option<Numbers<'c>>,
-}
-
 async fn complex<C: Chunk>(
     plan: &Plan,
     chunk: &mut C,
     first: First,
     candidates: Bitmap,
+    enough: Option<usize>,
     pause: &impl AsyncFn(),
 ) -> Result<Matches, EngineError<C::Error>> {
     let mut keep = Keep::all();
-    keep.set(traces_of(chunk.shape(), &candidates));
+    keep.set(chunk.shape(), &candidates);
     let mut selection = Selection::of(Bitmap::empty(candidates.len()));
     let mut passing = Vec::with_capacity(plan.filters.len());
     for (filter, known) in plan.filters.iter().zip(first.selections) {
@@ -334,6 +303,8 @@ async fn complex<C: Chunk>(
     let evaluation = Evaluation {
         plan,
         passing,
+        groups: Default::default(),
+        codes: vec![Default::default(); plan.exprs.len()],
         rows: plan
             .exprs
             .iter()
@@ -351,17 +322,22 @@ async fn complex<C: Chunk>(
     let mut sets = Vec::new();
     let mut spans_passed = Bitmap::empty(candidates.len());
     let mut since_pause = 0;
-    // Used again for each trace: lists of traces are as long as they have to be, and do not grow step by step.
-    let mut of_trace = Vec::new();
-    for trace in 0..chunk.shape().traces() {
-        of_trace.clear();
-        of_trace.extend(candidates.iter_range(chunk.shape().spans_of(trace)));
-        if of_trace.is_empty() {
+    for trace in chunk.shape().traces_with(&candidates) {
+        let range = chunk.shape().spans_of(trace);
+        let count = candidates.count_of(range.clone()) as usize;
+        if Some(sets.len()) == enough {
+            break;
+        }
+        if count < plan.least_spans {
             continue;
         }
-        since_pause += of_trace.len();
+        since_pause += count;
+        let mut spans = Vec::with_capacity(count);
+        candidates
+            .iter_range(range)
+            .for_each(|span| spans.push(span));
         let all = Vec::from([Spanset {
-            spans: of_trace.clone(),
+            spans,
             attributes: Vec::new(),
         }]);
         let found = evaluation.steps(&plan.steps, all)?;
@@ -383,166 +359,4 @@ async fn complex<C: Chunk>(
         sets: Some(sets),
         elsewhere: Vec::new(),
     })
-}
-
-impl<'c> Evaluation<'c> {
-    fn steps(&self, steps: &[Step], mut sets: Vec<Spanset>) -> Result<Vec<Spanset>, QueryError> {
-        for step in steps {
-            sets = self.step(step, sets)?;
-            if sets.is_empty() {
-                break;
-            }
-        }
-        Ok(sets)
-    }
-
-    fn step(&self, step: &Step, sets: Vec<Spanset>) -> Result<Vec<Spanset>, QueryError> {
-        let mut out = Vec::with_capacity(sets.len());
-        match step {
-            Step::Set(expr) => {
-                for set in sets {
-                    let found = self.set(expr, &set)?;
-                    out.extend(found.into_iter().map(|one| with_attributes(&set, one)));
-                }
-            }
-            Step::Coalesce => {
-                let mut spans: Vec<u32> = sets.into_iter().flat_map(|set| set.spans).collect();
-                spans.sort_unstable();
-                spans.dedup();
-                out.push(Spanset {
-                    spans,
-                    attributes: Vec::new(),
-                });
-            }
-            Step::By { expr, name } => {
-                for set in sets {
-                    self.group(*expr, name, &set, &mut out)?;
-                }
-            }
-            Step::Scalar {
-                aggregate,
-                op,
-                than,
-                name,
-            } => {
-                for mut set in sets {
-                    let value = fold(*aggregate, &self.plan.exprs, &self.rows, &set.spans)?;
-                    let Some(value) = value else { continue };
-                    if value.number().is_none() {
-                        continue;
-                    }
-                    if compare(*op, value, Val::of_static(than))? == Some(true) {
-                        set.attributes.push((name.clone(), value.to_static()));
-                        out.push(set);
-                    }
-                }
-            }
-        }
-        out.retain(|set| !set.spans.is_empty());
-        Ok(out)
-    }
-
-    /// One spanset by the values of an expression; groups in the order in which they turn up.
-    fn group(
-        &self,
-        expr: usize,
-        name: &Arc<str>,
-        set: &Spanset,
-        out: &mut Vec<Spanset>,
-    ) -> Result<(), QueryError> {
-        let first = out.len();
-        let mut places: HashMap<Key<'_>, usize> = HashMap::new();
-        for &span in &set.spans {
-            let value = self.plan.exprs[expr].value(&self.rows[expr], span)?;
-            let place = *places.entry(Key(value)).or_insert_with(|| {
-                let mut attributes = set.attributes.clone();
-                attributes.push((name.clone(), value.to_static()));
-                out.push(Spanset {
-                    spans: Vec::new(),
-                    attributes,
-                });
-                out.len() - 1 - first
-            });
-            if let Some(group) = out.get_mut(first + place) {
-                group.spans.push(span);
-            }
-        }
-        Ok(())
-    }
-
-    /// The spansets of an expression over one spanset.
-    fn set(&self, expr: &SetExpr, input: &Spanset) -> Result<Vec<Spanset>, QueryError> {
-        let one = |spans: Vec<u32>| match spans.is_empty() {
-            true => Vec::new(),
-            false => Vec::from([Spanset {
-                spans,
-                attributes: Vec::new(),
-            }]),
-        };
-        Ok(match expr {
-            SetExpr::Filter(number) => {
-                let passing = &self.passing[*number];
-                let passing = |&span: &u32| passing.contains(span);
-                let spans = input.spans.iter().copied();
-                let mut passed = Vec::with_capacity(spans.clone().filter(passing).count());
-                passed.extend(spans.filter(passing));
-                one(passed)
-            }
-            SetExpr::Pipeline(steps) => {
-                let start = Spanset {
-                    spans: input.spans.clone(),
-                    attributes: Vec::new(),
-                };
-                self.steps(steps, Vec::from([start]))?
-            }
-            SetExpr::Binary { op, left, right } => {
-                let left = self.set(left, input)?;
-                match op {
-                    SpansetOp::And if left.is_empty() => Vec::new(),
-                    SpansetOp::And => {
-                        let right = self.set(right, input)?;
-                        match right.is_empty() {
-                            true => Vec::new(),
-                            false => one(union(left, right)),
-                        }
-                    }
-                    SpansetOp::Or => one(union(left, self.set(right, input)?)),
-                    SpansetOp::Structural { relation, form } => {
-                        let right = self.set(right, input)?;
-                        let (left, right) = (single(left)?, single(right)?);
-                        match &self.numbers {
-                            Some(numbers) => one(relate(numbers, *relation, *form, &left, &right)),
-                            None => Vec::new(),
-                        }
-                    }
-                }
-            }
-        })
-    }
-}
-
-/// What a spanset operation gives keeps the attributes of what it was given.
-fn with_attributes(given: &Spanset, mut result: Spanset) -> Spanset {
-    let mut attributes = given.attributes.clone();
-    attributes.append(&mut result.attributes);
-    Spanset {
-        spans: result.spans,
-        attributes,
-    }
-}
-
-fn union(left: Vec<Spanset>, right: Vec<Spanset>) -> Vec<u32> {
-    let all = left.into_iter().chain(right);
-    let mut spans: Vec<u32> = all.flat_map(|set| set.spans).collect();
-    spans.sort_unstable();
-    spans.dedup();
-    spans
-}
-
-fn single(mut sets: Vec<Spanset>) -> Result<Vec<u32>, QueryError> {
-    match sets.len() {
-        0 => Ok(Vec::new()),
-        1 => Ok(std::mem::take(&mut sets[0].spans)),
-        _ => Err(QueryError::SeveralSpansets),
-    }
 }

@@ -84,10 +84,9 @@ fn run<C: Chunk>(plan: &Plan, mut chunk: C) -> Result<Vec<TraceResult>, QueryErr
     };
     let options = AnswerOptions {
         spans_per_set: 0,
-        limit: 0,
-        most_recent: false,
+        ..AnswerOptions::default()
     };
-    Ok(now(answer(plan, &mut chunk, matches, options, &no_pause)).unwrap())
+    Ok(now(answer(plan, &mut chunk, matches, options, None, &no_pause)).unwrap())
 }
 
 /// Answers of all places.

@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Level};
-use vivace_engine::{AnswerOptions, Dedicated, Plan, TraceResult, answer, find};
+use vivace_engine::{AnswerOptions, Dedicated, Order, Place, Plan, TraceResult, answer, find};
+use vivace_model::TraceId;
 use vivace_traceql::Pipeline;
 
 use crate::answers::trace_result;
@@ -116,9 +117,18 @@ fn found<C: Chunk>(plan: &Plan, mut chunk: C, asked: &Asked) -> Option<Found> {
     let options = AnswerOptions {
         spans_per_set: asked.spans_per_set,
         limit: asked.limit,
-        most_recent: asked.most_recent,
+        order: asked.order,
+        from: asked.from,
     };
-    let traces = now(answer(plan, &mut chunk, matches, options, &no_pause)).unwrap();
+    let traces = now(answer(
+        plan,
+        &mut chunk,
+        matches,
+        options,
+        asked.until,
+        &no_pause,
+    ))
+    .unwrap();
     Some((sets, attributes_in_order(traces)))
 }
 
@@ -194,10 +204,16 @@ pub fn check(
         prop_assert_eq!(&expected_sets, &sets, "{}: spansets of {}", place, text);
         let mut answers: Vec<_> = expected.into_iter().map(|(.., answer)| answer).collect();
         let limit = asked.limit as usize;
-        if limit > 0 && answers.len() > limit {
-            if asked.most_recent {
-                answers.sort_by_key(|answer| std::cmp::Reverse(answer.start_unix_nano));
-            }
+        let is_bounded = asked.from.is_some() || asked.until.is_some();
+        if asked.order != Order::Any && (is_bounded || (limit > 0 && answers.len() > limit)) {
+            answers.retain(|answer| {
+                let place = answer.place(asked.order);
+                asked.from.is_none_or(|from| place >= from)
+                    && asked.until.is_none_or(|until| place <= until)
+            });
+            answers.sort_by_key(|answer| answer.place(asked.order));
+        }
+        if limit > 0 {
             answers.truncate(limit);
         }
         let answers = attributes_in_order(answers);
@@ -215,7 +231,9 @@ pub struct Asked {
     pub window: Option<std::ops::RangeInclusive<u64>>,
     pub spans_per_set: u32,
     pub limit: u32,
-    pub most_recent: bool,
+    pub order: Order,
+    pub from: Option<Place>,
+    pub until: Option<Place>,
 }
 
 fn asked() -> impl Strategy<Value = Asked> {
@@ -223,12 +241,25 @@ fn asked() -> impl Strategy<Value = Asked> {
     let window = (0..9_u64, 0..9_u64)
         .prop_map(move |(start, length)| second + start..=second + start + length);
     let window = prop::option::weighted(0.2, window);
-    (window, 0..3_u32, 0..3_u32, any::<bool>()).prop_map(
-        |(window, spans_per_set, limit, most_recent)| Asked {
-            window,
-            spans_per_set,
-            limit,
-            most_recent,
+    let order = prop::sample::select(&[Order::Any, Order::Newest, Order::Slowest]);
+    let place = || prop::option::weighted(0.2, (0..9_u64, any::<bool>()));
+    (window, 0..3_u32, 0..3_u32, order, place(), place()).prop_map(
+        move |(window, spans_per_set, limit, order, from, until)| {
+            let place = |(nanos, is_last): (u64, bool)| Place {
+                nanos: match order {
+                    Order::Slowest => nanos,
+                    Order::Any | Order::Newest => second + nanos,
+                },
+                trace: TraceId([if is_last { u8::MAX } else { 0 }; 16]),
+            };
+            Asked {
+                window,
+                spans_per_set,
+                limit,
+                order,
+                from: from.map(place),
+                until: until.map(place),
+            }
         },
     )
 }

@@ -377,7 +377,7 @@ impl Chunk for TestChunk {
         Ok(Vec::new())
     }
 
-    async fn load_table(&mut self, level: Level) -> Result<(), Infallible> {
+    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), Infallible> {
         let table = self.table_of(level);
         self.tables.insert(level, table);
         Ok(())

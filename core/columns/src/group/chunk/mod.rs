@@ -1,5 +1,8 @@
 //! `Chunk` over rows of a row group.
 
+mod plan;
+mod texts;
+
 use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -9,30 +12,28 @@ use vivace_block::Format;
 use vivace_block::schema::Column as Leaf;
 use vivace_block_reader::{DefLevels, OpenBlock, Part, Ranges, RepLevels, Wanted};
 use vivace_model::TraceId;
-use vivace_traceql::{Field, Intrinsic, Scope};
+use vivace_traceql::{Field, Scope};
 
 use super::attributes::LevelAttributes;
-use super::children::Tree;
-use super::direct::{self, Make};
 use super::error::LoadError;
 use super::layout::Layout;
-use super::merge::merge;
+use super::limits::{PAGE_SPANS, SHARED_DICTIONARY_BYTES};
 use super::owners::Levels;
-use super::parts::{LeafRows, NoParts, PartName, Shared, SharedPart, SharedParts};
-use super::places::{
-    AttributeLeaves, Extent, LEVELS, is_service_name, level_index, named_leaves, scope_of,
-};
+use super::parts::{NoParts, PartName, Shared, SharedPart, SharedParts};
+use super::places::{AttributeLeaves, Extent, LEVELS, level_index, scope_of};
 use super::room::{OwnLimit, Room};
 use super::source::Source;
 use super::stats::Stats;
-use super::{named, table};
+use super::table;
 use crate::bitmap::Bitmap;
 use crate::cells::Cells;
 use crate::chunk::{Chunk, ServiceStats};
 use crate::column::{Column, Level};
+use crate::recode::with_own_strings;
 use crate::shape::{Members, Shape};
 use crate::strings::Strings;
 use crate::table::AttributeTable;
+use plan::Plan;
 
 /// Some rows (traces) of a row group of a block. Rows without spans are traces without spans.
 ///
@@ -47,7 +48,7 @@ pub struct GroupChunk<R, P> {
     trace_ids: Option<Arc<[TraceId]>>,
     stats: Option<Arc<Stats>>,
     attributes: Vec<LevelAttributes>,
-    tables: [Option<AttributeTable>; LEVELS.len()],
+    tables: [Option<Arc<AttributeTable>>; LEVELS.len()],
     /// Decoded parts that other queries have left.
     parts: Box<dyn SharedParts>,
 }
@@ -72,18 +73,6 @@ impl ChunkMemory {
             parts: Box::new(NoParts),
         }
     }
-}
-
-/// How a column is made.
-enum Plan {
-    Nil,
-    Leaf(usize, Make),
-    ChildCount([usize; 3]),
-    Attribute {
-        key: Arc<str>,
-        /// Leaves of its own.
-        named: Vec<usize>,
-    },
 }
 
 impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
@@ -176,7 +165,8 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     /// Traces to load a column for: all of them where that is not much more, so that others can use it.
     fn widened(&self, traces: Range<u32>) -> Range<u32> {
         let all = self.layout.shape.traces();
-        match self.parts.is_kept() && (traces.end - traces.start) * 2 >= all {
+        let is_small = !traces.is_empty() && self.layout.shape.spans() <= PAGE_SPANS;
+        match self.parts.is_kept() && (is_small || (traces.end - traces.start) * 2 >= all) {
             true => 0..all,
             false => traces,
         }
@@ -188,11 +178,8 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         let Some(keep) = keep else {
             return 0..count;
         };
-        let kept = keep.iter().take_while(|trace| *trace < count);
-        let bounds = kept.fold(None, |bounds: Option<(u32, u32)>, trace| {
-            Some((bounds.map_or(trace, |(first, _)| first), trace))
-        });
-        bounds.map_or(0..0, |(first, last)| first..last + 1)
+        keep.bounds()
+            .map_or(0..0, |(first, last)| first.min(count)..count.min(last + 1))
     }
 
     fn rows(&self, traces: &Range<u32>) -> Range<u32> {
@@ -221,115 +208,6 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
 
     fn level_attributes(&self, level: Level) -> Option<&LevelAttributes> {
         self.attributes.get(level_index(level)?)
-    }
-
-    fn plan(&self, column: &Column) -> Plan {
-        if let Column::Attribute(level, key) = column {
-            return Plan::Attribute {
-                key: key.clone(),
-                named: named_leaves(&self.source.block, *level, key),
-            };
-        }
-        let Some((leaf, make)) = direct::leaf_of(column) else {
-            return Plan::Nil;
-        };
-        if let Some(leaf) = self.find(leaf) {
-            return Plan::Leaf(leaf, make);
-        }
-        let tree = (
-            self.find(Leaf::SpanId),
-            self.find(Leaf::ParentSpanId),
-            self.find(Leaf::Kind),
-        );
-        match (column, tree) {
-            (Column::Intrinsic(Intrinsic::ChildCount), (Some(id), Some(parent), Some(kind))) => {
-                Plan::ChildCount([id, parent, kind])
-            }
-            _ => Plan::Nil,
-        }
-    }
-
-    /// The leaves that a plan reads whatever dictionaries say.
-    fn leaves_of(plan: &Plan) -> &[usize] {
-        match plan {
-            Plan::Nil => &[],
-            Plan::Leaf(leaf, _) => std::slice::from_ref(leaf),
-            Plan::ChildCount(leaves) => leaves,
-            Plan::Attribute { named, .. } => named,
-        }
-    }
-
-    /// Notes what a column is made of, whether or not it was read for this column alone. Dictionaries of keys are there by then.
-    fn look_at(&mut self, column: &Column, plan: &Plan, traces: &Range<u32>) {
-        let rows = self.rows(traces);
-        let mut parts: Vec<LeafRows> = Vec::new();
-        parts.extend(
-            Self::leaves_of(plan)
-                .iter()
-                .map(|leaf| (*leaf, rows.clone())),
-        );
-        if let Plan::Attribute { key, .. } = plan
-            && let Some(attributes) = self.level_attributes(column.level())
-        {
-            match attributes.is_known_to_lack(&self.source, key) {
-                true => parts.push((attributes.leaves.key, rows.start..rows.start)),
-                false => {
-                    let leaves = attributes.leaves.all().into_iter();
-                    parts.extend(leaves.map(|leaf| (leaf, rows.clone())));
-                }
-            }
-        }
-        self.source.look_at(&parts);
-    }
-
-    /// The leaves of generic attributes that plans read, where the row group has their keys.
-    fn generic_leaves(&self, plans: &[(&Column, Plan)], traces: &Range<u32>) -> Vec<usize> {
-        let mut leaves = Vec::new();
-        for (column, plan) in plans {
-            if let Plan::Attribute { key, .. } = plan
-                && let Some(attributes) = self.level_attributes(column.level())
-                && !attributes.is_known_to_lack(&self.source, key)
-            {
-                leaves.extend(attributes.missing(traces));
-            }
-        }
-        leaves.sort_unstable();
-        leaves.dedup();
-        leaves
-    }
-
-    /// Reads what plans need in one step, or in two where it is not known yet whether a level has a key.
-    async fn fetch_for(
-        &mut self,
-        plans: &[(&Column, Plan)],
-        traces: &Range<u32>,
-    ) -> Result<(), LoadError<R::Error>> {
-        let rows = self.rows(traces);
-        let all = self.source.rows.clone();
-        let mut parts: Vec<(usize, Range<u32>)> = Vec::new();
-        let mut keys = Vec::new();
-        for (column, plan) in plans {
-            let leaves = Self::leaves_of(plan).iter();
-            parts.extend(leaves.map(|leaf| (*leaf, rows.clone())));
-            let level = column.level();
-            parts.extend(self.member_leaf(level).map(|leaf| (leaf, all.clone())));
-            if let Plan::Attribute { .. } = plan {
-                keys.extend(self.level_attributes(level).map(|level| level.leaves.key));
-            }
-        }
-        keys.sort_unstable();
-        keys.dedup();
-        let unread = self.source.unread_dictionaries(&keys);
-        if unread.is_empty() {
-            let generic = self.generic_leaves(plans, traces).into_iter();
-            parts.extend(generic.map(|leaf| (leaf, rows.clone())));
-            return self.source.fetch_parts(&parts).await;
-        }
-        parts.extend(unread.iter().map(|leaf| (*leaf, all.start..all.start)));
-        self.source.fetch_parts(&parts).await?;
-        self.source.read_dictionaries(&unread)?;
-        let generic = self.generic_leaves(plans, traces);
-        self.source.fetch(&generic, rows).await
     }
 
     /// The leaf whose levels tell how many events or links each span has.
@@ -392,205 +270,6 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         }
         Ok(())
     }
-
-    async fn make(&mut self, plan: Plan, extent: &Extent) -> Result<Cells, LoadError<R::Error>> {
-        let rows = extent.rows.clone();
-        match plan {
-            Plan::Nil => Ok(Cells::nil(extent.level, extent.total)),
-            Plan::Leaf(leaf, make) => {
-                let data = self.source.read(leaf, rows, Wanted::VALUES).await?;
-                let cells = direct::cells(data, make, extent);
-                cells.ok_or_else(|| self.source.corrupt(leaf, "values of other owners"))
-            }
-            Plan::ChildCount([id, parent, kind]) => {
-                let tree = Tree {
-                    ids: self.source.read(id, rows.clone(), Wanted::VALUES).await?,
-                    parents: self
-                        .source
-                        .read(parent, rows.clone(), Wanted::VALUES)
-                        .await?,
-                    kinds: self.source.read(kind, rows, Wanted::VALUES).await?,
-                };
-                let traces = extent.traces.clone();
-                let shape = &self.layout.shape;
-                let counts = tree.child_counts(shape, traces, &mut self.source).await;
-                let counts = counts.ok_or_else(|| self.source.corrupt(id, "ids of other spans"))?;
-                Ok(extent.dense(crate::CellKind::Int, counts, Strings::none()))
-            }
-            Plan::Attribute { key, named } => self.make_attribute(&key, &named, extent).await,
-        }
-    }
-
-    /// What stands among the generic attributes, and what leaves of its own have: an owner with several values has them in both, one with
-    /// a value of another type than the leaves' in the former only.
-    async fn make_attribute(
-        &mut self,
-        key: &str,
-        named: &[usize],
-        extent: &Extent,
-    ) -> Result<Cells, LoadError<R::Error>> {
-        let mut cells = match level_index(extent.level).and_then(|at| self.attributes.get_mut(at)) {
-            Some(attributes) => attributes.cells(&mut self.source, key, extent).await?,
-            None => Cells::nil(extent.level, extent.total),
-        };
-        for &leaf in named {
-            let levels = self.source.leaf(leaf);
-            let levels = levels.map_or((0, 0), |leaf| (leaf.max_rep, leaf.max_def));
-            let owner_def = match extent.level {
-                Level::Resource => 1,
-                Level::Event => 4,
-                _ => 3,
-            };
-            let wanted = named::wanted(levels.0, owner_def);
-            let rows = extent.rows.clone();
-            let data = self.source.read(leaf, rows, wanted).await?;
-            let slots = data.page.slots;
-            let own = named::cells(data, levels, owner_def, extent);
-            let own = own.ok_or_else(|| self.source.corrupt(leaf, "values of other owners"))?;
-            self.source.worked(slots).await;
-            let is_service = is_service_name(&self.source.block, leaf);
-            let is_missing = |cells: &Cells, bits| is_service && cells.strings.get(bits).is_empty();
-            cells = merge(cells, own, is_missing);
-        }
-        Ok(cells)
-    }
-
-    /// The dictionary's strings, where the leaf has one.
-    async fn dictionary(&mut self, leaf: usize) -> Result<Option<Strings>, LoadError<R::Error>> {
-        let mut found = self.source.dictionaries(&[leaf]).await?;
-        Ok(found.pop().flatten().map(Strings::of_dictionary))
-    }
-
-    async fn strings_of_attribute(
-        &mut self,
-        level: Level,
-        key: &str,
-    ) -> Result<Option<Strings>, LoadError<R::Error>> {
-        let Some(leaves) = self.level_attributes(level).map(|level| level.leaves) else {
-            return Ok(Some(Strings::none()));
-        };
-        let named = named_leaves(&self.source.block, level, key);
-        let is_text = |leaf: &usize| {
-            let physical = self.source.leaf(*leaf).map(|leaf| leaf.physical);
-            physical == Some(vivace_block::schema::Physical::ByteArray)
-        };
-        let own: Vec<usize> = named.into_iter().filter(is_text).collect();
-        let [values, ..] = leaves.values;
-        let all = [&[leaves.key, values], &own[..]].concat();
-        let found = self.source.dictionaries(&all).await?;
-        let (Some(Some(_)), Some(attributes)) = (found.first(), self.level_attributes(level))
-        else {
-            return Ok(None);
-        };
-        let is_generic = !attributes.is_known_to_lack(&self.source, key);
-        let strings = |at: usize| {
-            let dictionary = found.get(at).cloned().flatten();
-            dictionary.map(Strings::of_dictionary)
-        };
-        Ok(match (is_generic, &own[..]) {
-            (false, []) => Some(Strings::none()),
-            (true, []) => strings(1),
-            (false, [_]) => strings(2),
-            // Of two leaves.
-            _ => None,
-        })
-    }
-
-    async fn read_strings_of(
-        &mut self,
-        column: &Column,
-    ) -> Result<Option<Strings>, LoadError<R::Error>> {
-        if let Column::Attribute(level, key) = column {
-            return self.strings_of_attribute(*level, key).await;
-        }
-        let Some((leaf, make)) = direct::leaf_of(column) else {
-            return Ok(Some(Strings::none()));
-        };
-        match (make, self.find(leaf)) {
-            (Make::Text, Some(leaf)) => self.dictionary(leaf).await,
-            (Make::Number(_), _) => Ok(Some(Strings::none())),
-            // Their texts are not stored.
-            (Make::SpanId | Make::TraceId, _) | (Make::Text, None) => Ok(None),
-        }
-    }
-
-    async fn generic_keys(
-        &mut self,
-        level: Level,
-        at: usize,
-    ) -> Result<Vec<Box<str>>, LoadError<R::Error>> {
-        let Some(attributes) = self.attributes.get(at) else {
-            return Ok(Vec::new());
-        };
-        let leaf = attributes.leaves.key;
-        if attributes.all_have_values(&self.source)
-            && let Some(names) = self.dictionary(leaf).await?
-        {
-            let texts = (0..names.len() as u64).map(|number| names.get(number));
-            return Ok(texts
-                .map(|text| String::from_utf8_lossy(text).into())
-                .collect());
-        }
-        let traces = 0..self.layout.shape.traces();
-        let missing = self.attributes.get(at).map(|level| level.missing(&traces));
-        let rows = self.source.rows.clone();
-        (self.source)
-            .fetch(&missing.unwrap_or_default(), rows)
-            .await?;
-        self.load_members(level).await?;
-        let extent = self.extent(level, &traces);
-        match self.attributes.get_mut(at) {
-            Some(attributes) => {
-                let keys = attributes.told_keys(&mut self.source, &extent).await?;
-                self.source.settle();
-                Ok(keys)
-            }
-            None => Ok(Vec::new()),
-        }
-    }
-
-    /// Named leaves that have a value in the row group: name and leaf.
-    async fn named_with_values(
-        &mut self,
-        level: Level,
-    ) -> Result<Vec<Box<str>>, LoadError<R::Error>> {
-        let Some(scope) = scope_of(level) else {
-            return Ok(Vec::new());
-        };
-        let block = self.source.block.clone();
-        let named: Vec<_> = block.named_attributes(scope).collect();
-        let leaves: Vec<usize> = named.iter().map(|(_, leaf)| *leaf).collect();
-        let dictionaries = self.source.dictionaries(&leaves).await?;
-        let without =
-            |((_, leaf), found): (&(_, usize), &Option<_>)| found.is_none().then_some(*leaf);
-        let unknown: Vec<usize> = named
-            .iter()
-            .zip(&dictionaries)
-            .filter_map(without)
-            .collect();
-        let rows = self.source.rows.clone();
-        self.source.fetch(&unknown, rows.clone()).await?;
-        let mut names = Vec::new();
-        for ((name, leaf), dictionary) in named.into_iter().zip(dictionaries) {
-            let has_value = match dictionary {
-                Some(dictionary) => {
-                    let strings = Strings::of_dictionary(dictionary);
-                    let is_service = is_service_name(&block, leaf);
-                    (0..strings.len() as u64)
-                        .any(|number| !is_service || !strings.get(number).is_empty())
-                }
-                None => {
-                    let data = self.source.read(leaf, rows.clone(), Wanted::VALUES).await?;
-                    self.source.settle();
-                    !data.page.values.is_empty()
-                }
-            };
-            if has_value {
-                names.push(name.into());
-            }
-        }
-        Ok(names)
-    }
 }
 
 impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
@@ -626,7 +305,13 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
             let leaf = self.leaf_for_errors(column);
             let mark = self.source.mark();
             self.look_at(column, &plan, &traces);
-            let cells = self.make(plan, &extent).await?;
+            let mut cells = self.make(plan, &extent).await?;
+            if is_whole
+                && self.parts.is_kept()
+                && cells.strings.dictionary_bytes() > SHARED_DICTIONARY_BYTES
+            {
+                cells = with_own_strings(cells, &self.source.pause).await;
+            }
             let bytes = cells.memory_bytes() + cells.strings.memory_bytes();
             self.source.hold(leaf, bytes)?;
             self.source.settle();
@@ -661,7 +346,9 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         }
         let mark = self.source.mark();
         let texts = self.read_strings_of(column).await?;
-        self.share(name, Shared::Texts(texts.clone()), mark);
+        if texts.as_ref().map_or(0, Strings::dictionary_bytes) <= SHARED_DICTIONARY_BYTES {
+            self.share(name, Shared::Texts(texts.clone()), mark);
+        }
         Ok(texts)
     }
 
@@ -736,19 +423,29 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         Ok(stats.map(|stats| stats.of_trace(trace)).unwrap_or_default())
     }
 
-    async fn load_table(&mut self, level: Level) -> Result<(), Self::Error> {
+    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), Self::Error> {
         let Some(at) = level_index(level) else {
             return Ok(());
         };
         if self.tables.get(at).is_some_and(Option::is_some) {
             return Ok(());
         }
-        let traces = 0..self.layout.shape.traces();
-        let attributes = self.attributes.get(at);
-        let mut leaves = attributes.map_or_else(Vec::new, |level| level.missing(&traces));
-        leaves.extend(self.member_leaf(level));
-        self.source.fetch(&leaves, self.source.rows.clone()).await?;
         self.load_members(level).await?;
+        let leaves = self.attributes[at].leaves;
+        if let Some(Shared::Table(table)) = self.take(&PartName::Table(level)) {
+            self.source.share(leaves.key, table.memory_bytes())?;
+            self.tables[at] = Some(table);
+            return Ok(());
+        }
+        let (traces, mark) = (self.widened(self.traces(keep)), self.source.mark());
+        // Keys that are decoded for more traces are used, so the values beside them are needed too.
+        let traces = self.attributes[at].covering(traces);
+        let rows = self.rows(&traces);
+        self.source
+            .look_at(&leaves.all().map(|leaf| (leaf, rows.clone())));
+        self.source
+            .fetch(&self.attributes[at].missing(&traces), rows)
+            .await?;
         let extent = self.extent(level, &traces);
         let block = self.source.block.clone();
         let scope = scope_of(level).into_iter();
@@ -757,16 +454,25 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
             .map(|(name, _)| name)
             .collect();
         let is_named = |key: &[u8]| named.iter().any(|name| name.as_bytes() == key);
-        let places = (self.attributes.get_mut(at), self.tables.get_mut(at));
-        if let (Some(attributes), Some(place)) = places {
-            *place = Some(table::load(&mut self.source, attributes, &extent, is_named).await?);
-            self.source.settle();
+        let table = Arc::new(
+            table::load(
+                &mut self.source,
+                &mut self.attributes[at],
+                &extent,
+                is_named,
+            )
+            .await?,
+        );
+        self.source.settle();
+        if traces == (0..self.layout.shape.traces()) {
+            self.share(PartName::Table(level), Shared::Table(table.clone()), mark);
         }
+        self.tables[at] = Some(table);
         Ok(())
     }
 
     fn table(&self, level: Level) -> Option<&AttributeTable> {
-        self.tables.get(level_index(level)?)?.as_ref()
+        self.tables.get(level_index(level)?)?.as_deref()
     }
 
     async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, Self::Error> {

@@ -1,0 +1,83 @@
+//! Which spans a block has of some traces.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use vivace_block::BlockMeta;
+use vivace_columns::{Bitmap, Chunk, Column, in_both, known_kind};
+use vivace_model::TraceId;
+use vivace_protocol::internal::Cost;
+use vivace_traceql::Intrinsic;
+
+use super::found::FoundMemory;
+use super::walk::{VisitError, Visitor};
+use crate::error::Error;
+use crate::lookup::Querier;
+
+/// Trace, id and kind: what copies of a span have in common.
+type Span = (TraceId, [u8; 8], i32);
+
+impl Querier {
+    /// `traces` ascending.
+    pub(super) async fn span_ids(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        traces: &[TraceId],
+    ) -> Result<Vec<Span>, Error> {
+        let mut listing = Listing {
+            traces,
+            spans: Vec::new(),
+            memory: FoundMemory::default(),
+        };
+        self.walk_block(tenant, meta, (0, 1), &mut listing, &mut Cost::default())
+            .await?;
+        Ok(listing.spans)
+    }
+}
+
+struct Listing<'t> {
+    traces: &'t [TraceId],
+    spans: Vec<Span>,
+    memory: FoundMemory,
+}
+
+impl Visitor for Listing<'_> {
+    fn only(&self) -> Option<&[TraceId]> {
+        Some(self.traces)
+    }
+
+    async fn visit<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        chunk.load_trace_ids().await.map_err(VisitError::load)?;
+        let found: Vec<_> = in_both(chunk.trace_ids().unwrap_or_default(), self.traces).collect();
+        if found.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let mut keep = Bitmap::empty(chunk.shape().traces());
+        found.iter().for_each(|(trace, _)| keep.insert(*trace));
+        let columns = [Intrinsic::SpanId, Intrinsic::Kind].map(Column::Intrinsic);
+        chunk
+            .load(&columns, Some(&keep))
+            .await
+            .map_err(VisitError::load)?;
+        if let [Some(ids), Some(kinds)] = columns.map(|column| chunk.cells(&column)) {
+            for (trace, wanted) in found {
+                let (spans, trace) = (chunk.shape().spans_of(trace), self.traces[wanted as usize]);
+                self.memory
+                    .grows(spans.len() * size_of::<Span>())
+                    .map_err(VisitError::Other)?;
+                self.spans.extend(spans.map(|span| {
+                    (
+                        trace,
+                        ids.bits_of(span).to_be_bytes(),
+                        known_kind(kinds.bits_of(span) as i32),
+                    )
+                }));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
