@@ -17,7 +17,8 @@ use crate::convert::{self, Ids};
 use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::metrics::Op;
-use crate::params::{RawMetrics, RawSearch, RawTags, TagsPlan, What};
+use crate::pages::Paged;
+use crate::params::{Page, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What};
 use crate::query::Question;
 use crate::run::{Found, Progress};
 use crate::{answer, query};
@@ -100,19 +101,24 @@ impl Api {
             let raw = RawSearch::from_pairs(pairs)?;
             let plan = self.plan_search(tenants, raw)?;
             let running = self.metrics.begin(&joined, Op::Search);
-            let run = self.anew(async || {
-                let mut run = self.search(tenants, &plan).await?;
-                run.advance(None).await?;
-                Ok(run)
-            });
-            let run = run.await?;
-            let progress = run.progress();
-            let charge = run.charge_answer()?;
-            let message = SearchResponse {
-                traces: self.traces(tenants, &run.answer(), plan.legacy).await,
-                metrics: Some(convert::search_metrics(&progress)),
+            let Paged {
+                traces,
+                next,
+                progress,
+                charge,
+            } = match plan.page {
+                Some(Page { after }) => {
+                    let page = self.anew(async || self.page(tenants, &plan, after).await);
+                    page.await?
+                }
+                None => self.any_page(tenants, &plan).await?,
             };
-            drop(run);
+            let message = SearchResponse {
+                traces: self.traces(tenants, &traces, plan.legacy).await,
+                metrics: Some(convert::search_metrics(&progress)),
+                next_cursor: next.map_or_else(String::new, |next| next.to_string()),
+            };
+            drop(traces);
             let json = async |message: &SearchResponse| json::search(message, breathe).await;
             let response = answer::charged(&message, json, form, charge).await;
             let objective = self.queries()?.config.search.objective;
@@ -120,6 +126,22 @@ impl Api {
             Ok((response, progress))
         };
         lines.end(self.in_time(work).await)
+    }
+
+    /// A search without an order, as a page that is the last.
+    async fn any_page(&self, tenants: &[String], plan: &SearchPlan) -> Result<Paged, QueryError> {
+        let run = self.anew(async || {
+            let mut run = self.search(tenants, plan).await?;
+            run.advance(None).await?;
+            Ok(run)
+        });
+        let run = run.await?;
+        Ok(Paged {
+            charge: run.charge_answer()?,
+            traces: run.answer(),
+            next: None,
+            progress: run.progress(),
+        })
     }
 
     /// Traces as messages, with ids as their tenants want them.

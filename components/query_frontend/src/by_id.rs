@@ -20,6 +20,10 @@ use crate::query::Question;
 use crate::source::SourceError;
 use crate::trace_filter::{self, SpanIds};
 
+/// Of a trace that has more spans than those that are stored.
+const CUT: &str =
+    "Trace exceeded max_bytes_per_trace when it was received, later spans of it were not stored";
+
 impl Api {
     pub(crate) async fn trace_by_id(
         &self,
@@ -75,7 +79,14 @@ impl Api {
                 backend_bytes: found.read_bytes,
                 ..TraceByIdMetrics::default()
             };
+            let is_cut = !found.combined.is_empty()
+                && tenants
+                    .iter()
+                    .any(|tenant| self.deps.traces.is_cut(tenant, params.trace_id));
             let mut whole = found.combined.into_response(metrics);
+            if is_cut {
+                trace_filter::add_reason(&mut whole, CUT);
+            }
             if let Some(Filtered { matching, sent }) = found.filtered
                 && let Some(filter) = &params.filter
             {
@@ -104,7 +115,7 @@ impl Api {
         })
     }
 
-    async fn find(
+    pub(crate) async fn find(
         &self,
         tenants: &[String],
         params: &TraceByIdParams,
@@ -167,10 +178,10 @@ struct Filtered {
     sent: SpanIds,
 }
 
-struct Found {
-    combined: Combined,
+pub(crate) struct Found {
+    pub combined: Combined,
     filtered: Option<Filtered>,
-    inspected_bytes: u64,
+    pub inspected_bytes: u64,
     reads: u64,
     read_bytes: u64,
 }

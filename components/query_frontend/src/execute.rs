@@ -94,15 +94,9 @@ impl Api {
         tenants: &[String],
         plan: &SearchPlan,
     ) -> Result<SearchRun, QueryError> {
-        let queries = self.queries()?;
         let spec = Rc::new(plan.spec.clone());
-        let mut jobs = Vec::new();
-        for tenant in tenants.iter().filter(|_| !plan.empty) {
-            jobs.push(queries.source.search(tenant, Rc::clone(&spec)).await?);
-        }
-        let concurrent = queries.config.search.concurrent_jobs;
-        let runner = self.runner(tenants, Op::Search, jobs, (concurrent, true))?;
-        let source = Rc::clone(&queries.source);
+        let runner = self.search_jobs(tenants, &spec, plan.empty).await?;
+        let source = Rc::clone(&self.queries()?.source);
         Ok(SearchRun::new(source, tenants.to_vec(), spec, runner))
     }
 
@@ -214,7 +208,7 @@ impl Api {
     }
 
     /// The jobs of all tenants as one query, under the name that they have together.
-    fn runner<T: 'static>(
+    pub(crate) fn runner<T: 'static>(
         &self,
         tenants: &[String],
         op: Op,

@@ -47,6 +47,22 @@ pub const SPARE_TRACES: usize = 2;
 /// And that many more before any are dropped, so that dropping is rare.
 pub const SPARE_TRACES_MORE: usize = 1024;
 
+/// Most bytes of a request to compare two traces.
+pub const DIFF_REQUEST_BYTES: usize = 16 * 1024;
+/// Changes that are listed between two traces, and steps of the paths to them; all are counted.
+pub const CHANGES_LISTED: usize = 50_000;
+pub const PATH_STEPS_LISTED: usize = 500_000;
+/// Largest patch that comes with a summary.
+pub const PATCH_BYTES: usize = 64 * 1024;
+/// Spans of traces that are compared between two pauses.
+pub const SPANS_PER_BREATH: usize = 512;
+
+/// Parts of traces that a job gives for a page in order, beside twice its traces: whole traces may stand later than the parts that they are
+/// found by. Each further round asks for that many times more, up to the last one.
+pub const PARTS_MORE: usize = 32;
+pub const PARTS_GROW: usize = 4;
+pub const PARTS_MOST: usize = 4096;
+
 /// Traces completed in one go.
 pub const COMPLETE_AT_ONCE: usize = 1024;
 

@@ -2,14 +2,17 @@
 
 use std::rc::Rc;
 
-use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use http::{Method, StatusCode};
 use vivace_shards::Class;
 use vivace_shards::grpc;
 use vivace_shards::http::response;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError};
+use vivace_shards::memory::Kind;
 
 use crate::api::{Api, Deps};
 use crate::execute::TagsOf;
+use crate::limits::DIFF_REQUEST_BYTES;
 use crate::query::Question;
 use crate::stream;
 
@@ -39,6 +42,7 @@ impl Frontend {
                 async |_| response::text(StatusCode::OK, "echo\n"),
             )?,
         ];
+        routes.push(self.diff()?);
         if self.0.deps.queries.is_some() {
             routes.push(self.route("/api/search", async |api, request, tenants| {
                 api.answer_search(request, tenants).await
@@ -72,6 +76,29 @@ impl Frontend {
         self.route(path, async move |api, request, tenants| {
             api.trace_by_id(request, tenants, v2).await
         })
+    }
+
+    /// The body is read before anything looks for a form in it.
+    fn diff(&self) -> Result<Route, TemplateError> {
+        let api = Rc::clone(&self.0);
+        let path = format!("{}/api/v2/traces/diff", self.prefix());
+        let route = Route::new(
+            Methods::Any,
+            &path,
+            async move |mut request: RequestContext| {
+                if request.method != Method::POST {
+                    return response::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+                }
+                let body = request.body.collect_as(DIFF_REQUEST_BYTES, Kind::Query);
+                let body = body.await.map_err(|error| error.to_string());
+                request.headers.remove(CONTENT_TYPE);
+                api.query(request, async |_, tenants| {
+                    api.compare(&body, tenants).await
+                })
+                .await
+            },
+        )?;
+        Ok(route.class(Class::Query).vary())
     }
 
     fn tags(&self, path: &str, of: TagsOf) -> Result<Route, TemplateError> {

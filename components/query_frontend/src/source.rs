@@ -63,6 +63,11 @@ pub trait TraceSource {
         tenant: &'a str,
         lookup: &'a BlockLookup,
     ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>>;
+
+    /// Whether it is known that spans of the trace were left out when they came.
+    fn is_cut(&self, _tenant: &str, _trace_id: TraceId) -> bool {
+        false
+    }
 }
 
 /// A request whose tenant can't be told.

@@ -48,11 +48,16 @@ pub fn apply(
     trace
         .resource_spans
         .retain(|resource| !resource.scope_spans.is_empty());
+    add_reason(answer, FILTERED);
+}
+
+/// Says of an answer that it is not the whole trace, and why.
+pub fn add_reason(answer: &mut TraceByIdResponse, why: &str) {
     answer.status = PartialStatus::Partial as i32;
     if !answer.message.is_empty() {
         answer.message.push_str("; ");
     }
-    answer.message.push_str(FILTERED);
+    answer.message.push_str(why);
 }
 
 fn spans(trace: &Trace) -> impl Iterator<Item = &Span> {

@@ -322,3 +322,43 @@ fn a_trace_is_filtered() {
         );
     });
 }
+
+#[test]
+fn two_traces_are_compared() {
+    simulate(async || {
+        let world = World::start(config());
+        let (now, path) = (unix_nanos(), "/api/v2/traces/diff");
+        let both = r#"{"base":{"traceId":"1"},"compare":{"traceId":"2"}}"#;
+        let answer = world.post("a", path, both).await;
+        assert_eq!((answer.status, answer.text()), (404, "Not Found"));
+        let batch = batch(&[(now, "shop")]).unwrap();
+        *world.script.0.fragments.borrow_mut() = vec![Fragment { batch, rows: 0..1 }];
+        let patch = world.post("a", path, both).await.json();
+        assert_eq!(patch["version"], "trace-patch-v0");
+        assert_eq!(patch["stats"]["matchedSpans"], 1);
+        assert_eq!(world.get("a", path).await.status, 405);
+        for (body, why) in [
+            (
+                "{",
+                "invalid trace diff request body: EOF while parsing an object at line 1 column 1",
+            ),
+            ("{}", "base.traceId is required"),
+            (r#"{"base":{"traceId":"1"}}"#, "compare.traceId is required"),
+            (
+                r#"{"base":{"traceId":"x"}}"#,
+                "invalid base.traceId: trace IDs can only contain hex characters: invalid character 'x' at position 1",
+            ),
+            (
+                r#"{"base":{"traceId":"1","start":5,"end":2}}"#,
+                "base.start must be before base.end. received start=5 end=2",
+            ),
+            (
+                r#"{"base":{"traceId":"1"},"compare":{"traceId":"2"},"format":"x"}"#,
+                "invalid format \"x\": must be one of trace-patch-v0, trace-summary-v0-native, trace-summary-v0-composed",
+            ),
+        ] {
+            let answer = world.post("a", path, body).await;
+            assert_eq!((answer.status, answer.text()), (400, why));
+        }
+    });
+}

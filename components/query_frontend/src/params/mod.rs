@@ -1,5 +1,6 @@
 //! Parameters of the endpoints and the texts of their refusals (http-api.md §4, §6-8).
 
+mod cursor;
 mod logfmt;
 mod metrics;
 mod moment;
@@ -13,8 +14,9 @@ mod trace;
 
 use thiserror::Error;
 
+pub use cursor::Cursor;
 pub use metrics::{BadMetrics, MetricsCall, RawMetrics, plan_metrics};
-pub use search::{RawSearch, SearchPlan, is_constant_false, plan_search};
+pub use search::{Page, RawSearch, SearchPlan, is_constant_false, plan_search};
 pub use tags::{Extent, RawTags, TagsPlan, What, plan_names, plan_values};
 pub use time::{Asked, Bounds};
 pub use trace::{Mode, TraceByIdParams, TraceFilter, parse_trace_by_id};

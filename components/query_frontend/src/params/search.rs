@@ -1,11 +1,12 @@
 //! Searches (http-api.md §6).
 
-use vivace_engine::AnswerOptions;
+use vivace_engine::{AnswerOptions, Order, Place};
 use vivace_protocol::internal::SearchQuestion;
 use vivace_traceql::{Body, MetricsExpr, Query, parse, validate};
 
+use super::cursor::{self, Cursor};
 use super::numbers::{go_duration, uint_param};
-use super::time::{Asked, Bounds, complete, out_of_order};
+use super::time::{Asked, Bounds, complete, out_of_order, resumed};
 use super::{BadParameter, Pairs, logfmt, value};
 use crate::config::SearchConfig;
 use crate::jobs::{Remembered, SearchSpec};
@@ -22,6 +23,10 @@ pub struct RawSearch {
     pub limit: Option<u32>,
     pub spans_per_set: Option<u32>,
     pub time: Asked,
+    /// The newest or the slowest traces, in pages.
+    pub order: Option<Order>,
+    /// Where the page before ended. It has the range as well.
+    pub cursor: Option<Cursor>,
 }
 
 /// A search that can run.
@@ -34,6 +39,15 @@ pub struct SearchPlan {
     pub math: bool,
     /// Nothing can match, so nothing is read.
     pub empty: bool,
+    /// Traces are wanted in the order of the options, page by page.
+    pub page: Option<Page>,
+}
+
+/// A page of an ordered search.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    /// The last trace of the page before.
+    pub after: Option<Place>,
 }
 
 impl RawSearch {
@@ -67,6 +81,15 @@ impl RawSearch {
             ));
         }
         search.limit = limit;
+        search.order = value(query, "order").map(order_param).transpose()?;
+        search.cursor = value(query, "cursor").map(str::parse).transpose()?;
+        if let (Some(order), Some(cursor)) = (search.order, search.cursor)
+            && order != cursor.order
+        {
+            return Err(BadParameter(
+                "invalid cursor: it belongs to another order".into(),
+            ));
+        }
         search.time = Asked::from_pairs(query, |name, why| {
             BadParameter(format!("invalid {name}: {why}"))
         })?;
@@ -96,6 +119,14 @@ impl RawSearch {
             ..Self::default()
         })
     }
+}
+
+fn order_param(text: &str) -> Result<Order, BadParameter> {
+    cursor::order(text).ok_or_else(|| {
+        BadParameter(format!(
+            "invalid order: must be newest or slowest, not {text:?}"
+        ))
+    })
 }
 
 /// A bound of a duration in nanoseconds; 0 when it is not given.
@@ -147,7 +178,10 @@ pub fn plan_search(
             "spans per span set exceeds {max_spans}. received {spans_per_set}"
         )));
     }
-    let window = complete(raw.time, bounds)?;
+    let window = match raw.cursor {
+        Some(Cursor { start, end, .. }) => resumed(start, end, bounds)?,
+        None => complete(raw.time, bounds)?,
+    };
     let (text, what) = if legacy {
         let query = legacy::query(&raw.tags, raw.min_duration, raw.max_duration);
         (query.to_string(), "tags")
@@ -156,11 +190,18 @@ pub fn plan_search(
         (raw.query, "TraceQL query")
     };
     let query = checked(&text).map_err(|why| BadParameter(format!("invalid {what}: {why}")))?;
-    let most_recent = query.typed_hints(false).most_recent();
+    let asked = raw.cursor.map(|cursor| cursor.order).or(raw.order);
+    let hinted = match query.typed_hints(false).most_recent() {
+        true => Order::Newest,
+        false => Order::Any,
+    };
     Ok(SearchPlan {
         legacy,
         math: query.search_pipeline().is_none(),
         empty: is_constant_false(&query),
+        page: asked.map(|_| Page {
+            after: raw.cursor.map(|cursor| cursor.after),
+        }),
         spec: SearchSpec {
             question: SearchQuestion {
                 query: text.into(),
@@ -168,7 +209,8 @@ pub fn plan_search(
                 options: AnswerOptions {
                     spans_per_set,
                     limit,
-                    most_recent,
+                    order: asked.unwrap_or(hinted),
+                    from: raw.cursor.map(|cursor| cursor.from),
                 },
             },
             remembered: Remembered::default(),

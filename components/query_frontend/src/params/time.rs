@@ -167,12 +167,7 @@ pub(super) fn complete(asked: Asked, bounds: Bounds) -> Result<Window, BadParame
         }
     };
     if bounds.is_too_long(start, end) {
-        return Err(BadParameter(format!(
-            "range specified by start and end exceeds {}. received start={} end={}",
-            duration(bounds.max_range),
-            start / SECOND,
-            end / SECOND
-        )));
+        return Err(too_long(start, end, bounds));
     }
     // A whole second is meant with all that is in it: `date +%s` is behind what was sent a moment before.
     let end = match end % SECOND {
@@ -185,6 +180,27 @@ pub(super) fn complete(asked: Asked, bounds: Bounds) -> Result<Window, BadParame
             false => start,
         },
         end: end.min(newest),
+    })
+}
+
+fn too_long(start: u64, end: u64, bounds: Bounds) -> BadParameter {
+    BadParameter(format!(
+        "range specified by start and end exceeds {}. received start={} end={}",
+        duration(bounds.max_range),
+        start / SECOND,
+        end / SECOND
+    ))
+}
+
+/// The range that an earlier page has completed. What was short enough then still is.
+pub(super) fn resumed(start: u64, end: u64, bounds: Bounds) -> Result<Window, BadParameter> {
+    let longest = bounds.max_range.saturating_add(RANGE_SLACK + SECOND);
+    if bounds.max_range > 0 && end.saturating_sub(start) > longest {
+        return Err(too_long(start, end, bounds));
+    }
+    Ok(Window {
+        start,
+        end: end.min(bounds.newest()),
     })
 }
 

@@ -19,6 +19,7 @@ struct Part {
 struct Entry {
     /// Counts up in the order of finding.
     number: u64,
+    /// In the order of the tenants: who was quicker must not decide what is told of the trace.
     parts: Vec<Part>,
 }
 
@@ -70,11 +71,15 @@ impl Held {
                 // Complete means that everything is in it already.
                 Some(part) if part.complete => {}
                 Some(part) => merge(&mut part.result, result),
-                None => entry.parts.push(Part {
-                    tenant,
-                    result,
-                    complete: false,
-                }),
+                None => {
+                    let at = entry.parts.partition_point(|part| part.tenant < tenant);
+                    let part = Part {
+                        tenant,
+                        result,
+                        complete: false,
+                    };
+                    entry.parts.insert(at, part);
+                }
             }
         }
         self.drop_spare();
@@ -230,7 +235,7 @@ impl Held {
 }
 
 /// Two views of one trace (traceql.md §6.4).
-fn merge(into: &mut TraceResult, other: TraceResult) {
+pub(super) fn merge(into: &mut TraceResult, other: TraceResult) {
     if into.root_service.is_empty() {
         into.root_service = other.root_service;
     }

@@ -89,7 +89,7 @@ impl MetricsRun {
 }
 
 /// What a query finds does not fit into the shard's memory.
-pub(super) fn no_memory(over: OverBudget) -> QueryError {
+pub fn no_memory(over: OverBudget) -> QueryError {
     let text = format!("not enough memory for what the query finds: {over}");
     QueryError::Source(SourceError::Busy(text))
 }

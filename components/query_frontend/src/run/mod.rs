@@ -2,6 +2,7 @@
 
 mod held;
 mod metrics;
+mod page;
 mod queue;
 mod runner;
 mod search;
@@ -9,7 +10,8 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
-pub use metrics::MetricsRun;
+pub use metrics::{MetricsRun, no_memory};
+pub use page::Page;
 pub use queue::{Queue, QueueFull};
 pub use runner::{Progress, Rules, Runner};
 pub use search::{Found, SearchRun};

@@ -29,6 +29,20 @@ pub struct Progress {
     pub cost: Cost,
 }
 
+impl Progress {
+    /// With what another round has done. The blocks are the same.
+    pub fn and(self, next: Self) -> Self {
+        let mut cost = self.cost;
+        cost.add(next.cost);
+        Self {
+            total_jobs: self.total_jobs.saturating_add(next.total_jobs),
+            completed_jobs: self.completed_jobs.saturating_add(next.completed_jobs),
+            cost,
+            ..next
+        }
+    }
+}
+
 /// How jobs are run.
 #[derive(Clone)]
 pub struct Rules {
@@ -189,8 +203,7 @@ impl<T: 'static> Runner<T> {
         Ok((done.tenant, found))
     }
 
-    /// The one place where a job begins. A cache of what jobs found would be asked here, before the work is started, and would be
-    /// given the result in `tries`; it needs a key in `Job` that names the data and the query.
+    /// The one place where a job begins.
     fn begin(&mut self, job: Waiting<T>, permit: Permit) {
         let left = self.waiting.len().min(self.rules.concurrent);
         self.place.outstanding(left);

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use vivace_engine::TraceResult;
+use vivace_engine::{Order, TraceResult};
 use vivace_model::TraceId;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 use vivace_shards::time::{Instant, timeout};
@@ -39,7 +39,7 @@ impl SearchRun {
         runner: Runner<Vec<TraceResult>>,
     ) -> Self {
         let options = spec.question.options;
-        let held = Held::new(options.limit, options.most_recent);
+        let held = Held::new(options.limit, options.order == Order::Newest);
         Self {
             source,
             tenants,

@@ -182,9 +182,14 @@ fn two_tenants_parts_of_a_trace_are_one() {
         ..trace(1, 7)
     };
     let mut held = Held::new(5, false);
-    held.add(0, vec![one]);
-    held.add(1, vec![other]);
+    held.add(1, vec![other.clone()]);
+    held.add(0, vec![one.clone()]);
     let (tenant, merged) = held.get(&id(1)).unwrap();
+    // Whoever answers first.
+    let mut in_order = Held::new(5, false);
+    in_order.add(0, vec![one]);
+    in_order.add(1, vec![other]);
+    assert_eq!(in_order.get(&id(1)), Some((tenant, merged.clone())));
     assert_eq!((tenant, &*merged.root_name), (0, "root"));
     assert_eq!((merged.start_unix_nano, merged.duration_nano), (7, 70));
     assert_eq!(merged.services, [stats(3, 2)]);

@@ -114,6 +114,7 @@ fn search(request: SearchRequest) -> RawSearch {
         limit: Some(request.limit),
         spans_per_set: (request.spans_per_span_set > 0).then_some(request.spans_per_span_set),
         time: Asked::of_numbers(request.start.into(), request.end.into()),
+        ..RawSearch::default()
     }
 }
 

@@ -92,6 +92,7 @@ impl Api {
             wire(&SearchResponse {
                 traces,
                 metrics: Some(metrics.clone()),
+                next_cursor: String::new(),
             })
         });
         messages.collect()

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
+use http::request::Builder;
 use http::{HeaderMap, Request, StatusCode};
 use vivace_columns::ServiceStats;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
@@ -412,10 +413,22 @@ impl World {
 
     pub fn start_with(config: QueryConfig, api_timeout: Duration) -> Self {
         let script = Script::default();
-        let address: SocketAddr = ADDRESS.parse().unwrap();
-        let listener = TcpListener::bind(address, ListenOptions::default()).unwrap();
         let mut deps = deps(&script, config);
         deps.api_timeout = api_timeout;
+        Self::serve(script, deps)
+    }
+
+    /// Over another source of queries.
+    pub fn start_over(config: QueryConfig, source: Rc<dyn QuerySource>) -> Self {
+        let script = Script::default();
+        let mut deps = deps(&script, config.clone());
+        deps.queries = Some(Queries { source, config });
+        Self::serve(script, deps)
+    }
+
+    fn serve(script: Script, deps: Deps) -> Self {
+        let address: SocketAddr = ADDRESS.parse().unwrap();
+        let listener = TcpListener::bind(address, ListenOptions::default()).unwrap();
         let frontend = Frontend::new(deps);
         let mut router = Router::new();
         for route in frontend.routes().unwrap() {
@@ -431,15 +444,24 @@ impl World {
     }
 
     pub async fn get_with(&self, tenant: &str, target: &str, accept: &str) -> Answer {
+        let request = Request::get(target).header("accept", accept);
+        self.send(tenant, request, "").await
+    }
+
+    /// As curl does it.
+    pub async fn post(&self, tenant: &str, target: &str, body: &str) -> Answer {
+        let kind = "application/x-www-form-urlencoded";
+        let request = Request::post(target).header("content-type", kind);
+        self.send(tenant, request, body).await
+    }
+
+    async fn send(&self, tenant: &str, mut request: Builder, body: &str) -> Answer {
         let client = Client::connect(self.address, Version::Http1).await.unwrap();
-        let mut request = Request::get(target).header("accept", accept);
         if !tenant.is_empty() {
             request = request.header("x-scope-orgid", tenant);
         }
-        let answer = client
-            .send(request.body(Bytes::new()).unwrap())
-            .await
-            .unwrap();
+        let body = Bytes::copy_from_slice(body.as_bytes());
+        let answer = client.send(request.body(body).unwrap()).await.unwrap();
         let header = answer.headers().get("content-type");
         Answer {
             status: answer.status().as_u16(),
@@ -497,13 +519,16 @@ impl Answer {
 
     /// The numbers of the traces of a search, in order.
     pub fn numbers(&self) -> Vec<u64> {
-        let json = self.json();
-        let traces = json["traces"].as_array().unwrap();
-        let ids = traces
-            .iter()
-            .map(|trace| trace["traceID"].as_str().unwrap());
-        ids.map(|id| u64::from_str_radix(id, 16).unwrap()).collect()
+        numbers(&self.json())
     }
+}
+
+pub fn numbers(answer: &serde_json::Value) -> Vec<u64> {
+    let traces = answer["traces"].as_array().unwrap();
+    let ids = traces
+        .iter()
+        .map(|trace| trace["traceID"].as_str().unwrap());
+    ids.map(|id| u64::from_str_radix(id, 16).unwrap()).collect()
 }
 
 /// Runs a test in a simulated world.

@@ -1,5 +1,8 @@
 //! Searches.
 
+use vivace_engine::{Order, Place};
+use vivace_model::TraceId;
+
 use super::*;
 
 #[test]
@@ -114,7 +117,11 @@ fn seconds(question: &SearchQuestion) -> (u64, u64) {
 
 fn options(question: &SearchQuestion) -> (u32, u32, bool) {
     let options = question.options;
-    (options.limit, options.spans_per_set, options.most_recent)
+    (
+        options.limit,
+        options.spans_per_set,
+        options.order == Order::Newest,
+    )
 }
 
 #[test]
@@ -327,4 +334,50 @@ fn logfmt_is_read() {
     }
     let many: String = (0..100).map(|number| format!("k{number}=v ")).collect();
     assert_eq!(read(&many), Err("invalid tags: more than 64 tags".into()));
+}
+
+#[test]
+fn a_page_continues_in_the_range_of_the_first_one() {
+    let plan = search("q={} with(most_recent=true)&order=slowest").unwrap();
+    assert_eq!(plan.page, Some(Page { after: None }));
+    assert_eq!(plan.spec.question.options.order, Order::Slowest);
+    assert_eq!(search("q={}").unwrap().page, None);
+    let place = |nanos| Place {
+        nanos,
+        trace: TraceId([1; 16]),
+    };
+    let start = NOW * SECOND - bounds().max_range;
+    let cursor = Cursor {
+        order: Order::Newest,
+        start,
+        end: (NOW - 30) * SECOND,
+        after: place(7),
+        from: place(8),
+    };
+    let text = format!("q={{}}&start=5&end=6&cursor={cursor}");
+    let plan = search(&text).unwrap();
+    let question = plan.spec.question;
+    assert_eq!(question.window, start..=cursor.end);
+    assert_eq!(question.options.from, Some(place(8)));
+    let after = Some(place(7));
+    assert_eq!(plan.page, Some(Page { after }));
+    for (text, why) in [
+        (
+            "q={}&order=oldest",
+            "invalid order: must be newest or slowest, not \"oldest\"",
+        ),
+        (
+            "q={}&cursor=3",
+            "invalid cursor: give back the nextCursor of a page as it is",
+        ),
+        (
+            &format!("q={{}}&order=slowest&cursor={cursor}"),
+            "invalid cursor: it belongs to another order",
+        ),
+    ] {
+        assert_eq!(refused_search(text), why);
+    }
+    let long = Cursor { start: 0, ..cursor };
+    let refused = refused_search(&format!("q={{}}&cursor={long}"));
+    assert!(refused.starts_with("range specified by start and end exceeds 168h"));
 }

@@ -1,0 +1,123 @@
+//! Searches for the newest or the slowest traces, page by page.
+
+use std::rc::Rc;
+
+use vivace_engine::{Place, TraceResult};
+use vivace_model::TraceId;
+use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+
+use crate::api::Api;
+use crate::error::QueryError;
+use crate::jobs::{Remembered, SearchSpec};
+use crate::limits::ANSWER_FACTOR;
+use crate::metrics::Op;
+use crate::params::{Cursor, SearchPlan};
+use crate::run::{Found, Page, Progress, Runner, no_memory};
+
+/// A page that is ready.
+pub struct Paged {
+    pub traces: Vec<Found>,
+    /// Where the next one begins; None: this is the last.
+    pub next: Option<Cursor>,
+    pub progress: Progress,
+    /// What the answer needs until it is sent.
+    pub charge: Charge,
+}
+
+impl Api {
+    /// The next traces of an order.
+    pub(crate) async fn page(
+        &self,
+        tenants: &[String],
+        plan: &SearchPlan,
+        after: Option<Place>,
+    ) -> Result<Paged, QueryError> {
+        let question = &plan.spec.question;
+        let mut page = Page::new(question.options, after);
+        let mut memory = charge(0, Kind::Query);
+        let (mut from, mut progress) = (question.options.from, Progress::default());
+        let is_left = loop {
+            let mut spec = SearchSpec {
+                question: question.clone(),
+                remembered: Remembered::default(),
+            };
+            spec.question.options.limit = page.most_parts();
+            spec.question.options.from = from;
+            let spec = Rc::new(spec);
+            let mut runner = self.search_jobs(tenants, &spec, plan.empty).await?;
+            let round = self.round(tenants, &spec, &mut runner, &mut page, &mut memory);
+            round.await?;
+            progress = progress.and(runner.progress());
+            match page.next_round() {
+                Some(next) => from = Some(next),
+                None => break runner.newest_left().is_some(),
+            }
+        };
+        let next = page.next_page(is_left).map(|(after, from)| Cursor {
+            order: question.options.order,
+            start: *question.window.start(),
+            end: *question.window.end(),
+            after,
+            from,
+        });
+        let bytes = (page.memory_bytes() as u64).saturating_mul(ANSWER_FACTOR);
+        Ok(Paged {
+            charge: try_charge(bytes, Kind::Query).map_err(no_memory)?,
+            traces: page.answer(),
+            next,
+            progress,
+        })
+    }
+
+    /// Runs jobs, and evaluates traces whole, until the jobs that are left can't change the page.
+    async fn round(
+        &self,
+        tenants: &[String],
+        spec: &Rc<SearchSpec>,
+        runner: &mut Runner<Vec<TraceResult>>,
+        page: &mut Page,
+        memory: &mut Charge,
+    ) -> Result<(), QueryError> {
+        let source = &self.queries()?.source;
+        loop {
+            while !page.is_enough(runner.newest_left()) {
+                let Some(found) = runner.next().await else {
+                    break;
+                };
+                let (tenant, found) = found?;
+                page.add(tenant, found);
+                let bytes = page.memory_bytes() as u64;
+                memory.try_resize(bytes).map_err(no_memory)?;
+            }
+            let parts = page.take_parts();
+            if parts.is_empty() {
+                return Ok(());
+            }
+            for (tenant, parts) in parts {
+                let name = tenants.get(tenant).map_or("", String::as_str);
+                let (places, parts): (Vec<Place>, Vec<TraceResult>) = parts.into_iter().unzip();
+                let ids: Vec<TraceId> = parts.iter().map(|part| part.trace_id).collect();
+                let whole = source.complete(name, Rc::clone(spec), parts);
+                let whole = runner.during(whole).await?;
+                let found_at = ids.into_iter().zip(places).collect();
+                page.put_whole(tenant, &found_at, whole);
+            }
+        }
+    }
+
+    /// The jobs of a search of all tenants; none if nothing can match.
+    pub(crate) async fn search_jobs(
+        &self,
+        tenants: &[String],
+        spec: &Rc<SearchSpec>,
+        is_empty: bool,
+    ) -> Result<Runner<Vec<TraceResult>>, QueryError> {
+        let queries = self.queries()?;
+        let mut jobs = Vec::new();
+        for tenant in tenants.iter().filter(|_| !is_empty) {
+            jobs.push(queries.source.search(tenant, Rc::clone(spec)).await?);
+        }
+        let concurrent = queries.config.search.concurrent_jobs;
+        self.runner(tenants, Op::Search, jobs, (concurrent, true))
+    }
+}

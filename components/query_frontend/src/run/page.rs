@@ -1,0 +1,228 @@
+//! A page of the newest or the slowest traces.
+//!
+//! Jobs tell where the part of a trace stands that they have found. The whole trace has the same place or a later one: other parts may
+//! have begun earlier. So traces are evaluated whole in the order of their parts, until as many are whole as the page holds, and no
+//! part that is left stands before them.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use vivace_engine::{AnswerOptions, Order, Place, TraceResult};
+use vivace_model::TraceId;
+
+use super::held::merge;
+use crate::limits::{COMPLETE_AT_ONCE, PARTS_GROW, PARTS_MORE, PARTS_MOST};
+
+/// A trace that was evaluated whole.
+struct Whole {
+    /// Of the part that it was found by.
+    found_at: Place,
+    tenants: Vec<usize>,
+    result: TraceResult,
+}
+
+/// The traces of a page, as far as they are known.
+pub struct Page {
+    order: Order,
+    limit: usize,
+    /// The last trace of the page before.
+    after: Option<Place>,
+    /// No more than `limit`.
+    whole: BTreeMap<Place, Whole>,
+    /// Of `whole`.
+    places: HashMap<TraceId, Place>,
+    /// Parts that were found, by place and tenant.
+    parts: BTreeMap<(Place, usize), TraceResult>,
+    /// Parts that a job gives, and that are kept.
+    most_parts: usize,
+    /// The parts that stand here or later are not all known.
+    known_until: Option<Place>,
+    /// Traces that came after those of the page were found by a part that stands here.
+    passed: Option<Place>,
+}
+
+/// The first of two places, where there is one.
+fn first(one: Option<Place>, other: Option<Place>) -> Option<Place> {
+    one.into_iter().chain(other).min()
+}
+
+impl Page {
+    pub fn new(options: AnswerOptions, after: Option<Place>) -> Self {
+        let limit = usize::try_from(options.limit).unwrap_or(usize::MAX);
+        Self {
+            order: options.order,
+            limit,
+            after,
+            whole: BTreeMap::new(),
+            places: HashMap::new(),
+            parts: BTreeMap::new(),
+            most_parts: limit.saturating_mul(2).saturating_add(PARTS_MORE),
+            known_until: None,
+            passed: None,
+        }
+    }
+
+    /// What jobs are asked for.
+    pub fn most_parts(&self) -> u32 {
+        u32::try_from(self.most_parts).unwrap_or(u32::MAX)
+    }
+
+    /// Where the next round of jobs has to begin; None: there is nothing left to ask for. What is known so far stays.
+    pub fn next_round(&mut self) -> Option<Place> {
+        let from = self.known_until.take()?;
+        let is_full = self.whole.len() >= self.limit;
+        if is_full && self.last().is_some_and(|last| last < from) {
+            self.known_until = Some(from);
+            return None;
+        }
+        self.parts.clear();
+        let most = self.limit.saturating_mul(2).saturating_add(PARTS_MOST);
+        self.most_parts = self.most_parts.saturating_mul(PARTS_GROW).min(most);
+        Some(from)
+    }
+
+    fn last(&self) -> Option<Place> {
+        self.whole.last_key_value().map(|(place, _)| *place)
+    }
+
+    fn is_whole(&self, tenant: usize, trace: TraceId) -> bool {
+        let place = self.places.get(&trace);
+        let whole = place.and_then(|place| self.whole.get(place));
+        whole.is_some_and(|whole| whole.tenants.contains(&tenant))
+    }
+
+    /// Takes what a job of a tenant has found.
+    pub fn add(&mut self, tenant: usize, found: Vec<TraceResult>) {
+        if found.len() >= self.most_parts {
+            let last = found.iter().map(|part| part.place(self.order)).max();
+            self.known_until = first(self.known_until, last);
+        }
+        for part in found {
+            if !self.is_whole(tenant, part.trace_id) {
+                self.parts.insert((part.place(self.order), tenant), part);
+            }
+        }
+        while self.parts.len() > self.most_parts
+            && let Some(((place, _), _)) = self.parts.pop_last()
+        {
+            self.known_until = first(self.known_until, Some(place));
+        }
+        if let Some(until) = self.known_until {
+            // The next round finds them again.
+            self.parts.retain(|(place, _), _| *place < until);
+        }
+    }
+
+    /// Where the page ends if every part is a whole trace; None: it is not full.
+    fn end(&self) -> Option<Place> {
+        let mut whole = self.whole.keys().copied().peekable();
+        let mut parts = self.parts.keys().map(|(place, _)| *place).peekable();
+        let mut end = None;
+        for _ in 0..self.limit {
+            end = match (whole.peek(), parts.peek()) {
+                (Some(one), Some(other)) if one < other => whole.next(),
+                (Some(_), None) => whole.next(),
+                (_, Some(_)) => parts.next(),
+                (None, None) => return self.known_until,
+            };
+        }
+        first(end, self.known_until)
+    }
+
+    /// Whether jobs that are left, with spans that start at `newest` at the latest, can't change the page.
+    pub fn is_enough(&self, newest: Option<u64>) -> bool {
+        let Some(newest) = newest else {
+            return true;
+        };
+        self.order == Order::Newest && self.end().is_some_and(|end| end.nanos > newest)
+    }
+
+    /// Takes parts that would be on the page, by tenant, with their places.
+    pub fn take_parts(&mut self) -> Vec<(usize, Vec<(Place, TraceResult)>)> {
+        let most = self.most_parts.min(COMPLETE_AT_ONCE);
+        let mut by_tenant: BTreeMap<usize, Vec<(Place, TraceResult)>> = BTreeMap::new();
+        let mut taken = HashSet::new();
+        let mut end = self.end();
+        while taken.len() < most
+            && let Some(next) = self.parts.first_entry()
+            && end.is_none_or(|end| next.key().0 <= end)
+        {
+            let ((place, tenant), part) = next.remove_entry();
+            let is_new = !self.is_whole(tenant, part.trace_id);
+            if is_new && taken.insert((tenant, part.trace_id)) {
+                by_tenant.entry(tenant).or_default().push((place, part));
+            } else if taken.is_empty() {
+                // Another part of a trace that is whole has taken the place of one that is not.
+                end = self.end();
+            }
+        }
+        by_tenant.into_iter().collect()
+    }
+
+    /// A tenant's traces, evaluated whole. `found_at`: the places of the parts that they were found by.
+    pub fn put_whole(
+        &mut self,
+        tenant: usize,
+        found_at: &HashMap<TraceId, Place>,
+        whole: Vec<TraceResult>,
+    ) {
+        for result in whole {
+            let found_at = found_at.get(&result.trace_id).copied();
+            let found_at = found_at.unwrap_or(result.place(self.order));
+            self.put_one(tenant, found_at, result);
+        }
+    }
+
+    fn put_one(&mut self, tenant: usize, found_at: Place, result: TraceResult) {
+        let mut new = Whole {
+            found_at,
+            tenants: vec![tenant],
+            result,
+        };
+        let trace = new.result.trace_id;
+        let known = self.places.remove(&trace);
+        if let Some(known) = known.and_then(|place| self.whole.remove(&place)) {
+            new.found_at = new.found_at.min(known.found_at);
+            new.tenants.extend(known.tenants);
+            new.tenants.sort_unstable();
+            merge(&mut new.result, known.result);
+        }
+        let place = new.result.place(self.order);
+        if self.after.is_some_and(|after| place <= after) {
+            return;
+        }
+        self.places.insert(trace, place);
+        self.whole.insert(place, new);
+        if self.whole.len() > self.limit
+            && let Some((place, last)) = self.whole.pop_last()
+        {
+            self.places.remove(&place.trace);
+            self.passed = first(self.passed, Some(last.found_at));
+        }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        let whole = self.whole.values();
+        let whole = whole.map(|whole| whole.result.memory_bytes());
+        let parts = self.parts.values().map(TraceResult::memory_bytes);
+        whole.chain(parts).sum()
+    }
+
+    /// The last trace of a full page, and where the next page begins to look for parts. None: there are no more traces. `is_left`: there
+    /// are jobs that were not needed.
+    pub fn next_page(&self, is_left: bool) -> Option<(Place, Place)> {
+        let after = self.last()?;
+        let is_more = is_left
+            || !self.parts.is_empty()
+            || self.known_until.is_some()
+            || self.passed.is_some();
+        let from = first(Some(after), self.passed)?;
+        (self.whole.len() >= self.limit && is_more).then_some((after, from))
+    }
+
+    /// The traces, each with the first tenant that has it.
+    pub fn answer(self) -> Vec<(usize, TraceResult)> {
+        let first = |whole: &Whole| whole.tenants.first().copied().unwrap_or(0);
+        let traces = self.whole.into_values();
+        traces.map(|whole| (first(&whole), whole.result)).collect()
+    }
+}
