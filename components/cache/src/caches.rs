@@ -34,6 +34,24 @@ struct Inner {
 }
 
 impl Caches {
+    /// What [`Caches::start`] would refuse. No server is asked.
+    pub fn check(settings: &config::Caches) -> Result<(), Error> {
+        for (index, one) in settings.caches.iter().enumerate() {
+            let section = format!("cache.caches[{index}]");
+            if let Some(memcached) = &one.memcached {
+                let section = format!("{section}.memcached");
+                Memcached::check(&section, memcached)?;
+                value_bytes(&section, memcached.max_item_size)?;
+            }
+            if let Some(redis) = &one.redis {
+                let section = format!("{section}.redis");
+                value_bytes(&section, redis.max_item_size)?;
+                Redis::new(&section, redis)?;
+            }
+        }
+        Ok(())
+    }
+
     /// None: no cache is configured. Servers need not be there yet.
     ///
     /// # Errors

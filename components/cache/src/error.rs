@@ -9,6 +9,10 @@ pub enum Error {
     #[error("{key}: {why}")]
     Setting { key: String, why: String },
 
+    /// The same for a file that is not there: on another machine it may be.
+    #[error("{key}: {why}")]
+    MissingFile { key: String, why: String },
+
     #[error(transparent)]
     Side(#[from] vivace_shards::side::Error),
 }
@@ -17,9 +21,14 @@ impl Error {
     /// Whether the same call can succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Setting { .. } => false,
+            Self::Setting { .. } | Self::MissingFile { .. } => false,
             Self::Side(error) => error.is_retryable(),
         }
+    }
+
+    /// Whether a certificate or key is not where the configuration says.
+    pub fn is_missing_file(&self) -> bool {
+        matches!(self, Self::MissingFile { .. })
     }
 
     pub(crate) fn setting(key: impl Into<String>, why: impl Into<String>) -> Self {

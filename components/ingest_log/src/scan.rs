@@ -16,6 +16,18 @@ pub struct Found {
     pub payload_ok: bool,
 }
 
+/// How many zeros there are at the beginning, in multiples of 8.
+fn zeros(piece: &[u8]) -> usize {
+    let (blocks, _) = piece.as_chunks::<64>();
+    let is_zero = |block: &&[u8; 64]| block.iter().fold(0, |all, byte| all | byte) == 0;
+    let zeros = 64 * blocks.iter().take_while(is_zero).count();
+    let (steps, _) = piece[zeros..].as_chunks::<{ ALIGN as usize }>();
+    let steps = steps
+        .iter()
+        .take_while(|step| **step == [0; ALIGN as usize]);
+    zeros + ALIGN as usize * steps.count()
+}
+
 /// See the module's text. Feed it, then [`finish`](Scanner::finish).
 pub struct Scanner {
     key: FrameKey,
@@ -116,9 +128,12 @@ impl Scanner {
     /// after keeping the last bytes, too few for a header.
     fn headers_in<'a>(&mut self, mut piece: &'a [u8], on: &mut impl FnMut(Found)) -> &'a [u8] {
         while piece.len() >= HEADER_BYTES {
-            if piece.starts_with(&[0; ALIGN as usize]) {
-                self.position += ALIGN;
-                piece = &piece[ALIGN as usize..];
+            // Segments are made longer than what is written to them.
+            let steps = (piece.len() - HEADER_BYTES) / ALIGN as usize + 1;
+            let zeros = zeros(&piece[..steps * ALIGN as usize]);
+            if zeros > 0 {
+                self.position += zeros as u64;
+                piece = &piece[zeros..];
                 continue;
             }
             if let Some(header) = Header::decode(piece, self.key) {

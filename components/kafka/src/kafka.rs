@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vivace_config::blocks::ingest;
+use vivace_shards::sim;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterMember};
 use crate::error::{Error, ProduceError};
+use crate::member::{Kind as MemberKind, Member, Membership};
 use crate::reader::{Kind, Reader};
 use crate::record::Topic;
-use crate::sim::{SimClient, SimTopic};
+use crate::sim::{SimClient, SimMember, SimTopic};
 
 /// The topic of spans, for all shards of a process. Clones share everything.
 ///
@@ -35,13 +37,17 @@ macro_rules! either {
 }
 
 impl Kafka {
-    /// Checks the settings. Connects when it is used first.
+    /// Checks the settings. Connects when it is used first. In the simulator it is a client of the process's [`SimTopic`].
     ///
-    /// To be called before there are shards: the threads of the client run where the caller may.
+    /// To be called before there are real shards: the threads of the client run where the caller may.
     ///
     /// # Errors
     /// [`Error::Config`] names the setting that is wrong or not supported.
     pub fn new(config: &ingest::Kafka) -> Result<Self, Error> {
+        let partitions = config.auto_create_topic_default_partitions;
+        if let Some(topic) = sim::durable(|| SimTopic::new(partitions)) {
+            return Ok(Self::simulated(SimTopic::clone(&topic)));
+        }
         Ok(Self(Backend::Cluster(Arc::new(Cluster::new(config)?))))
     }
 
@@ -106,6 +112,18 @@ impl Kafka {
     /// Commits next offsets for a group without members. They are durable when this returns.
     pub async fn commit(&self, group: &str, offsets: &BTreeMap<u32, u64>) -> Result<(), Error> {
         either!(self, client => client.commit(group, offsets).await)
+    }
+
+    /// Makes this process a member of a consumer group, which then gives it partitions.
+    pub async fn join(&self, membership: Membership) -> Result<Member, Error> {
+        Ok(Member(match &self.0 {
+            Backend::Cluster(cluster) => {
+                MemberKind::Cluster(ClusterMember::join(cluster, membership).await?)
+            }
+            Backend::Simulated(client) => {
+                MemberKind::Simulated(SimMember::join(client.clone(), &membership.group))
+            }
+        }))
     }
 
     /// The first offset at or after a time, or the end.

@@ -4,6 +4,7 @@ mod cluster;
 mod error;
 mod kafka;
 pub mod limits;
+mod member;
 mod metrics;
 mod quiet;
 mod reader;
@@ -14,5 +15,6 @@ pub mod testing;
 
 pub use error::{Error, ProduceError, ReadError};
 pub use kafka::Kafka;
+pub use member::{Commit, Member, Membership};
 pub use reader::Reader;
 pub use record::{Record, Topic};

@@ -68,6 +68,18 @@ pub const TOPIC_CHECK: Duration = Duration::from_secs(5);
 /// Writes that are under way when the process ends have this long, beside `write_timeout`.
 pub const CLOSE_GRACE: Duration = Duration::from_secs(3);
 
+/// A member of a consumer group that is silent for so long loses its partitions, as in Tempo.
+pub const SESSION: Duration = Duration::from_secs(180);
+
+/// The same for a member whose partitions go to others at once when it leaves: after a crash it can't come back under its name.
+pub const SHORT_SESSION: Duration = Duration::from_secs(45);
+
+/// How long a process that stops waits until its consumer group knows.
+pub const LEAVE_WAIT: Duration = Duration::from_secs(5);
+
+/// How long a member may go on with partitions that others are to have.
+pub const REVOKE_WAIT: Duration = Duration::from_secs(60);
+
 /// Logs of one client in each [`LOG_PAUSE`]; the others are counted.
 pub const LOGS: u32 = 5;
 

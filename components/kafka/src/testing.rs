@@ -11,6 +11,8 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions};
+use rdkafka::client::DefaultClientContext;
 use tempfile::TempDir;
 use vivace_config::blocks::ingest::Kafka;
 
@@ -167,6 +169,20 @@ impl Cluster {
             auto_create_topic_default_partitions: 4,
             ..Kafka::default()
         }
+    }
+
+    /// Gives a topic more partitions.
+    pub fn grow(&self, topic: &str, partitions: usize) -> io::Result<()> {
+        let mut config = rdkafka::ClientConfig::new();
+        config.set("bootstrap.servers", self.address());
+        let admin: AdminClient<DefaultClientContext> = config.create().map_err(io::Error::other)?;
+        let (more, options) = (NewPartitions::new(topic, partitions), AdminOptions::new());
+        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        let grown = runtime.block_on(admin.create_partitions([&more], &options));
+        for topic in grown.map_err(io::Error::other)? {
+            topic.map_err(|(name, code)| io::Error::other(format!("{name}: {code}")))?;
+        }
+        Ok(())
     }
 
     /// Ends a node as a crash would.

@@ -28,7 +28,7 @@ pub fn partitions(ring: &PartitionRing) {
 }
 
 /// Instances without a sign of life count as unhealthy only.
-pub fn instances(instances: &Instances, now: i64) {
+pub fn instances(ring: &str, instances: &Instances, now: i64) {
     let counts = gauge_vec(
         "tempo_ring_members",
         "Members of a ring, by state.",
@@ -48,9 +48,7 @@ pub fn instances(instances: &Instances, now: i64) {
         (state.name(), of_state.count())
     });
     for (state, count) in of_state.into_iter().chain([("Unhealthy", lost.len())]) {
-        counts
-            .with_label_values(&["live-store", state])
-            .set(count as i64);
+        counts.with_label_values(&[ring, state]).set(count as i64);
     }
 }
 
@@ -75,7 +73,7 @@ mod tests {
         for (id, heartbeat) in [("a", 10), ("b", 100), ("c", 100)] {
             lifecycle::beat(&mut ring, &Instance::new(id, id, ""), timeout, heartbeat);
         }
-        instances(&Instances::new(ring, timeout), 100);
+        instances("live-store", &Instances::new(ring, timeout), 100);
 
         let text = vivace_shards::metrics::render();
         for line in [

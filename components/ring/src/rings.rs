@@ -8,6 +8,7 @@ use std::time::Duration;
 use vivace_config::Config;
 use vivace_config::blocks::ring::KvStoreKind;
 use vivace_shards::side;
+use vivace_shards::sim::{self, Durable};
 
 use crate::desc::{Instance, PartitionState};
 use crate::error::Error;
@@ -28,7 +29,7 @@ pub struct Rings {
     _running: Arc<Running>,
 }
 
-/// What simulated processes share. Each of them sees changes after a delay of its own.
+/// What simulated processes share: each has a clone as a durable part, and sees changes after a delay of its own.
 #[derive(Clone, Debug)]
 pub struct SimRings {
     pub settings: Settings,
@@ -42,6 +43,11 @@ impl Default for SimRings {
             delay: Duration::from_millis(1)..Duration::from_millis(100),
         }
     }
+}
+
+impl Durable for SimRings {
+    /// Others keep the rings.
+    fn on_crash(&self, _: &mut dyn FnMut(u64) -> u64) {}
 }
 
 /// Tells of each change, also of one between two calls.
@@ -67,8 +73,14 @@ impl Drop for Running {
 }
 
 impl Rings {
-    /// Begins to follow the rings. Their work is done on the side runtime.
+    /// Begins to follow the rings. Their work is done on the side runtime; in the simulator on this shard, with what the process's [`SimRings`]
+    /// share.
     pub fn start(settings: Settings) -> Result<Self, Error> {
+        if let Some(world) = sim::durable(SimRings::default) {
+            let settings = settings.sharing(&world.settings);
+            let delay = world.delay.clone();
+            return Self::simulated(SimRings { settings, delay });
+        }
         let side = side::handle()?;
         // Sockets belong to the runtime in which they are made.
         let _inside = side.enter();
@@ -80,6 +92,7 @@ impl Rings {
         let mut settings = world.settings;
         settings.ring.kvstore.store = KvStoreKind::InMemory;
         settings.partition_ring.kvstore.store = KvStoreKind::InMemory;
+        settings.distributors.kvstore.store = KvStoreKind::InMemory;
         let delay = world.delay;
         Self::within(World::Simulated { delay }, &settings)
     }
@@ -116,6 +129,17 @@ impl Rings {
     /// The live stores of this moment.
     pub fn instances(&self) -> Arc<Instances> {
         self.shared.live_stores()
+    }
+
+    /// The distributors of this moment. None: this process does not share out limits with any.
+    pub fn distributors(&self) -> Option<Arc<Instances>> {
+        self.shared.distributors().map(|all| all.all())
+    }
+
+    /// By what this process divides the limits of rates: the number of distributors that live, or 1 as long as none is known.
+    pub fn limit_shares(&self) -> u64 {
+        let distributors = self.shared.distributors();
+        distributors.map_or(1, |all| all.healthy().max(1))
     }
 
     /// Waits for the next change. A sign of life is none.
@@ -180,7 +204,16 @@ impl Rings {
             .await
     }
 
-    /// Takes the live store of this process out of the rings, and tells others, within 10 s.
+    /// Takes a distributor out of its ring. If it lives, it comes back with its next sign of life.
+    pub async fn forget_distributor(&self, id: String) -> Result<(), Error> {
+        self.beside(async move |shared| match shared.distributors() {
+            Some(distributors) => distributors.forget(&id).await,
+            None => Ok(()),
+        })
+        .await
+    }
+
+    /// Takes this process out of the rings, and tells others, within 10 s.
     pub async fn leave(&self) {
         let left = self.beside(async move |shared| {
             shared.leave().await;

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use vivace_config::Config;
 use vivace_config::blocks::memberlist::Memberlist;
 use vivace_config::blocks::ring::{KvStore, KvStoreKind, PartitionRing, Ring};
+use vivace_config::blocks::tenant_limits::RateStrategy;
 
 use crate::address::of_interfaces;
-use crate::desc::{Desc, Instance};
+use crate::desc::{Desc, Instance, RingDesc};
 use crate::error::Error;
 use crate::gossip::{Gossip, Silent};
 use crate::lifecycle::Rules;
+use crate::shared::Distributors;
 use crate::store::Store;
 use crate::store::consul::Consul;
 use crate::store::etcd::Etcd;
@@ -28,6 +30,12 @@ pub struct Settings {
     /// `live_store.partition_ring`.
     pub partition_ring: PartitionRing,
     pub remove_owner_on_shutdown: bool,
+    /// `distributor.ring`.
+    pub distributors: Ring,
+    /// Its key in the store: `distributor.override_ring_key`.
+    pub distributors_key: String,
+    /// This process is one of several distributors that share out the limits of rates.
+    pub is_distributor: bool,
     /// The name of the machine.
     pub host: String,
     /// The port that queriers ask live stores on.
@@ -44,15 +52,28 @@ impl Settings {
             ring: live_store.ring.clone(),
             partition_ring: live_store.partition_ring.clone(),
             remove_owner_on_shutdown: live_store.remove_owner_on_shutdown,
+            distributors: config.distributor.ring.clone(),
+            distributors_key: config.distributor.override_ring_key.clone(),
+            is_distributor: config.target == "distributor"
+                && config.overrides.defaults.ingestion.rate_strategy == RateStrategy::Global,
             host: host.to_owned(),
             grpc_port: config.server.grpc_listen_port,
             memory: Memory::default(),
         }
     }
 
+    /// These, with what others keep `inmemory`.
+    pub(crate) fn sharing(self, others: &Self) -> Self {
+        let memory = others.memory.clone();
+        Self { memory, ..self }
+    }
+
     /// This process as a live store.
     pub fn instance(&self) -> Instance {
-        let ring = &self.ring;
+        self.member_of(&self.ring)
+    }
+
+    fn member_of(&self, ring: &Ring) -> Instance {
         let id = match ring.instance_id.as_str() {
             "" => &self.host,
             id => id,
@@ -117,10 +138,37 @@ impl<'a> Stores<'a> {
         self.gossip.map(start).transpose()
     }
 
+    /// The ring of distributors, if this process is one that shares out the limits of rates. Others pass on what they hear of it: else gossip
+    /// would hardly reach those that need it.
+    pub fn distributors(&mut self, world: &World) -> Result<Option<Distributors>, Error> {
+        let settings = self.settings;
+        let (ring, name) = (&settings.distributors, &settings.distributors_key);
+        if !settings.is_distributor {
+            if let (Some(gossip), KvStoreKind::Memberlist) = (&self.gossip, ring.kvstore.store) {
+                gossip.key::<RingDesc>(&format!("{}{name}", ring.kvstore.prefix));
+            }
+            return Ok(None);
+        }
+        let store = self.named::<RingDesc>("distributor.ring.kvstore", &ring.kvstore, name)?;
+        let times = [ring.heartbeat_period, ring.heartbeat_timeout].map(|time| time.as_std());
+        let me = settings.member_of(ring);
+        Ok(Some(Distributors::new(store, world, me, times)))
+    }
+
     /// The store of a ring. `key` is that of its settings, for errors.
     pub fn open<D: Desc>(&mut self, key: &str, kv: &KvStore) -> Result<Arc<dyn Store>, Error> {
+        self.named::<D>(key, kv, D::KEY)
+    }
+
+    fn named<D: Desc>(
+        &mut self,
+        key: &str,
+        kv: &KvStore,
+        ring: &str,
+    ) -> Result<Arc<dyn Store>, Error> {
+        let name = &format!("{}{ring}", kv.prefix);
         if kv.store != KvStoreKind::Multi {
-            return self.one::<D>(key, kv, kv.store);
+            return self.one::<D>(key, kv, kv.store, name);
         }
         let kind = |name: &str, text: &str| {
             let kinds = [
@@ -139,11 +187,11 @@ impl<'a> Stores<'a> {
             let why = "is the primary store too";
             return Err(Error::setting(format!("{key}.multi.secondary"), why));
         }
-        let primary = self.one::<D>(key, kv, primary)?;
+        let primary = self.one::<D>(key, kv, primary, name)?;
         if !kv.multi.mirror_enabled {
             return Ok(primary);
         }
-        let secondary = self.one::<D>(key, kv, secondary)?;
+        let secondary = self.one::<D>(key, kv, secondary, name)?;
         let timeout = kv.multi.mirror_timeout.as_std();
         Ok(Arc::new(Multi::new(primary, secondary, timeout)))
     }
@@ -153,18 +201,18 @@ impl<'a> Stores<'a> {
         key: &str,
         kv: &KvStore,
         kind: KvStoreKind,
+        name: &str,
     ) -> Result<Arc<dyn Store>, Error> {
-        let name = format!("{}{}", kv.prefix, D::KEY);
         Ok(match kind {
             KvStoreKind::Memberlist => {
                 let silent = || Silent::new(&self.settings.memberlist);
-                self.gossip.get_or_insert_with(silent).key::<D>(&name)
+                self.gossip.get_or_insert_with(silent).key::<D>(name)
             }
             KvStoreKind::Consul => {
-                Arc::new(Consul::new(&format!("{key}.consul"), &kv.consul, &name)?)
+                Arc::new(Consul::new(&format!("{key}.consul"), &kv.consul, name)?)
             }
-            KvStoreKind::Etcd => Arc::new(Etcd::new(&format!("{key}.etcd"), &kv.etcd, &name)?),
-            KvStoreKind::InMemory => Arc::new(self.settings.memory.key(&name)),
+            KvStoreKind::Etcd => Arc::new(Etcd::new(&format!("{key}.etcd"), &kv.etcd, name)?),
+            KvStoreKind::InMemory => Arc::new(self.settings.memory.key(name)),
             KvStoreKind::Multi | KvStoreKind::Unset => {
                 let why = "is needed: memberlist, consul, etcd, inmemory or multi";
                 return Err(Error::setting(format!("{key}.store"), why));

@@ -369,10 +369,18 @@ async fn tls_between_members() -> Result {
     let mut wrong = secret(&[&seed]);
     wrong.memberlist.tls.client.tls_server_name = "loki".into();
     let mut open = settings(Memberlist, &[&seed]);
-    for settings in [&mut wrong, &mut open] {
+    let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+    std::fs::write(path("other-cert.pem"), other.cert.pem())?;
+    std::fs::write(path("other-key.pem"), other.signing_key.serialize_pem())?;
+    let mut stranger = secret(&[&seed]);
+    stranger.memberlist.tls.client.tls_cert_path = path("other-cert.pem");
+    stranger.memberlist.tls.client.tls_key_path = path("other-key.pem");
+    for settings in [&mut wrong, &mut open, &mut stranger] {
         settings.memberlist.abort_if_cluster_join_fails = true;
         settings.memberlist.max_join_retries = 1;
-        assert!(Rings::start(settings.clone())?.joined().await.is_err());
+        let rings = Rings::start(settings.clone())?;
+        assert!(rings.joined().await.is_err());
+        assert!(ids(&rings).is_empty());
     }
 
     type Change = fn(&mut Settings);
@@ -383,7 +391,7 @@ async fn tls_between_members() -> Result {
         ("memberlist.tls_ca_path: ", |settings| {
             settings.memberlist.tls.client.tls_ca_path.clear()
         }),
-        ("memberlist.tls_enabled: ", |settings| {
+        ("memberlist.tls_cipher_suites: ", |settings| {
             settings.memberlist.tls.client.tls_cipher_suites = "NONE".into();
         }),
     ];

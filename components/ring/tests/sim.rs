@@ -1,11 +1,14 @@
 //! Simulated processes, which see each other's changes late and crash.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use vivace_ring::{Instance, PartitionState, Rings, SimRings};
 use vivace_shards::rand::below;
 use vivace_shards::sim::{Ended, Sim};
-use vivace_shards::time::{sleep, unix_nanos};
+use vivace_shards::time::{Instant, sleep, unix_nanos};
 use vivace_shards::{BoxError, Class};
 
 const HOUR: u64 = 3600;
@@ -179,4 +182,55 @@ fn changes_are_told() {
         }
     });
     assert_eq!(ended.unwrap(), Ended::Finished);
+}
+
+/// Each distributor knows how many there are, whoever of them leaves or dies.
+#[test]
+fn distributors_share_out_limits() {
+    const TIMEOUT: Duration = Duration::from_secs(300);
+    for seed in 0..5 {
+        let sim = Sim::new(seed);
+        let world = shared();
+        let shares: Arc<[AtomicU64; 3]> = Arc::default();
+        let processes: Vec<_> = (0..3)
+            .map(|number| {
+                let process = sim.add_process(&format!("distributor-{number}"), 1);
+                let mut world = world.clone();
+                world.settings.is_distributor = true;
+                world.settings.distributors.instance_id = format!("distributor-{number}");
+                world.settings.distributors.instance_addr = format!("10.0.0.{number}");
+                let shares = Arc::clone(&shares);
+                sim.start(process, move || {
+                    let (world, shares) = (world.clone(), Arc::clone(&shares));
+                    async move {
+                        let rings = Rings::simulated(world)?;
+                        assert_eq!(rings.limit_shares(), 1);
+                        let began = Instant::now();
+                        loop {
+                            sleep(Duration::from_secs(1)).await;
+                            shares[number].store(rings.limit_shares(), Relaxed);
+                            if number == 0 && began.elapsed() > TIMEOUT * 2 {
+                                rings.leave().await;
+                                return Ok(());
+                            }
+                        }
+                    }
+                });
+                process
+            })
+            .collect();
+        let counted = |numbers: &[usize]| -> Vec<u64> {
+            numbers
+                .iter()
+                .map(|number| shares[*number].load(Relaxed))
+                .collect()
+        };
+        sim.run_for(Duration::from_secs(30)).unwrap();
+        assert_eq!(counted(&[0, 1, 2]), [3, 3, 3], "seed {seed}");
+        sim.crash(processes[1]);
+        sim.run_for(TIMEOUT + Duration::from_secs(30)).unwrap();
+        assert_eq!(counted(&[0, 2]), [2, 2], "seed {seed}");
+        sim.run_for(TIMEOUT).unwrap();
+        assert_eq!(counted(&[2]), [1], "seed {seed}");
+    }
 }

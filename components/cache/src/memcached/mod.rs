@@ -41,6 +41,14 @@ impl Drop for Memcached {
 }
 
 impl Memcached {
+    /// What [`Memcached::start`] would refuse.
+    pub fn check(key: &str, of: &cache::Memcached) -> Result<(), Error> {
+        positive(key, "update_interval", of.update_interval)?;
+        sources(key, of)?;
+        Settings::new(key, of)?;
+        Ok(())
+    }
+
     /// `key` is that of the configuration.
     pub fn start(
         key: &str,

@@ -1,5 +1,6 @@
 //! TLS to Redis, as its client takes it.
 
+use std::io::ErrorKind;
 use std::sync::Once;
 
 use ::redis::{ClientTlsConfig, TlsCertificates, TlsMode};
@@ -42,6 +43,10 @@ impl Tls {
             "" => Ok(None),
             path => match std::fs::read(path) {
                 Ok(text) => Ok(Some(vivace_shards::tls::plain(text))),
+                Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::MissingFile {
+                    key: format!("{key}.{name}"),
+                    why: format!("cannot read {path}: {error}"),
+                }),
                 Err(error) => Err(refused(name, format!("cannot read {path}: {error}"))),
             },
         };

@@ -12,9 +12,14 @@ type Case<T> = (&'static str, fn(&mut T));
 
 /// The key that `start` complains about.
 fn refused(cache: impl Into<Kind>) -> Result<String> {
-    let error = Caches::start(&one(cache)).err().ok_or("it is taken")?;
+    let settings = one(cache);
+    let error = Caches::start(&settings).err().ok_or("it is taken")?;
     assert!(!error.is_retryable());
     let text = error.to_string();
+    let checked = Caches::check(&settings)
+        .err()
+        .ok_or("it is found at the start only")?;
+    assert_eq!(checked.to_string(), text);
     assert!(!text.contains("secret"), "{text}");
     let (key, _) = text.split_once(": ").ok_or("no key")?;
     Ok(key.replace("cache.caches[0].", ""))

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use vivace_cache::{Caches, limits};
 use vivace_config::blocks::cache::Caches as Settings;
-use vivace_config::types::{millis, secs};
+use vivace_config::types::{self, millis, secs};
 
 use super::servers::Server;
-use super::support::{ROLE, Result, arrives, eventually, memcached, one, redis, returns, start};
+use super::support::{
+    Kind, ROLE, Result, arrives, eventually, memcached, one, redis, returns, start,
+};
 
 /// Neither errors nor time, and everything as it was once the server is back.
 async fn dies_and_returns(caches: &Caches, server: &mut Server) -> Result {
@@ -90,11 +92,15 @@ async fn redis_starts_again_between_two_requests() -> Result {
     Ok(())
 }
 
+/// For a request to a server that falls silent.
+const TIMEOUT: types::Duration = millis(200);
+
 /// A silent server costs a request its time, ten in a row theirs, and those after them nothing.
-async fn falls_silent(caches: &Caches, server: &Server, timeout: Duration) -> Result {
+async fn falls_silent(server: &Server, settings: impl Into<Kind>) -> Result {
+    let (caches, timeout) = (start(&one(settings))?, TIMEOUT.as_std());
     let value = Bytes::from_static(b"value");
     caches.put(ROLE, "before", value.clone());
-    arrives(caches, "before", &value).await?;
+    arrives(&caches, "before", &value).await?;
     server.silence()?;
     let mut times = Vec::new();
     for _ in 0..30 {
@@ -107,7 +113,7 @@ async fn falls_silent(caches: &Caches, server: &Server, timeout: Duration) -> Re
     assert!((10..=11).contains(&waited), "{times:?}");
     assert!(times.iter().all(|time| *time < 5 * timeout), "{times:?}");
     server.wake()?;
-    Ok(())
+    returns(&caches, "after").await
 }
 
 #[tokio::test]
@@ -116,11 +122,9 @@ async fn memcached_falls_silent() -> Result {
         return Ok(());
     };
     let mut settings = memcached(&server.address.to_string());
-    settings.timeout = millis(200);
+    settings.timeout = TIMEOUT;
     settings.circuit_breaker_timeout = secs(3);
-    let caches = start(&one(settings))?;
-    falls_silent(&caches, &server, Duration::from_millis(200)).await?;
-    returns(&caches, "after").await
+    falls_silent(&server, settings).await
 }
 
 #[tokio::test]
@@ -129,10 +133,8 @@ async fn redis_falls_silent() -> Result {
         return Ok(());
     };
     let mut settings = redis(&server.address.to_string());
-    settings.timeout = millis(200);
-    let caches = start(&one(settings))?;
-    falls_silent(&caches, &server, Duration::from_millis(200)).await?;
-    returns(&caches, "after").await
+    settings.timeout = TIMEOUT;
+    falls_silent(&server, settings).await
 }
 
 #[tokio::test]

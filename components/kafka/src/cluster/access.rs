@@ -122,7 +122,8 @@ fn token(kafka: &Kafka) -> Result<Token, Error> {
 }
 
 impl Token {
-    /// For librdkafka, which asks again before its time is over.
+    /// For librdkafka, which asks again before its time is over, on the thread that serves its clients. Reading 64 KiB of a local file every few
+    /// minutes holds up nothing there; the shards never wait for it.
     pub fn read(&self) -> Result<OAuthToken, Box<dyn std::error::Error>> {
         let token = match self {
             Self::Given(token) => token.reveal().to_owned(),

@@ -10,8 +10,9 @@ use super::access;
 use crate::error::Error;
 use crate::limits::{
     BATCH_BYTES, BUFFERED_BYTES, CONSUMER_BYTES, FIRST_CONSUMER_PARTITIONS, LINGER, OVERHEAD_BYTES,
-    RECORD_BYTES, SOCKET_TIMEOUT, WRITE_GRACE,
+    RECORD_BYTES, REVOKE_WAIT, SESSION, SHORT_SESSION, SOCKET_TIMEOUT, WRITE_GRACE,
 };
+use crate::member::Membership;
 
 /// Of a [`Kafka`], checked.
 pub struct Settings {
@@ -104,6 +105,27 @@ impl Settings {
         config.set("queued.max.messages.kbytes", (bytes >> 10).to_string());
         config.set("max.partition.fetch.bytes", bytes.to_string());
         config.set("fetch.max.bytes", (CONSUMER_BYTES / 4).to_string());
+        config
+    }
+
+    /// Of a member of a group, which fetches nothing.
+    pub fn member(&self, membership: &Membership) -> ClientConfig {
+        let mut config = self.common.clone();
+        config.set("group.id", &membership.group);
+        // librdkafka has no way to leave for a member with a name.
+        let session = match membership.leaves_at_once {
+            true => SHORT_SESSION,
+            false => {
+                config.set("group.instance.id", &membership.name);
+                SESSION
+            }
+        };
+        config.set("partition.assignment.strategy", "cooperative-sticky");
+        config.set("session.timeout.ms", millis(session));
+        // Nobody hears of this process while it ends its work on a partition.
+        config.set("max.poll.interval.ms", millis(SESSION + REVOKE_WAIT));
+        config.set("enable.auto.commit", "false");
+        config.set("enable.auto.offset.store", "false");
         config
     }
 

@@ -13,6 +13,7 @@ use super::SimTopic;
 use super::state::State;
 use crate::error::{Error, ProduceError, ReadError};
 use crate::limits::{KEY_BYTES, RECORD_BYTES, WRITE_GRACE};
+use crate::member::Commit;
 use crate::record::{Record, Topic};
 
 type Offsets = BTreeMap<u32, u64>;
@@ -28,7 +29,7 @@ const WAY_MILLIS: u64 = 20;
 
 #[derive(Clone)]
 pub(crate) struct SimClient {
-    topic: SimTopic,
+    pub(super) topic: SimTopic,
     closed: Arc<AtomicBool>,
 }
 
@@ -196,13 +197,35 @@ impl SimClient {
     }
 
     pub async fn committed(&self, group: &str) -> Result<Offsets, Error> {
+        let commits = self.commits(group).await?;
+        let offset = |(partition, commit): (u32, Commit)| (partition, commit.offset);
+        Ok(commits.into_iter().map(offset).collect())
+    }
+
+    pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, Commit>, Error> {
         self.ask("read commits of", |state| state.committed(group))
             .await
     }
 
     pub async fn commit(&self, group: &str, offsets: &Offsets) -> Result<(), Error> {
+        let commit = |(partition, offset): (&u32, &u64)| {
+            let commit = Commit {
+                offset: *offset,
+                ..Commit::default()
+            };
+            (*partition, commit)
+        };
+        let commits = offsets.iter().map(commit).collect();
+        self.commit_all(group, commits).await
+    }
+
+    pub async fn commit_all(
+        &self,
+        group: &str,
+        commits: BTreeMap<u32, Commit>,
+    ) -> Result<(), Error> {
         let commit = |state: &mut State| {
-            state.commit(group, offsets);
+            state.commit(group, commits);
             state.answer()
         };
         match self.ask("commit to", commit).await? {

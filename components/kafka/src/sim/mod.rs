@@ -1,17 +1,20 @@
 //! A topic for simulated worlds ([`vivace_shards::sim`]), with the troubles of a real one.
 //!
-//! All processes of a world share it, and their crashes do not touch it. What happens when follows from the world's seed.
+//! All processes of a world share it, and their crashes do not touch it: each has a clone as a durable part. What happens when follows from the world's seed.
 
 mod client;
+mod member;
 mod state;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
+use vivace_shards::sim::Durable;
 use vivace_shards::time::Instant;
 
 pub(crate) use client::{SimClient, SimReader};
+pub(crate) use member::SimMember;
 use state::State;
 
 use crate::record::Record;
@@ -22,6 +25,11 @@ pub struct SimTopic {
     state: Arc<Mutex<State>>,
     /// Something may have come for those who wait.
     changed: Arc<Notify>,
+}
+
+impl Durable for SimTopic {
+    /// The brokers are other machines.
+    fn on_crash(&self, _: &mut dyn FnMut(u64) -> u64) {}
 }
 
 impl SimTopic {
@@ -81,6 +89,9 @@ impl SimTopic {
 
     /// What a group has committed.
     pub fn committed(&self, group: &str) -> BTreeMap<u32, u64> {
-        self.state().committed(group)
+        let commits = self.state().committed(group).into_iter();
+        commits
+            .map(|(partition, commit)| (partition, commit.offset))
+            .collect()
     }
 }

@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use vivace_shards::time::Instant;
 
+use super::member::Members;
+use crate::member::Commit;
 use crate::record::{Record, Topic};
 
 pub(super) struct State {
     id: u64,
     partitions: Vec<Partition>,
-    groups: BTreeMap<String, BTreeMap<u32, u64>>,
+    groups: BTreeMap<String, BTreeMap<u32, Commit>>,
+    members: BTreeMap<String, Members>,
     /// No broker answers before that.
     pub away_until: Option<Instant>,
     pub lost_answers: u32,
@@ -56,6 +59,7 @@ impl State {
             id: 1,
             partitions: Vec::new(),
             groups: BTreeMap::new(),
+            members: BTreeMap::new(),
             away_until: None,
             lost_answers: 0,
             next_ticket: 0,
@@ -180,14 +184,18 @@ impl State {
         Some(found.map_or(partition.end(), |record| record.offset))
     }
 
-    pub fn committed(&self, group: &str) -> BTreeMap<u32, u64> {
+    pub fn members(&mut self, group: &str) -> &mut Members {
+        self.members.entry(group.to_owned()).or_default()
+    }
+
+    pub fn committed(&self, group: &str) -> BTreeMap<u32, Commit> {
         self.groups.get(group).cloned().unwrap_or_default()
     }
 
-    pub fn commit(&mut self, group: &str, offsets: &BTreeMap<u32, u64>) {
+    pub fn commit(&mut self, group: &str, commits: BTreeMap<u32, Commit>) {
         self.groups
             .entry(group.to_owned())
             .or_default()
-            .extend(offsets);
+            .extend(commits);
     }
 }

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::fmt::Write as _;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +12,7 @@ use vivace_kafka::testing::Cluster;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{Class, spawn};
 
-use crate::support::{Result, on_shard, take};
+use crate::support::{Result, take, with_cluster};
 
 /// Records of each measurement: 100 KB each, a hundred a second.
 const RECORDS: usize = 1000;
@@ -48,21 +47,13 @@ fn cpu() -> Result<Duration> {
 #[test]
 #[ignore = "measures: cargo test -p vivace-kafka cost -- --ignored --nocapture"]
 fn cost() -> Result {
-    let Some(cluster) = Cluster::start()? else {
-        return Ok(());
-    };
-    let cluster = Arc::new(cluster);
-    on_shard(move || {
-        let cluster = Arc::clone(&cluster);
-        async move {
-            use ProducerCompression::{Gzip, Lz4, None, Snappy, Zstd};
-            for compression in [None, Snappy, Lz4, Zstd, Gzip] {
-                measure(&cluster, compression).await?;
-            }
-            Ok(())
+    with_cluster(async |cluster| {
+        use ProducerCompression::{Gzip, Lz4, None, Snappy, Zstd};
+        for compression in [None, Snappy, Lz4, Zstd, Gzip] {
+            measure(cluster, compression).await?;
         }
-    });
-    Ok(())
+        Ok(())
+    })
 }
 
 async fn measure(cluster: &Cluster, compression: ProducerCompression) -> Result {

@@ -1,6 +1,5 @@
 //! The suite on Kafka, and what only a real cluster has.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication};
@@ -13,7 +12,7 @@ use vivace_kafka::{Error, Kafka};
 use vivace_shards::time::{Instant, sleep};
 
 use crate::suite::{self, Control, Place};
-use crate::support::{Result, offsets, on_shard, take, write};
+use crate::support::{Result, offsets, take, with_cluster, write};
 
 struct Broker<'a>(&'a Cluster);
 
@@ -87,20 +86,12 @@ impl Control for Topic {
 
 #[test]
 fn kafka_does_what_the_suite_asks() -> Result {
-    let Some(cluster) = Cluster::start()? else {
-        return Ok(());
-    };
-    let cluster = Arc::new(cluster);
-    on_shard(move || {
-        let cluster = Arc::clone(&cluster);
-        async move {
-            suite::all(&Broker(&cluster)).await?;
-            missing(&cluster).await?;
-            many(&cluster).await?;
-            lag(&cluster).await
-        }
-    });
-    Ok(())
+    with_cluster(async |cluster| {
+        suite::all(&Broker(cluster)).await?;
+        missing(cluster).await?;
+        many(cluster).await?;
+        lag(cluster).await
+    })
 }
 
 async fn missing(cluster: &Cluster) -> Result {

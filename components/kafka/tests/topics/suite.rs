@@ -1,9 +1,11 @@
 //! What every topic does alike. Each step has one of its own.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use vivace_kafka::{Kafka, ProduceError, ReadError, Record};
+use futures_util::future::try_join;
+use vivace_kafka::{Commit, Kafka, Member, Membership, ProduceError, ReadError, Record};
 use vivace_shards::time::{sleep, timeout, unix_nanos};
 
 use crate::support::{Result, noise, offsets, take, texts, write};
@@ -31,6 +33,7 @@ pub async fn all(place: &impl Place) -> Result {
     waiting(place).await?;
     places(place).await?;
     commits(place).await?;
+    members(place).await?;
     partitions(place).await?;
     retention(place).await?;
     replaced(place).await?;
@@ -234,5 +237,50 @@ async fn closed(place: &impl Place) -> Result {
     let error = kafka.produce(0, "t", vec![]).await.unwrap_err();
     assert_eq!(error, ProduceError::Canceled);
     assert!(!kafka.topic().await.unwrap_err().is_retryable());
+    Ok(())
+}
+
+/// Waits until a member has so many partitions.
+async fn holding(member: &Member, count: usize) -> Result<BTreeSet<u32>> {
+    loop {
+        let held = member.partitions().await?;
+        if held.len() == count {
+            return Ok(held);
+        }
+        member.changed().await;
+    }
+}
+
+/// Members share out the partitions, and have none twice at any time.
+async fn members(place: &impl Place) -> Result {
+    let (kafka, control) = place.topic("members").await?;
+    let membership = |name: &str, leaves_at_once| Membership {
+        group: "members".to_owned(),
+        name: name.to_owned(),
+        leaves_at_once,
+    };
+    let first = kafka.join(membership("first", false)).await?;
+    assert_eq!(holding(&first, 4).await?.last(), Some(&3));
+    assert_eq!(first.committed(&[0, 3]).await?, BTreeMap::new());
+    let commit = |offset, metadata: &str| Commit {
+        offset,
+        metadata: metadata.to_owned(),
+    };
+    let commits = BTreeMap::from([(0, commit(7, "from 5")), (3, commit(1, ""))]);
+    first.commit(&commits).await?;
+    assert_eq!(first.committed(&[0, 1, 3]).await?, commits);
+
+    let second = control.client()?.join(membership("second", true)).await?;
+    first.changed().await;
+    // What the first one still works on is not the other's.
+    let none = timeout(Duration::from_secs(2), holding(&second, 1)).await;
+    assert!(none.is_err());
+    first.commit(&commits).await?;
+    let (one, other) = try_join(holding(&first, 2), holding(&second, 2)).await?;
+    assert!(one.is_disjoint(&other));
+    assert_eq!(second.committed(&[0, 1, 3]).await?, commits);
+
+    drop(second);
+    holding(&first, 4).await?;
     Ok(())
 }

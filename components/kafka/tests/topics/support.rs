@@ -1,42 +1,30 @@
 //! What the tests share.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use vivace_kafka::testing::Cluster;
 use vivace_kafka::{Kafka, Reader, Record};
 use vivace_shards::BoxError;
-use vivace_shards::runtime::{Config, run};
+pub use vivace_shards::testing::on_shard;
 
 pub type Result<T = ()> = std::result::Result<T, BoxError>;
 
-/// Runs a test on a real shard.
-pub fn on_shard<F, Fut>(test: F)
-where
-    F: Fn() -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result> + 'static,
-{
-    let config = Config {
-        shards: 1,
-        pin: false,
-        ..Config::default()
+/// Runs a test on a shard, with a cluster of one node. It is skipped where there is no Kafka.
+pub fn with_cluster(test: impl AsyncFn(&Cluster) -> Result + Send + Sync + 'static) -> Result {
+    let Some(cluster) = Cluster::start()? else {
+        return Ok(());
     };
-    // An error of a shard is told as text only; the test's own says more.
-    let failed = Arc::new(Mutex::new(None));
-    let report = Arc::clone(&failed);
-    let main = move || {
-        let (test, report) = (test(), Arc::clone(&report));
+    let shared = Arc::new((cluster, test));
+    on_shard(move || {
+        let shared = Arc::clone(&shared);
         async move {
-            if let Err(error) = test.await {
-                *report.lock().unwrap() = Some(error.to_string());
-            }
-            Ok(())
+            let (cluster, test) = &*shared;
+            test(cluster).await
         }
-    };
-    run(config, main).unwrap();
-    let error = failed.lock().unwrap().take();
-    assert_eq!(error, None);
+    });
+    Ok(())
 }
 
 /// Bytes that no compression makes smaller.

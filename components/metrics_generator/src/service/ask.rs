@@ -19,7 +19,11 @@ pub enum Ask {
         reply: Reply<Counted>,
     },
     /// What was counted of the records below these offsets is durable.
-    Commit(Arc<BTreeMap<u32, u64>>),
+    Commit {
+        offsets: Arc<BTreeMap<u32, u64>>,
+        /// Is told when the log knows.
+        reply: Reply<()>,
+    },
     /// No tenant has a processor any more.
     End,
 }

@@ -204,7 +204,17 @@ impl<S: Sinks> Collector<S> {
             self.known.remove(name);
         }
         let committed = Arc::new(collected.committed);
-        self.tell(|| Ask::Commit(Arc::clone(&committed))).await;
+        let commits = self.shards.iter().map(|shard| {
+            let (reply, done) = oneshot();
+            let offsets = Arc::clone(&committed);
+            async move {
+                // A shard that is gone commits nothing: it counts again after the next start.
+                if shard.send(Ask::Commit { offsets, reply }).await.is_ok() {
+                    let _ = done.await;
+                }
+            }
+        });
+        join_all(commits).await;
         Ok(())
     }
 

@@ -82,18 +82,18 @@ impl<R: Reader> Input<R> {
     }
 
     /// Where a reader has to begin after a restart, to know what matters to the records from `committed` on.
-    pub fn needed(&mut self, window_ms: i64) -> u64 {
-        let below = |mark: &&(i64, u64)| mark.1 <= self.committed;
+    pub fn needed(&mut self, committed: u64, window_ms: i64) -> u64 {
+        let below = |mark: &&(i64, u64)| mark.1 <= committed;
         let Some(&(arrived_ms, _)) = self.marks.iter().rfind(below) else {
             return self
                 .marks
                 .front()
-                .map_or(self.committed, |mark| mark.1.min(self.committed));
+                .map_or(committed, |mark| mark.1.min(committed));
         };
         let then_ms = arrived_ms.saturating_sub(window_ms);
         while self.marks.get(1).is_some_and(|mark| mark.0 <= then_ms) {
             self.marks.pop_front();
         }
-        self.marks.front().map_or(self.committed, |mark| mark.1)
+        self.marks.front().map_or(committed, |mark| mark.1)
     }
 }

@@ -1,5 +1,6 @@
 //! What the generator needs from outside.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 
@@ -9,6 +10,15 @@ use vivace_config::blocks::tenant_limits::GeneratorLimits;
 use vivace_shards::BoxError;
 
 use crate::totals::Sample;
+
+/// How far a partition is counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Commit {
+    /// What was counted of the records below is durable.
+    pub offset: u64,
+    /// Records from here on can matter to those that come: whoever goes on reads them again, and they are to be kept.
+    pub needed: u64,
+}
 
 /// The ingest log, as one shard sees it.
 pub trait Log: 'static {
@@ -20,20 +30,27 @@ pub trait Log: 'static {
     /// Those of this shard.
     fn partitions(&self) -> Vec<u32>;
 
-    /// The offset of the next record.
-    fn end(&self, partition: u32) -> Result<u64, BoxError>;
+    /// The offset of the next record of each.
+    fn ends(
+        &self,
+        partitions: &[u32],
+    ) -> impl Future<Output = Result<BTreeMap<u32, u64>, BoxError>>;
 
     /// Reads from an offset on, or from the oldest record if that is later.
     fn read(&self, partition: u32, from: u64) -> Result<Self::Reader, BoxError>;
 
-    /// The offset of the last `commit`.
-    fn committed(&self, partition: u32) -> Result<Option<u64>, BoxError>;
+    /// The last commit of each. Those without one are missing.
+    fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> impl Future<Output = Result<BTreeMap<u32, Commit>, BoxError>>;
 
-    /// What was counted of the records below is durable.
-    fn commit(&self, partition: u32, offset: u64) -> impl Future<Output = Result<(), BoxError>>;
+    /// Remembers how far partitions are counted.
+    fn commit(&self, commits: &BTreeMap<u32, Commit>)
+    -> impl Future<Output = Result<(), BoxError>>;
 
-    /// Asks to keep the records from here on.
-    fn keep(&self, partition: u32, from: u64) -> Result<(), BoxError>;
+    /// Nobody counts any more: no record is needed.
+    fn let_go(&self, partitions: &[u32]);
 }
 
 /// Reads a partition in order.

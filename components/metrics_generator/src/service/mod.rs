@@ -21,7 +21,7 @@ use vivace_shards::time::unix_nanos;
 
 use self::ask::Ask;
 use self::collector::Collector;
-pub use self::log::{Log, Opened, Overrides, Reader, Sink, Sinks};
+pub use self::log::{Commit, Log, Opened, Overrides, Reader, Sink, Sinks};
 pub use self::metrics::GROUP;
 use self::reading::Reading;
 pub use self::tenants::Common;

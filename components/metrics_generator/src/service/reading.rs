@@ -14,7 +14,7 @@ use vivace_shards::{BoxError, breathe, memory};
 use super::ask::{Ask, Begin, Counted};
 use super::checkpoint::Position;
 use super::input::{Input, Record};
-use super::log::{Log, Overrides};
+use super::log::{Commit, Log, Overrides};
 use super::metrics::ReadingMetrics;
 use super::tenants::{Common, Tenants, Use};
 use super::unix_ms;
@@ -94,15 +94,20 @@ impl<L: Log> Reading<L> {
     ) -> Option<Running<L::Reader>> {
         let mut running = running;
         match ask {
-            Ask::Begin(begin) => loop {
-                match self.begin(&begin).await {
-                    Ok(own) => return Some(own),
-                    Err(error) => {
-                        tracing::warn!(msg = "the metrics generator can't read the ingest log; it tries again", %error);
-                        sleep(READ_AGAIN).await;
+            Ask::Begin(begin) => {
+                if let Some(own) = running {
+                    self.metrics.unassigned(own.inputs.len());
+                }
+                loop {
+                    match self.begin(&begin).await {
+                        Ok(own) => return Some(own),
+                        Err(error) => {
+                            tracing::warn!(msg = "the metrics generator can't read the ingest log; it tries again", %error);
+                            sleep(READ_AGAIN).await;
+                        }
                     }
                 }
-            },
+            }
             Ask::Take {
                 now_ms,
                 orders,
@@ -129,18 +134,18 @@ impl<L: Log> Reading<L> {
                     let _ = reply.send(counted);
                 }
             }
-            Ask::Commit(offsets) => {
+            Ask::Commit { offsets, reply } => {
                 if let Some(own) = &mut running {
                     self.commit(own, &offsets).await;
                 }
+                // Nobody waits if the process stops.
+                let _ = reply.send(());
             }
             Ask::End => {
                 if let Some(own) = running {
                     self.metrics.unassigned(own.inputs.len());
                 }
-                for partition in self.log.partitions() {
-                    self.keep(partition, u64::MAX);
-                }
+                self.log.let_go(&self.log.partitions());
                 return None;
             }
         }
@@ -149,19 +154,26 @@ impl<L: Log> Reading<L> {
 
     async fn begin(&self, begin: &Arc<Begin>) -> Result<Running<L::Reader>, BoxError> {
         let partitions = self.log.partitions();
+        let mut committed = match begin.at_end {
+            true => BTreeMap::new(),
+            false => self.log.committed(&partitions).await?,
+        };
+        let others = partitions.iter().copied();
+        let others: Vec<u32> = others.filter(|one| !committed.contains_key(one)).collect();
+        if !others.is_empty() {
+            let ends = self.log.ends(&others).await?.into_iter();
+            let at_end = ends.map(|(partition, offset)| {
+                let needed = offset;
+                (partition, Commit { offset, needed })
+            });
+            let at_end = at_end.collect();
+            self.log.commit(&at_end).await?;
+            committed.extend(at_end);
+        }
         let mut inputs = Vec::new();
-        for &partition in &partitions {
-            let end = self.log.end(partition)?;
-            let committed = match self.log.committed(partition)? {
-                Some(committed) if !begin.at_end => committed,
-                _ => {
-                    self.log.commit(partition, end).await?;
-                    end
-                }
-            };
-            let from = if begin.at_end { end } else { 0 };
-            let reader = self.log.read(partition, from)?;
-            inputs.push(Input::new(partition, reader, committed));
+        for (partition, commit) in committed {
+            let reader = self.log.read(partition, commit.needed)?;
+            inputs.push(Input::new(partition, reader, commit.offset));
         }
         self.metrics.assigned(partitions.len());
         let (common, overrides) = (Rc::clone(&self.common), Rc::clone(&self.overrides));
@@ -235,31 +247,30 @@ impl<L: Log> Reading<L> {
 
     async fn commit(&self, own: &mut Running<L::Reader>, offsets: &BTreeMap<u32, u64>) {
         let window_ms = own.tenants.window_ms();
+        let inputs = own.inputs.iter_mut();
+        let commits = inputs.filter_map(|input| {
+            let offset = offsets.get(&input.partition)?;
+            let offset = input.committed.max(*offset);
+            let needed = input.needed(offset, window_ms);
+            Some((input.partition, Commit { offset, needed }))
+        });
+        let commits: BTreeMap<u32, Commit> = commits.collect();
+        let partitions: Vec<u32> = commits.keys().copied().collect();
+        if let Err(error) = self.log.commit(&commits).await {
+            tracing::warn!(msg = "the metrics generator can't commit its offsets; it tries again", %error);
+            return;
+        }
+        // The lag says no more than it can.
+        let ends = self.log.ends(&partitions).await.unwrap_or_default();
         for input in &mut own.inputs {
-            let Some(&offset) = offsets.get(&input.partition) else {
+            let Some(commit) = commits.get(&input.partition) else {
                 continue;
             };
-            if offset > input.committed {
-                match self.log.commit(input.partition, offset).await {
-                    Ok(()) => input.committed = offset,
-                    Err(error) => {
-                        tracing::warn!(msg = "the metrics generator can't commit its offset; it tries again", partition = input.partition, %error);
-                        continue;
-                    }
-                }
+            input.committed = commit.offset;
+            if let Some(end) = ends.get(&input.partition) {
+                let behind = end.saturating_sub(input.offset());
+                self.metrics.lag(input.partition, behind, own.clock_ms);
             }
-            let needed = input.needed(window_ms);
-            self.keep(input.partition, needed);
-            let end = self.log.end(input.partition).unwrap_or(offset);
-            let (read, arrived_ms) = (input.offset(), own.clock_ms);
-            self.metrics
-                .lag(input.partition, end.saturating_sub(read), arrived_ms);
-        }
-    }
-
-    fn keep(&self, partition: u32, from: u64) {
-        if let Err(error) = self.log.keep(partition, from) {
-            tracing::debug!(msg = "the ingest log keeps what it has", partition, %error);
         }
     }
 

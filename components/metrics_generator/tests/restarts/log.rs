@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::support::Span;
 use bytes::Bytes;
-use vivace_metrics_generator::service::{Log, Reader};
+use vivace_metrics_generator::service::{Commit, Log, Reader};
 use vivace_shards::time::{sleep, unix_nanos};
 use vivace_shards::{BoxError, rand, shard_count, shard_id};
 
@@ -25,7 +25,7 @@ pub struct Written {
 /// The log as it lies on the disk: everything that will ever be written to it.
 pub struct Disk {
     pub partitions: Vec<Vec<Written>>,
-    pub committed: RefCell<BTreeMap<u32, u64>>,
+    pub committed: RefCell<BTreeMap<u32, Commit>>,
     pub kept: RefCell<BTreeMap<u32, u64>>,
     /// Reading a record takes at most so long.
     pub slow_us: u64,
@@ -57,9 +57,13 @@ impl Log for TestLog {
             .collect()
     }
 
-    fn end(&self, partition: u32) -> Result<u64, BoxError> {
-        let records = &self.0.partitions[partition as usize];
-        Ok(records.partition_point(|record| record.appended_ms <= now_ms()) as u64)
+    async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, BoxError> {
+        let end = |partition: &u32| {
+            let records = &self.0.partitions[*partition as usize];
+            let end = records.partition_point(|record| record.appended_ms <= now_ms());
+            (*partition, end as u64)
+        };
+        Ok(partitions.iter().map(end).collect())
     }
 
     fn read(&self, partition: u32, from: u64) -> Result<TestReader, BoxError> {
@@ -72,21 +76,26 @@ impl Log for TestLog {
         })
     }
 
-    fn committed(&self, partition: u32) -> Result<Option<u64>, BoxError> {
-        Ok(self.0.committed.borrow().get(&partition).copied())
+    async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
+        let all = self.0.committed.borrow();
+        let commit = |partition: &u32| Some((*partition, all.get(partition).copied()?));
+        Ok(partitions.iter().filter_map(commit).collect())
     }
 
-    async fn commit(&self, partition: u32, offset: u64) -> Result<(), BoxError> {
-        sleep(Duration::from_millis(rand::below(20))).await;
-        self.0.committed.borrow_mut().insert(partition, offset);
+    async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
+        for (&partition, &commit) in commits {
+            sleep(Duration::from_millis(rand::below(20))).await;
+            self.0.committed.borrow_mut().insert(partition, commit);
+            let mut kept = self.0.kept.borrow_mut();
+            let kept = kept.entry(partition).or_default();
+            *kept = commit.needed.max(*kept);
+        }
         Ok(())
     }
 
-    fn keep(&self, partition: u32, from: u64) -> Result<(), BoxError> {
-        let mut kept = self.0.kept.borrow_mut();
-        let kept = kept.entry(partition).or_default();
-        *kept = from.max(*kept);
-        Ok(())
+    fn let_go(&self, partitions: &[u32]) {
+        let all = partitions.iter().map(|partition| (*partition, u64::MAX));
+        self.0.kept.borrow_mut().extend(all);
     }
 }
 

@@ -166,7 +166,7 @@ impl Sender {
             let pace = link.endpoint.pace;
             self.metadata.note(&selected.series);
             for series in link.suspects.part(selected.series) {
-                for part in apart(&series) {
+                for part in apart(series) {
                     let mut running = FuturesUnordered::new();
                     for series in part.chunks(pace.samples) {
                         if running.len() == pace.at_once {

@@ -1,7 +1,7 @@
 //! Samples on their way from the queue to a request.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::hash::BuildHasher;
 
 use foldhash::fast::RandomState;
@@ -100,25 +100,20 @@ pub fn select<'a>(
     selected
 }
 
-/// Cuts series into parts in which none occurs twice: what is in one part may be sent in any order.
-pub fn apart<'a, 'b>(mut series: &'b [Series<'a>]) -> Vec<&'b [Series<'a>]> {
+/// Shares series out into parts in which none occurs twice: what is in one part may be sent in any order, one part after the other. There are
+/// as many parts as the most frequent series has entries.
+pub fn apart(series: Vec<Series<'_>>) -> Vec<Vec<Series<'_>>> {
     let state = RandomState::default();
-    let mut seen = HashSet::with_capacity(series.len());
-    let mut parts = Vec::new();
-    let mut length = 0;
-    while let Some(next) = series.get(length) {
-        let hash = state.hash_one(&next.labels);
-        if !seen.insert(hash) {
-            let (part, rest) = series.split_at(length);
-            parts.push(part);
-            series = rest;
-            length = 0;
-            seen.clear();
-            seen.insert(hash);
+    let mut seen: HashMap<u64, usize> = HashMap::with_capacity(series.len());
+    let mut parts: Vec<Vec<Series<'_>>> = Vec::new();
+    for one in series {
+        let times = seen.entry(state.hash_one(&one.labels)).or_default();
+        match parts.get_mut(*times) {
+            Some(part) => part.push(one),
+            None => parts.push(vec![one]),
         }
-        length += 1;
+        *times += 1;
     }
-    parts.push(series);
     parts
 }
 
@@ -159,5 +154,51 @@ impl Counts {
     /// Samples of either kind.
     pub fn all(&self) -> usize {
         self.samples + self.histograms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn series(name: &str, at_ms: i64) -> Series<'_> {
+        Series {
+            labels: [(Cow::Borrowed("__name__"), Cow::Borrowed(name))].into(),
+            samples: &[],
+            histograms: &[],
+            exemplars: vec![Exemplar {
+                labels: Vec::new(),
+                value: 0.0,
+                at_ms,
+            }],
+            kind: 0,
+        }
+    }
+
+    /// New series come with a zero and a value, one after the other.
+    #[test]
+    fn samples_of_a_series_stay_in_order_and_few_parts_are_enough() {
+        let pairs = ["a", "b", "c"]
+            .iter()
+            .flat_map(|name| [series(name, 1), series(name, 2)]);
+        let all: Vec<_> = pairs.chain([series("a", 3)]).collect();
+        let parts = apart(all);
+        let parts: Vec<Vec<_>> = parts
+            .iter()
+            .map(|part| {
+                part.iter()
+                    .map(|one| (one.name(), one.exemplars[0].at_ms))
+                    .collect()
+            })
+            .collect();
+        assert_eq!(
+            parts,
+            [
+                vec![("a", 1), ("b", 1), ("c", 1)],
+                vec![("a", 2), ("b", 2), ("c", 2)],
+                vec![("a", 3)]
+            ]
+        );
+        assert!(apart(Vec::new()).is_empty());
     }
 }

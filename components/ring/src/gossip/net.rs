@@ -4,8 +4,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ServerConfig};
+use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -13,7 +12,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use vivace_config::blocks::memberlist::Memberlist;
 use vivace_config::blocks::tls::{SwitchedTls, TlsVersion};
-use vivace_shards::tls::{self, MinVersion, Pem, Protocol};
+use vivace_shards::tls::{self, ClientKeys, KeyError, MinVersion, Pem, Protocol};
 
 use super::label::Label;
 use super::message::{Exchange, Message, Refused};
@@ -39,9 +38,7 @@ pub struct Net {
 
 struct Tls {
     server: Arc<ServerConfig>,
-    client: Arc<ClientConfig>,
-    /// If it is not the address.
-    name: Option<ServerName<'static>>,
+    client: tls::Client,
 }
 
 impl Net {
@@ -99,8 +96,8 @@ impl Net {
             let mut stream: Box<dyn Stream> = match &self.tls {
                 None => Box::new(stream),
                 Some(tls) => {
-                    let name = tls.name.clone().unwrap_or_else(|| to.ip().into());
-                    let connector = TlsConnector::from(Arc::clone(&tls.client));
+                    let name = tls.client.name_at(to.ip());
+                    let connector = TlsConnector::from(Arc::clone(&tls.client.config));
                     Box::new(connector.connect(name, stream).await?)
                 }
             };
@@ -199,48 +196,46 @@ impl Tls {
         let missing = "is needed: each member is a server too";
         let cert = file(&of.tls_cert_path).ok_or_else(|| refused("tls_cert_path", missing))?;
         let key = file(&of.tls_key_path).ok_or_else(|| refused("tls_key_path", missing))?;
-        let ca = file(&of.tls_ca_path);
-        if ca.is_none() && !of.tls_insecure_skip_verify {
+        if of.tls_ca_path.is_empty() && !of.tls_insecure_skip_verify {
             let why = "is needed: the system's authorities do not know the members";
             return Err(refused("tls_ca_path", why));
         }
-        let suites = of.tls_cipher_suites.split(',').map(str::trim);
-        let protocol = Protocol {
-            min_version: match of.tls_min_version {
-                TlsVersion::Tls13 => MinVersion::Tls13,
-                _ => MinVersion::Tls12,
-            },
-            cipher_suites: suites
-                .filter(|suite| !suite.is_empty())
-                .map(str::to_owned)
-                .collect(),
-        };
-        let name = match of.tls_server_name.as_str() {
-            "" => None,
-            name => Some(
-                ServerName::try_from(name.to_owned())
-                    .map_err(|error| refused("tls_server_name", &error.to_string()))?,
-            ),
-        };
-        let client = tls::ClientTls {
-            ca,
-            cert: Some(cert.clone()),
-            key: Some(key.clone()),
+        let unusable = |error: KeyError| refused(error.key, &error.source.to_string());
+        let client = tls::Client::new(&ClientKeys {
+            cert_path: &of.tls_cert_path,
+            key_path: &of.tls_key_path,
+            ca_path: &of.tls_ca_path,
+            server_name: &of.tls_server_name,
             insecure_skip_verify: of.tls_insecure_skip_verify,
-            protocol: protocol.clone(),
-        };
+            cipher_suites: &of.tls_cipher_suites,
+            min_version: of.tls_min_version.as_str(),
+        });
+        let suites = of.tls_cipher_suites.split(',').map(str::trim);
+        // Whoever connects gets all values, and can change them.
+        let client_ca = file(&of.tls_ca_path).filter(|_| !of.tls_insecure_skip_verify);
         let server = tls::ServerTls {
             cert,
             key,
-            client_ca: None,
-            client_auth: tls::ClientAuth::None,
-            protocol,
+            client_auth: match client_ca {
+                Some(_) => tls::ClientAuth::RequireAndVerify,
+                None => tls::ClientAuth::None,
+            },
+            client_ca,
+            protocol: Protocol {
+                min_version: match of.tls_min_version {
+                    TlsVersion::Tls13 => MinVersion::Tls13,
+                    _ => MinVersion::Tls12,
+                },
+                cipher_suites: suites
+                    .filter(|suite| !suite.is_empty())
+                    .map(str::to_owned)
+                    .collect(),
+            },
         };
-        let unusable = |error: tls::Error| refused("tls_enabled", &error.to_string());
+        let server = server.build();
         Ok(Some(Self {
-            server: server.build().map_err(unusable)?,
-            client: client.build().map_err(unusable)?,
-            name,
+            client: client.map_err(unusable)?,
+            server: server.map_err(|error| refused("tls_enabled", &error.to_string()))?,
         }))
     }
 }

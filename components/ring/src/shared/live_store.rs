@@ -3,7 +3,7 @@
 use vivace_shards::side;
 
 use super::Shared;
-use crate::desc::{Instance, PartitionRingDesc, RingDesc};
+use crate::desc::{Desc as _, Instance, PartitionRingDesc, RingDesc};
 use crate::error::Error;
 use crate::lifecycle::{self, Found};
 use crate::limits::{LEAVE, LIFECYCLE_TICK, PARTITION_WAIT};
@@ -76,7 +76,7 @@ impl Shared {
         }
         loop {
             self.world.sleep(self.heartbeat_period).await;
-            metrics::instances(&self.live_stores(), now());
+            metrics::instances(RingDesc::KEY, &self.live_stores(), now());
             if let Err(error) = self.beat().await {
                 self.trouble.tell(|kept| {
                     tracing::warn!(kept, "the live store cannot show that it lives: {error}");
@@ -231,6 +231,11 @@ impl Shared {
     }
 
     async fn leave_rings(&self) {
+        if let Some(distributors) = &self.distributors
+            && let Err(error) = distributors.leave().await
+        {
+            tracing::warn!("the distributor does not leave the ring: {error}");
+        }
         let me = std::mem::take(&mut *self.me.lock().await);
         let Some(instance) = me.instance else {
             return;

@@ -1,5 +1,6 @@
 //! What all clones of the rings share: what this process sees, and what it is in them.
 
+mod distributors;
 mod live_store;
 
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use crate::desc::{PartitionRingDesc, PartitionState, RingDesc};
+use crate::desc::{Desc as _, PartitionRingDesc, PartitionState, RingDesc};
 use crate::error::Error;
 use crate::gossip::{Gossip, Member};
 use crate::instances::Instances;
@@ -20,12 +21,15 @@ use crate::quiet::Quiet;
 use crate::settings::{Settings, Stores};
 use crate::watched::Watched;
 use crate::world::{World, now};
+pub use distributors::Distributors;
 use live_store::Me;
 
 pub struct Shared {
     world: World,
     partitions: Keyed<PartitionRingDesc>,
     instances: Keyed<RingDesc>,
+    /// None: this process is none, or nobody counts them.
+    distributors: Option<Distributors>,
     gossip: Option<Arc<Gossip>>,
     partition_ring: Watched<Arc<PartitionRing>>,
     live_stores: Watched<Arc<Instances>>,
@@ -54,7 +58,9 @@ impl Shared {
             stores.open::<PartitionRingDesc>("live_store.partition_ring.kvstore", of_partitions)?;
         let of_instances =
             stores.open::<RingDesc>("live_store.ring.kvstore", &settings.ring.kvstore)?;
+        let distributors = stores.distributors(&world)?;
         let shared = Arc::new(Self {
+            distributors,
             partitions: Keyed::new(of_partitions, world.clone()),
             instances: Keyed::new(of_instances, world.clone()),
             gossip: stores.start(&world, ended)?,
@@ -70,7 +76,7 @@ impl Shared {
             taken: Quiet::default(),
             world: world.clone(),
         });
-        let [one, two, three, four] = std::array::from_fn(|_| Arc::clone(&shared));
+        let [one, two, three, four, five, six] = std::array::from_fn(|_| Arc::clone(&shared));
         world.spawn(Arc::clone(ended), async move {
             one.partitions
                 .follow(|desc| one.show_partitions(desc))
@@ -81,11 +87,27 @@ impl Shared {
         });
         world.spawn(Arc::clone(ended), async move { three.beats().await });
         world.spawn(Arc::clone(ended), async move { four.ticks().await });
+        if shared.distributors.is_some() {
+            world.spawn(Arc::clone(ended), async move {
+                if let Some(distributors) = &five.distributors {
+                    distributors.follow().await;
+                }
+            });
+            world.spawn(Arc::clone(ended), async move {
+                if let Some(distributors) = &six.distributors {
+                    distributors.beats().await;
+                }
+            });
+        }
         Ok(shared)
     }
 
     pub fn partition_ring(&self) -> Arc<PartitionRing> {
         self.partition_ring.get()
+    }
+
+    pub fn distributors(&self) -> Option<&Distributors> {
+        self.distributors.as_ref()
     }
 
     pub fn live_stores(&self) -> Arc<Instances> {
@@ -139,7 +161,7 @@ impl Shared {
 
     fn show_instances(&self, desc: RingDesc) {
         let instances = Instances::new(desc, self.heartbeat_timeout);
-        metrics::instances(&instances, now());
+        metrics::instances(RingDesc::KEY, &instances, now());
         let is_same = instances.is_same(&self.live_stores());
         self.live_stores.set(Arc::new(instances));
         if !is_same {

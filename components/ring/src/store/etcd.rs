@@ -96,14 +96,19 @@ impl Etcd {
         })
     }
 
-    fn at(&self) -> &str {
-        &self.endpoints[self.endpoint.load(Relaxed) % self.endpoints.len()]
+    /// Goes on to the endpoint after one that has failed. Calls that fail together move on by one, not by one each, which could lead back.
+    fn after(&self, failed: usize) -> usize {
+        let next = (failed + 1) % self.endpoints.len();
+        let _moved_by_another = self
+            .endpoint
+            .compare_exchange(failed, next, Relaxed, Relaxed);
+        next
     }
 
     /// The head of the answer to a call.
-    async fn send(&self, path: &str, body: &Value) -> Result<Response, String> {
-        let token = self.authenticate().await?;
-        let url = format!("{}/v3/{path}", self.at());
+    async fn send(&self, at: usize, path: &str, body: &Value) -> Result<Response, String> {
+        let token = self.authenticate(at).await?;
+        let url = format!("{}/v3/{path}", self.endpoints[at]);
         let mut request = self.client.post(url).body(body.to_string());
         if let Some(token) = &token {
             request = request.header(AUTHORIZATION, token);
@@ -122,14 +127,14 @@ impl Etcd {
         Err(http::refusal(status, &body))
     }
 
-    async fn authenticate(&self) -> Result<Option<String>, String> {
+    async fn authenticate(&self, at: usize) -> Result<Option<String>, String> {
         let (name, password) = (&self.settings.username, self.settings.password.reveal());
         if name.is_empty() {
             return Ok(None);
         }
         let mut token = self.token.lock().await;
         if token.is_none() {
-            let url = format!("{}/v3/auth/authenticate", self.at());
+            let url = format!("{}/v3/auth/authenticate", self.endpoints[at]);
             let body = json!({ "name": name, "password": password }).to_string();
             let request = self.client.post(url).body(body).timeout(ANSWER);
             let response = http::send(request).await?;
@@ -150,10 +155,10 @@ impl Etcd {
         path: &str,
         body: &Value,
     ) -> Result<T, Error> {
-        let mut tries = 0;
+        let (mut at, mut tries) = (self.endpoint.load(Relaxed), 0);
         loop {
             let call = async {
-                let body = timeout(ANSWER, http::body(self.send(path, body).await?)).await;
+                let body = timeout(ANSWER, http::body(self.send(at, path, body).await?)).await;
                 parsed(&body.map_err(|_| format!("no whole answer within {ANSWER:?}"))??)
             };
             let why = match call.await {
@@ -161,18 +166,19 @@ impl Etcd {
                 Err(why) => why,
             };
             tries += 1;
+            let next = self.after(at);
             if tries >= self.settings.max_retries.max(1) {
-                return Err(self.failed(operation, why));
+                return Err(self.failed(at, operation, why));
             }
-            self.endpoint.fetch_add(1, Relaxed);
+            at = next;
             sleep(RETRY_PAUSE).await;
         }
     }
 
-    fn failed(&self, operation: &'static str, why: String) -> Error {
+    fn failed(&self, at: usize, operation: &'static str, why: String) -> Error {
         Error::Store {
             store: "etcd",
-            address: self.at().to_owned(),
+            address: self.endpoints[at].clone(),
             operation,
             why,
         }
@@ -196,15 +202,15 @@ impl Etcd {
             })
         };
         let both = read().and_then(|value| Ok((value, number(&range.header.revision)?)));
-        both.map_err(|why| self.failed("read", why))
+        both.map_err(|why| self.failed(self.endpoint.load(Relaxed), "read", why))
     }
 
     /// Waits until the key is changed after this revision, or for some time.
-    async fn watch(&self, revision: u64) -> Result<(), String> {
+    async fn watch(&self, at: usize, revision: u64) -> Result<(), String> {
         let body = json!({
             "create_request": { "key": self.key, "start_revision": (revision + 1).to_string() }
         });
-        let mut response = self.send("watch", &body).await?;
+        let mut response = self.send(at, "watch", &body).await?;
         let changed = async {
             // The first line says that the watch has begun, the second comes with a change.
             let mut lines = 0;
@@ -252,10 +258,11 @@ impl Store for Etcd {
         if value.version != version {
             return Ok(value);
         }
-        let watched = self.watch(revision).await;
+        let at = self.endpoint.load(Relaxed);
+        let watched = self.watch(at, revision).await;
         watched.map_err(|why| {
-            self.endpoint.fetch_add(1, Relaxed);
-            self.failed("watch", why)
+            self.after(at);
+            self.failed(at, "watch", why)
         })?;
         self.get().await
     }
