@@ -2,7 +2,7 @@
 # Installs what a fresh machine lacks, then runs every test. Fails on the first thing that is wrong.
 #   ./test.sh            everything
 #   ./test.sh quick      formatting, lints and Rust tests only (no packages of Python and Node, no release build)
-#   ./test.sh soak       for hours: ten thousand simulated worlds of crashes, and random queries against the oracles
+#   ./test.sh soak       for hours: ten thousand simulated worlds of crashes, random queries against the oracles, a large cluster in trouble
 # Each step has a budget, for 2 CPUs and an empty target folder. The table at the end says which took longer.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -40,6 +40,7 @@ if [ "$mode" != quick ]; then
   need valgrind || missing+=(valgrind)
   need java || missing+=(default-jre-headless)
   need mvn || missing+=(maven)
+  need chromium || need google-chrome || missing+=(chromium)
 fi
 if [ "${#missing[@]}" -gt 0 ]; then
   need apt-get || { echo "test.sh: please install: ${missing[*]}" >&2; exit 1; }
@@ -51,13 +52,14 @@ fi
 if [ "$mode" = soak ]; then
   step "simulated crashes" 240
   export VIVACE_SIM_SEEDS="${VIVACE_SIM_SEEDS:-10000}" VIVACE_SIM_CRASHES="${VIVACE_SIM_CRASHES:-20000}"
-  cargo test -p vivace --test crashes --test compaction_crashes
+  cargo test --release -p vivace --test crashes --test compaction_crashes
   # What a simulated bucket held is not given back before the process ends.
   worlds="$VIVACE_SIM_SEEDS" first=0
   while [ "$first" -lt "$worlds" ]; do
-    VIVACE_SIM_FIRST="$first" VIVACE_SIM_SEEDS=1000 cargo test -p vivace --test flush_crashes
+    VIVACE_SIM_FIRST="$first" VIVACE_SIM_SEEDS=1000 cargo test --release -p vivace --test flush_crashes
     first=$((first + 1000))
   done
+  VIVACE_SIM_SEEDS=1000 cargo test --release -p vivace --test cluster_crashes whoever
   step "oracles and broken input" 120
   export PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}"
   cargo test -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol --tests
@@ -67,6 +69,11 @@ if [ "$mode" = soak ]; then
   export VIVACE_TEST_KAFKA="$PWD/target/kafka"
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
   cargo test -p vivace-kafka -p vivace-ring --tests -- --ignored --nocapture
+  step "a cluster in trouble" 20
+  export VIVACE_TEST_CACHES="$PWD/target/caches" VIVACE_TEST_PROMETHEUS="$PWD/target/prometheus"
+  ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
+  ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+  cargo test --release -p vivace --test cluster_soak -- --ignored --nocapture
   step "done"
   printf '%s' "$table"
   exit 0
@@ -84,6 +91,7 @@ if [ "$mode" != quick ]; then
     ./components/ring/tests/servers/install.sh "$target/etcd"
     ./components/cache/tests/servers/install.sh "$target/caches"
     ./components/remote_write/tests/servers/install.sh "$target/prometheus"
+    npm ci --prefix components/explorer/ui --no-fund --no-audit
   ) >"$target/install.log" 2>&1 &
   installing=$!
   export VIVACE_TEST_CLIENTS="$target/clients" VIVACE_TEST_PYARROW="$target/pyarrow/bin/python"
@@ -104,12 +112,20 @@ fi
 
 step "tests" 30
 if cargo nextest --version >/dev/null 2>&1; then
-  cargo nextest run --workspace --no-fail-fast
+  cargo nextest run --workspace --features vivace/glommio --no-fail-fast
 else
-  cargo test --workspace --tests --no-fail-fast
+  cargo test --workspace --features vivace/glommio --tests --no-fail-fast
 fi
 
 if [ "$mode" != quick ]; then
+  step "page" 4
+  ./components/explorer/ui/test.sh quick
+  if [ "$SECONDS" -lt 3000 ]; then
+    VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
+  else
+    echo "skipped in a browser: there is no time left; ./components/explorer/ui/test.sh does it"
+  fi
+
   step "instruction counts" 6
   # Whoever waits for the tests waits an hour at most.
   if [ "$SECONDS" -lt 3060 ]; then

@@ -62,6 +62,10 @@ services:
     hostname: distributor-0
     environment: {TARGET: distributor, NAME: distributor-0}
     ports: ["4317:4317", "4318:4318"]
+  metrics-generator-0:
+    <<: *vivace
+    hostname: metrics-generator-0
+    environment: {TARGET: metrics-generator, NAME: metrics-generator-0}
   backend-scheduler:
     <<: *vivace
     hostname: backend-scheduler

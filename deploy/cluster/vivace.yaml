@@ -31,10 +31,17 @@ live_store:
     instance_addr: "${ADDRESS}"
     instance_zone: "${ZONE}"
   wal: {path: "${DATA:-/var/tempo}/${NAME}"}
+  shutdown_marker_dir: ${DATA:-/var/tempo}/${NAME}/shutdown-marker
 block_builder:
   instance_id: ${NAME}
   consume_cycle_duration: 30s
   wal: {path: "${DATA:-/var/tempo}/${NAME}"}
+metrics_generator:
+  instance_id: ${NAME}
+  # Spans are counted where processors are switched on (overrides.defaults.metrics_generator.processors).
+  storage:
+    path: ${DATA:-/var/tempo}/${NAME}
+    remote_write: [{url: "${PROMETHEUS:-http://prometheus:9090}/api/v1/write"}]
 querier:
   frontend_worker: {frontend_address: "${FRONTEND:-query-frontend:9095}"}
 backend_worker:

@@ -31,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// `jobs` and `redact` ask a running server. `blocks`, `compact` and `retention` need none: they work on the bucket that a configuration names,
 /// by any flag of `vivace` itself:
 ///
-///     vivace backend compact --config.file=vivace.yaml --dry-run
+///   vivace backend compact --config.file=vivace.yaml --dry-run
 #[derive(Debug, Parser)]
 #[command(
     name = "vivace backend",

@@ -12,10 +12,12 @@ use vivace_config::{Command, Config, Error as ConfigError, Invocation, Loaded, S
 use vivace_shards::runtime::{self, Cpus};
 use vivace_shards::{BoxError, shutdown};
 
+use crate::cluster::Clients;
 use crate::listeners::{plan, refuse_ports_in_use};
 use crate::logging::{self, Format};
 use crate::process::{Given, Process};
 use crate::roles::metrics_endpoints;
+use crate::target::Target;
 use crate::{backend_command, block_command, limits, metrics, roles, settings, tls, version};
 
 /// Patience of `-health`.
@@ -108,14 +110,24 @@ fn run(invocation: &Invocation) -> ExitCode {
 
 /// Says everything that there is to say of a configuration. What is wrong and warnings make it fail.
 fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
-    let mut warnings = loaded.warnings;
+    let (mut warnings, mut notes) = (loaded.warnings, loaded.notes);
     let mut problems = Vec::new();
     match limits::check(&loaded.config, expand_env) {
-        Ok(more) => warnings.extend(more),
+        Ok(tenants) => {
+            warnings.extend(tenants.warnings);
+            notes.extend(tenants.notes);
+        }
         Err(error) => problems.push((error.to_string(), error.is_absence())),
     }
     let tls = tls::problems(&loaded.config).into_iter();
     problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
+    if let Some(target) = Target::parse(&loaded.config.target) {
+        let tls = Clients::problems(&loaded.config, target).into_iter();
+        problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
+    }
+    if let Err(error) = vivace_cache::Caches::check(&loaded.config.cache) {
+        problems.push((error.to_string(), error.is_missing_file()));
+    }
     if let Err(problem) = metrics_endpoints(&loaded.config.metrics_generator) {
         problems.push((problem, false));
     }
@@ -130,7 +142,7 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
             is_usable = false;
         }
     }
-    for note in &loaded.notes {
+    for note in &notes {
         complain(&format!("note: {note}"));
     }
     for warning in &warnings {
@@ -139,7 +151,7 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
     if !is_usable || !warnings.is_empty() {
         return ExitCode::FAILURE;
     }
-    print(if loaded.notes.is_empty() {
+    print(if notes.is_empty() {
         "the configuration is valid, without warnings\n"
     } else {
         "the configuration is valid; some of its keys have no effect here, and need none\n"

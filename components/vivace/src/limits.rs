@@ -154,12 +154,12 @@ impl SharedLimits {
     }
 }
 
-/// What an operator should know of the file of tenants, if there is one.
-pub fn check(config: &Config, expand_env: bool) -> Result<Vec<Warning>, LimitsError> {
+/// The file of tenants, if there is one, for what is to be said of it.
+pub fn check(config: &Config, expand_env: bool) -> Result<TenantFile, LimitsError> {
     let Some(path) = path(config) else {
-        return Ok(Vec::new());
+        return Ok(TenantFile::default());
     };
-    Ok(parse(&path, &read(&path)?, config, expand_env)?.warnings)
+    parse(&path, &read(&path)?, config, expand_env)
 }
 
 fn tell(warnings: &[Warning]) {

@@ -10,11 +10,15 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use vivace_shards::time::sleep;
 use vivace_shards::{Class, Task, memory, side, spawn};
 
 /// How often resident memory is looked at: between two looks, a process can touch some tens of MiB.
 const PERIOD: Duration = Duration::from_millis(20);
+
+/// With so much left, one look in `LOOKS_WITHOUT_LIMIT` will do: each wakes a shard.
+const PLENTY: u64 = 4 << 30;
 
 /// This part of the limit is kept free.
 const FREE_PART: u64 = 12;
@@ -42,6 +46,8 @@ const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
 /// Counts requests to the allocator, for each shard's own heap: to give pages back, and to find the ones nobody uses.
 static COLLECTIONS: AtomicU64 = AtomicU64::new(0);
 static TIDYINGS: AtomicU64 = AtomicU64::new(0);
+/// One of them has grown.
+static WANTED: Notify = Notify::const_new();
 
 /// What the process may take.
 #[derive(Clone, Copy, Debug)]
@@ -64,11 +70,11 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
     if !limit.is_configured && std::env::var_os(PURGE_DELAY_VARIABLE).is_none() {
         keep_pages();
     }
-    let mut looks = 0;
+    let (mut looks, mut step) = (0, 1);
     // One at a time, beside the looks: it may wait for a CPU.
     let mut tidying = None;
     loop {
-        sleep(PERIOD).await;
+        sleep(PERIOD * step).await;
         let Some(resident) = resident(&file) else {
             continue;
         };
@@ -76,7 +82,11 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         // Part of what was set aside stays free for what comes until the next look.
         let free = (limit.bytes / FREE_PART).min(limit.set_aside);
         memory::set_uncounted(spare.saturating_sub(limit.set_aside - free));
-        looks = (looks + 1) % LOOKS_AT_LAST;
+        looks = (looks + step) % LOOKS_AT_LAST;
+        step = match resident + PLENTY < limit.bytes / 100 * COLLECT_PERCENT {
+            true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
+            false => 1,
+        };
         let garbage = resident.saturating_sub(memory::process_used().saturating_sub(reserved()));
         let is_short = resident > limit.bytes / 100 * COLLECT_PERCENT
             && garbage > limit.bytes / COLLECT_SPARE_PART;
@@ -90,6 +100,7 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         let is_untidy = !limit.is_configured && is_time && garbage > spare_most && is_idle;
         if is_short {
             COLLECTIONS.fetch_add(1, Ordering::Relaxed);
+            WANTED.notify_waiters();
         } else if is_untidy {
             tidying = Some(spawn(Class::Ingest, tidy()));
         }
@@ -99,8 +110,9 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
 /// Shards find their unused pages, and a side thread gives them back.
 async fn tidy() {
     TIDYINGS.fetch_add(1, Ordering::Relaxed);
-    // Twice what a shard waits between two looks for work.
-    sleep(2 * PERIOD).await;
+    WANTED.notify_waiters();
+    // Time for the shards to do so.
+    sleep(PERIOD).await;
     if let Err(error) = side::blocking(|| collect(true)).await {
         tracing::debug!(msg = "unused memory was not given back", %error);
     }
@@ -110,7 +122,7 @@ async fn tidy() {
 pub async fn give_back() {
     let (mut collected, mut tidied) = (0, 0);
     loop {
-        sleep(PERIOD).await;
+        let next = WANTED.notified();
         let wanted = COLLECTIONS.load(Ordering::Relaxed);
         if wanted != collected {
             collected = wanted;
@@ -121,6 +133,9 @@ pub async fn give_back() {
             tidied = wanted;
             collect(false);
         }
+        // However long that took, others have their turn.
+        sleep(PERIOD / 2).await;
+        next.await;
     }
 }
 

@@ -101,9 +101,14 @@ impl Modules {
         self.with(|table| table.since.get(module).copied())
     }
 
-    /// A module cannot do its work in this configuration: the process goes on with the others, and is not ready.
+    /// A module cannot do its work in this configuration, or not yet: the process goes on with the others, and is not ready.
     pub fn lacks(&self, module: &'static str, why: &str) {
         self.with(|table| table.missing = Some((module, why.to_owned())));
+    }
+
+    /// What a module lacked is there.
+    pub fn lacks_nothing(&self) {
+        self.with(|table| table.missing = None);
     }
 
     /// A module gave up; the first failure is the one that is told.
@@ -237,6 +242,8 @@ mod tests {
             Err("distributor is not ready: no receiver\n".to_owned())
         );
         assert!(modules.table().contains("no receiver"));
+        modules.lacks_nothing();
+        assert_eq!(modules.readiness(), Ok("ready\n"));
     }
 
     #[test]

@@ -87,7 +87,10 @@ pub struct Process {
 
 /// Queries do without a cache that can't be used as it is configured, and the log says why.
 fn cache_servers(config: &Config, target: Target) -> Option<vivace_cache::Caches> {
-    if !matches!(target, Target::All | Target::Querier) {
+    if !matches!(
+        target,
+        Target::All | Target::Querier | Target::QueryFrontend
+    ) {
         return None;
     }
     vivace_cache::Caches::start(&config.cache).unwrap_or_else(|error| {

@@ -58,6 +58,7 @@ pub fn runtime(config: &Config, shards: Plan, memory_limit_bytes: u64) -> runtim
             DiskDriver::Auto => DiskChoice::Auto,
             DiskDriver::IoUring => DiskChoice::Uring,
             DiskDriver::Pwrite => DiskChoice::Pwrite,
+            DiskDriver::Glommio => DiskChoice::Glommio,
         },
         memory_limit_bytes,
         ..runtime::Config::default()

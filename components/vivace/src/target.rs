@@ -62,7 +62,7 @@ const MODULES: [(Target, &str, &[&str]); 9] = [
     (
         Target::MetricsGenerator,
         "metrics-generator",
-        &["server", "overrides", "ingest-log", "metrics-generator"],
+        &["server", "overrides", "metrics-generator"],
     ),
     (
         Target::Querier,

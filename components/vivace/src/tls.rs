@@ -5,7 +5,7 @@ use std::sync::Arc;
 use vivace_config::Config;
 use vivace_config::blocks::receivers::ReceiverTls;
 use vivace_config::blocks::server::Server;
-use vivace_config::blocks::tls::ServerTls;
+use vivace_config::blocks::tls::{ClientAuth as Auth, ServerTls};
 use vivace_shards::tls::{self, ClientAuth, MinVersion, Pem, Protocol};
 
 pub use vivace_shards::tls::Error as TlsError;
@@ -31,6 +31,17 @@ pub fn server(name: &'static str, tls: &ServerTls, server: &Server) -> Result<Tl
         Ok(Some(settings.build()?))
     };
     build().map_err(|source| ListenError::Tls { name, source })
+}
+
+/// Whether whoever has no certificate for the gRPC port gets further on the HTTP port.
+pub fn is_laxer_over_http(server: &Server) -> bool {
+    let strictness = |tls: &ServerTls| match tls.client_auth_type {
+        _ if !tls.is_enabled() => 0,
+        Auth::RequireAndVerify => 2,
+        Auth::RequireAny => 1,
+        _ => 0,
+    };
+    strictness(&server.http_tls_config) < strictness(&server.grpc_tls_config)
 }
 
 /// TLS of a receiver. A client CA makes client certificates mandatory, as in the collector.

@@ -64,10 +64,7 @@ fn send(server: &Server, resource: &Value, scope: &Value, spans: &[Value]) -> Re
         "resource": { "attributes": resource },
         "scopeSpans": [{ "scope": { "name": "lib", "attributes": scope }, "spans": spans }],
     }] });
-    let body = serde_json::to_vec(&request)?;
-    let answer = server.post("/v1/traces", &body, &[("content-type", "application/json")])?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    Ok(())
+    server.post_json(&request)
 }
 
 struct Asked<'s> {

@@ -128,11 +128,8 @@ fn a_store_that_is_down_holds_nothing_up_until_the_log_is_full() -> Result {
     assert!(ledger.refused_requests > 0, "the log was never full");
     let unknown = server.get("/api/v2/traces/0123456789abcdef0123456789abcdef")?;
     assert_eq!(unknown.status, 503, "{}", unknown.text());
-    assert!(
-        unknown.text().contains("list of blocks"),
-        "{}",
-        unknown.text()
-    );
+    // What is asked for first is named: the redactions, or the list of blocks.
+    assert!(unknown.text().contains("store"), "{}", unknown.text());
 
     let _moto = moto(&stores, address)?;
     server.wait_for_blocks()?;

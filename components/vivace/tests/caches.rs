@@ -3,63 +3,28 @@
 mod common;
 #[path = "common/load.rs"]
 mod load;
+#[path = "common/memcached.rs"]
+mod memcached;
 
-use std::net::TcpStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
-use common::{Options, Result, Server, eventually, free_ports};
-use load::{Load, check};
-use vivace_bench::data::Shape;
+use common::{Options, Result, Server, eventually, free_ports, list, with_params};
+use load::{Load, SHAPE, check, unix_nanos};
+use memcached::Memcached;
 
-const SHAPE: Shape = Shape {
-    spans_per_request: 100,
-    spans_per_trace: 20,
-    attributes_per_span: 5,
-};
-
-struct Memcached(Child);
-
-impl Drop for Memcached {
-    fn drop(&mut self) {
-        let _already_gone = self.0.kill();
-        let _reaped = self.0.wait();
-    }
-}
-
-/// None: it is not installed.
-fn memcached(port: u16) -> Result<Option<Memcached>> {
-    let Some(folder) = std::env::var_os("VIVACE_TEST_CACHES").map(PathBuf::from) else {
-        eprintln!("skipped: VIVACE_TEST_CACHES is not set; ./test.sh installs them and sets it");
-        return Ok(None);
-    };
-    let machine = format!("{}-linux-gnu", std::env::consts::ARCH);
-    let child = Command::new(folder.join("usr/bin/memcached"))
-        .args(["--listen=127.0.0.1", "--udp-port=0", "--user=root"])
-        .arg(format!("--port={port}"))
-        .env("LD_LIBRARY_PATH", folder.join("usr/lib").join(machine))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let server = Memcached(child);
-    eventually(Duration::from_secs(10), || {
-        Ok(TcpStream::connect(("127.0.0.1", port)).is_ok())
-    })?;
-    Ok(Some(server))
-}
+/// Blocks are made at once.
+const QUICK: &str = "live_store: {flush_check_period: 100ms, max_trace_idle: 50ms, max_trace_live: 100ms, max_block_duration: 100ms}\n";
 
 #[test]
 fn what_one_process_has_read_the_next_one_finds_in_the_cache() -> Result {
     let port = free_ports(1)?[0];
-    let Some(cache) = memcached(port)? else {
+    let Some(cache) = Memcached::start(port)? else {
         return Ok(());
     };
     let mut server = Server::start_with(Options {
         extra_yaml: format!(
-            "cache: {{caches: [{{roles: [bloom, parquet-footer, parquet-page], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n\
-             live_store: {{flush_check_period: 100ms, max_trace_idle: 50ms, max_trace_live: 100ms, max_block_duration: 100ms}}\n"
+            "cache: {{caches: [{{roles: [bloom, parquet-footer, parquet-page], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}"
         ),
         ..Options::default()
     })?;
@@ -85,4 +50,76 @@ fn what_one_process_has_read_the_next_one_finds_in_the_cache() -> Result {
     server.kill()?;
     server.restart()?;
     check(&server, &ledger)
+}
+
+/// Sends a trace of one span.
+fn send(server: &Server, trace: &str, user: &str) -> Result {
+    let start = unix_nanos();
+    let span = serde_json::json!({
+        "traceId": trace, "spanId": &trace[..16], "name": "n",
+        "attributes": [{"key": "user", "value": {"stringValue": user}}],
+        "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
+    });
+    let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+    server.post_json(&request)
+}
+
+/// The traces that a search finds.
+fn search(server: &Server, limit: &str) -> Result<Vec<String>> {
+    let answer = server.get(&with_params(
+        "/api/search",
+        &[("q", "{}"), ("limit", limit)],
+    ))?;
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    let json = answer.json()?;
+    let ids = list(&json["traces"]).iter();
+    let ids = ids.filter_map(|trace| trace["traceID"].as_str());
+    let mut ids: Vec<String> = ids.map(str::to_owned).collect();
+    ids.sort();
+    Ok(ids)
+}
+
+#[test]
+fn a_search_finds_in_the_cache_what_another_has_found_in_blocks() -> Result {
+    let port = free_ports(1)?[0];
+    let Some(cache) = Memcached::start(port)? else {
+        return Ok(());
+    };
+    let server = Server::start_with(Options {
+        extra_yaml: format!(
+            "cache: {{caches: [{{roles: [frontend-search], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}\
+             backend_scheduler: {{local_work_path: ./scheduler, maintenance_interval: 100ms, provider: {{redaction: {{poll_interval: 100ms, rescan_delay: 200ms}}}}}}\n"
+        ),
+        ..Options::default()
+    })?;
+    let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(32));
+    // Searches until the cache has answered, and checks what they find.
+    let search_from_cache = |expected: &[&String]| -> Result {
+        let sample = "tempodb_cache_requests_total{outcome=\"hit\",role=\"frontend-search\"}";
+        let before = server.metric(sample)?;
+        eventually(Duration::from_secs(60), || {
+            assert_eq!(search(&server, "20")?.iter().collect::<Vec<_>>(), expected);
+            Ok(server.metric(sample)? > before)
+        })
+    };
+    send(&server, &a, "somebody")?;
+    send(&server, &b, "somebody else")?;
+    server.wait_for_blocks()?;
+    search_from_cache(&[&a, &b])?;
+    assert_eq!(search(&server, "1")?.len(), 1);
+    // What is there has to be found beside what came later.
+    send(&server, &c, "somebody")?;
+    assert_eq!(search(&server, "20")?, [&*a, &*b, &*c]);
+    server.wait_for_blocks()?;
+    search_from_cache(&[&a, &b, &c])?;
+    let redacted = Command::new(env!("CARGO_BIN_EXE_vivace"))
+        .args(["backend", "redact", "--apply", "--server"])
+        .arg(format!("127.0.0.1:{}", server.grpc))
+        .args(["--query", "{ span.user = \"somebody\" }"])
+        .output()?;
+    assert!(redacted.status.success(), "{redacted:?}");
+    search_from_cache(&[&b])?;
+    drop(cache);
+    assert_eq!(search(&server, "20")?, [b]);
+    Ok(())
 }

@@ -24,11 +24,13 @@ const CONFIG: &str = "ingest_log: {embedded: {partitions: 1}}\n\
     query_frontend: {query_end_cutoff: 0s}\n\
     live_store: {flush_check_period: 100ms, max_trace_idle: 300ms, max_trace_live: 1s, max_block_duration: 300ms}\n";
 const SECOND: u64 = 1_000_000_000;
-const TRACES: u64 = 400;
+const TRACES: u64 = 700;
 /// Blocks that each trace is cut into.
 const CUTS: u64 = 3;
 
-const SEARCHES: [&str; 16] = [
+const SEARCHES: [&str; 18] = [
+    "{ status = error } | count() >= 6",
+    "{ } | by(resource.service.name) | count() > 6",
     "{ resource.service.name = `a` } > { kind = server }",
     "{ span.text = `x1` } >> { status = error }",
     "{ status = error } << { resource.zone = `z1` }",
@@ -46,7 +48,10 @@ const SEARCHES: [&str; 16] = [
     "{ .zone = `z0` } | sum(span.share) > 1.5",
     "{ span.hidden = nil && rootServiceName = `b` } && { trace:duration > 5ms }",
 ];
-const METRICS: [&str; 5] = [
+const METRICS: [&str; 8] = [
+    "{ nestedSetParent < 0 } | rate() by (name)",
+    "{ } | count_over_time() by (rootName, span:childCount)",
+    "{ kind = server } | compare({ status = error }, 5)",
     "{ kind = server } >> { status = error } | rate() by (resource.service.name, span.text)",
     "{ } | count() > 10 | quantile_over_time(duration, .5, .9) by (kind)",
     "{ nestedSetParent < 0 } && { status = error } | sum_over_time(span.number)",

@@ -40,10 +40,7 @@ fn send_span(server: &Server, name: &str, from_now: i64) -> Result {
     let scope = serde_json::json!({"name": "lib", "attributes": [{"key": "of.scope", "value": {"stringValue": "x"}}]});
     let request =
         serde_json::json!({"resourceSpans": [{"scopeSpans": [{"scope": scope, "spans": [span]}]}]});
-    let body = serde_json::to_vec(&request)?;
-    let answer = server.post("/v1/traces", &body, &[("content-type", "application/json")])?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    Ok(())
+    server.post_json(&request)
 }
 
 fn ask(server: &Server, path: &str, params: &[(&str, &str)]) -> Result<Value> {

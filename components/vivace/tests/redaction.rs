@@ -64,10 +64,7 @@ fn send(server: &Server, trace: &str, span: u8, has_secret: bool) -> Result {
         "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
     });
     let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
-    let body = serde_json::to_vec(&request)?;
-    let answer = server.post("/v1/traces", &body, &[("content-type", "application/json")])?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    Ok(())
+    server.post_json(&request)
 }
 
 /// Traces in a block and in live data: two with a span that has the secret, one of them in both places.

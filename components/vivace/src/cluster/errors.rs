@@ -1,5 +1,9 @@
 //! Errors of queries on their way between processes: each kind has a gRPC code of its own.
 
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use vivace_protocol::internal::wire;
 use vivace_query_frontend::SourceError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::RemoteError;
@@ -15,6 +19,22 @@ pub fn refusal(error: &SourceError) -> Status {
     Status::new(code, error.to_string())
 }
 
+/// An answer in messages of another release is none: somebody else may be asked.
+pub fn understood(peer: SocketAddr, answer: Bytes) -> Result<Bytes, RemoteError> {
+    match wire::check_version(&answer) {
+        Ok(()) => Ok(answer),
+        Err(error) => Err(RemoteError::Failed {
+            peer,
+            status: Status::new(Code::Unimplemented, error.to_string()),
+        }),
+    }
+}
+
+/// Whether the other process is of a release that has other messages.
+pub fn is_of_other_release(error: &RemoteError) -> bool {
+    matches!(error, RemoteError::Failed { status, .. } if status.code == Code::Unimplemented)
+}
+
 /// What the other process has said, or why it has said nothing.
 pub fn remote_error(error: RemoteError) -> SourceError {
     let text = error.to_string();
@@ -26,10 +46,33 @@ pub fn remote_error(error: RemoteError) -> SourceError {
             Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded => {
                 SourceError::Unavailable(text)
             }
+            Code::Unimplemented => SourceError::Unavailable(format!(
+                "{text}; it is of another release than this process: a retry may help while they are being replaced"
+            )),
             _ => SourceError::Failed(text),
         },
         RemoteError::Busy { .. } | RemoteError::Memory { .. } => SourceError::Busy(text),
         error if error.is_retryable() => SourceError::Unavailable(text),
         _ => SourceError::Failed(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_release_is_named_and_may_be_replaced() {
+        let peer = SocketAddr::from(([10, 0, 0, 1], 9095));
+        let answer = Bytes::from_static(&[wire::VERSION, 7]);
+        assert_eq!(understood(peer, answer.clone()), Ok(answer));
+        let error = understood(peer, Bytes::from_static(&[9, 7])).unwrap_err();
+        assert!(is_of_other_release(&error));
+        let told = remote_error(error);
+        assert!(told.is_retryable());
+        let text = told.to_string();
+        for part in ["10.0.0.1:9095", "version 9", "version 1"] {
+            assert!(text.contains(part), "{text}");
+        }
     }
 }

@@ -12,11 +12,11 @@ use vivace_block::Commits;
 use vivace_kafka::Kafka;
 use vivace_protocol::internal::{LiveData, LiveRange, Request, wire};
 use vivace_query_frontend::SourceError;
-use vivace_ring::Rings;
+use vivace_ring::{PartitionState, Rings};
 use vivace_shards::time::{sleep, unix_nanos};
 
-use super::errors::remote_error;
-use super::names::addresses_of;
+use super::errors::{remote_error, understood};
+use super::names::{addresses_of, host_of};
 use super::queriers::Connections;
 
 /// Asks them for live data.
@@ -63,14 +63,17 @@ impl LiveStores {
         Ok(live)
     }
 
-    /// Everything that the ingest log has or had at this moment, by partition.
+    /// Everything that the ingest log has or had at this moment, by partition. Partitions that were taken away are in blocks.
     pub async fn everything(&self, commits: &Commits) -> Result<Vec<LiveData>, SourceError> {
         let partitions: Vec<u32> = commits.offsets.keys().copied().collect();
         let ends = self.0.kafka.ends(&partitions).await;
         let ends = ends.map_err(|error| {
             SourceError::Unavailable(format!("the end of the ingest log is not known: {error}"))
         })?;
-        let ranges = ends.into_iter().filter(|(_, to)| *to > 0);
+        let committed = |partition: u32| commits.offsets.get(&partition).copied().unwrap_or(0);
+        let ranges = ends.into_iter().filter(|(partition, to)| {
+            *to > 0 && (committed(*partition) < *to || !self.is_taken_away(*partition))
+        });
         let ranges = ranges.map(|(partition, to)| LiveRange {
             partition,
             from: 0,
@@ -135,6 +138,19 @@ impl LiveStores {
         try_join_all(asked).await
     }
 
+    /// Whether the live stores of a partition have left it for good: they may do so once every list of blocks has its spans.
+    fn is_taken_away(&self, partition: u32) -> bool {
+        let ring = self.0.rings.partitions();
+        let takes_spans = matches!(
+            ring.state(partition),
+            Some(PartitionState::Active | PartitionState::Pending)
+        );
+        // A ring without partitions has not been heard of yet.
+        !takes_spans
+            && ring.owners(partition).next().is_none()
+            && ring.partitions().next().is_some()
+    }
+
     /// The addresses of healthy owners, in the order in which they are asked.
     fn owners(&self, partition: u32) -> Result<Vec<String>, SourceError> {
         let (ring, instances) = (self.0.rings.partitions(), self.0.rings.instances());
@@ -176,7 +192,9 @@ impl Inner {
         let address = addresses.first().ok_or_else(|| {
             SourceError::Unavailable(format!("the live store {owner} has no address"))
         })?;
-        let answer = self.connections.to(*address).ask(message).await;
+        let connection = self.connections.to(*address, Some(host_of(&owner)));
+        let answer = connection.ask(message).await;
+        let answer = answer.and_then(|answer| understood(*address, answer));
         answer.map_err(remote_error)
     }
 }

@@ -1,5 +1,7 @@
 //! What a process needs where it is one of several: the ingest log on Kafka, the rings, and whom to ask.
 
+mod assigned;
+mod clients;
 mod commits;
 mod errors;
 mod live_stores;
@@ -8,6 +10,7 @@ mod queriers;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use vivace_config::Config;
@@ -16,10 +19,12 @@ use vivace_ring::{Instance, Rings, Settings};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
+pub use self::assigned::Assigned;
+pub use self::clients::Clients;
 pub use self::commits::BuilderCommits;
-pub use self::errors::{refusal, remote_error};
+pub use self::errors::{is_of_other_release, refusal, remote_error, understood};
 pub use self::live_stores::LiveStores;
-pub use self::names::addresses_of;
+pub use self::names::{addresses_of, host_of};
 pub use self::queriers::{Connections, JOIN, Joined, Joining};
 use crate::target::Target;
 
@@ -37,10 +42,16 @@ pub struct Cluster {
     pub kafka: Kafka,
     /// None where nobody is asked by partition.
     rings: Option<Rings>,
+    /// How others are spoken to.
+    pub clients: Clients,
     /// Queriers that have told this front end of themselves.
     pub queriers: Arc<Joined>,
+    /// The partitions of this process as a metrics generator.
+    pub assigned: Arc<Assigned>,
     /// This process as a live store.
     instance: Arc<Instance>,
+    /// Before this offset of its partition no query needs a live store.
+    pub released: Arc<AtomicU64>,
 }
 
 /// The file that says that a live store gives up its partition when it stops.
@@ -61,7 +72,10 @@ impl Cluster {
             instance: Arc::new(settings.instance()),
             kafka: Kafka::new(&config.ingest.kafka)?,
             rings,
+            clients: Clients::new(config, target)?,
             queriers: Arc::default(),
+            assigned: Arc::default(),
+            released: Arc::default(),
         })
     }
 

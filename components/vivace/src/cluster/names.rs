@@ -23,3 +23,10 @@ pub async fn addresses_of(name: &str) -> Result<Vec<SocketAddr>, String> {
         false => Ok(found),
     }
 }
+
+/// The host of `host:port`, with or without `dns+` before it.
+pub fn host_of(name: &str) -> &str {
+    let name = name.trim();
+    let name = name.strip_prefix("dns+").unwrap_or(name);
+    name.rsplit_once(':').map_or(name, |(host, _)| host)
+}

@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use vivace_shards::Class;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::{Connection, ConnectionOptions};
 use vivace_shards::time::Instant;
+use vivace_shards::tls::Client;
 
 /// The gRPC method that queriers call.
 pub const JOIN: &str = "/vivace.QueryFrontend/Join";
@@ -120,6 +121,8 @@ impl Joined {
 /// The connections of one shard to other processes, made when they are needed.
 pub struct Connections {
     options: ConnectionOptions,
+    /// None: clear text.
+    tls: Option<Client>,
     open: RefCell<HashMap<SocketAddr, (Connection, Instant)>>,
     next: Cell<usize>,
 }
@@ -130,8 +133,9 @@ const CONNECT_WAIT: Duration = Duration::from_secs(1);
 const UNUSED: Duration = Duration::from_secs(300);
 
 impl Connections {
-    pub fn new(class: Class) -> Self {
+    pub fn new(class: Class, tls: Option<Client>) -> Self {
         Self {
+            tls,
             options: ConnectionOptions {
                 connect_wait: CONNECT_WAIT,
                 ..ConnectionOptions::new(class)
@@ -141,7 +145,8 @@ impl Connections {
         }
     }
 
-    pub fn to(&self, peer: SocketAddr) -> Connection {
+    /// `host`: the name that it goes by, if it has one.
+    pub fn to(&self, peer: SocketAddr, host: Option<&str>) -> Connection {
         let mut open = self.open.borrow_mut();
         let now = Instant::now();
         if let Some((connection, used)) = open.get_mut(&peer) {
@@ -149,7 +154,16 @@ impl Connections {
             return connection.clone();
         }
         open.retain(|_, (_, used)| now - *used < UNUSED);
-        let connection = Connection::new(peer, self.options.clone());
+        let tls = self.tls.as_ref().map(|tls| {
+            let name = host.and_then(|host| tls.name_of(host).ok());
+            let name = name.unwrap_or_else(|| tls.name_at(peer.ip()));
+            (Arc::clone(&tls.config), name)
+        });
+        let options = ConnectionOptions {
+            tls,
+            ..self.options.clone()
+        };
+        let connection = Connection::new(peer, options);
         open.insert(peer, (connection.clone(), now));
         connection
     }
@@ -176,6 +190,14 @@ mod tests {
             };
             assert_eq!(Joining::decode(&joining.encode()).unwrap(), joining);
         }
+        // What a release has sent stays readable.
+        let stored = include_bytes!("../../../../protocol/tests/wire/v1/joining");
+        let joining = Joining {
+            address: Some([127, 0, 0, 1].into()),
+            port: 9095,
+            leaves: true,
+        };
+        assert_eq!(Joining::decode(stored).unwrap(), joining);
         let why = |message: &[u8]| Joining::decode(message).unwrap_err().message;
         assert_eq!(why(&[]), "the message is empty");
         assert_eq!(

@@ -8,9 +8,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_live_store::Snapshot;
+use vivace_live_store::{
+    Error as LiveError, METRICS_ROUTE, SEARCH_ROUTE, Snapshot, lagged_requests,
+};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
-use vivace_protocol::internal::{BlockLookup, Gathered, LiveData, QueryJob, Request, Source, wire};
+use vivace_protocol::internal::{
+    BlockLookup, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
+};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::Querier;
 use vivace_query_frontend::SourceError;
@@ -79,7 +83,11 @@ impl Inner {
         match request {
             Request::Run { job, source } => self.run(job, source).await,
             Request::RunLive { job, live } => {
-                let held = self.live(&job.tenant, live).await?;
+                let route = match job.question {
+                    Question::Metrics(_) => METRICS_ROUTE,
+                    Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
+                };
+                let held = self.live(&job.tenant, live, route).await?;
                 self.run(job, Source::Live(held.batches)).await
             }
             Request::Find { tenant, lookup } => {
@@ -95,7 +103,7 @@ impl Inner {
                 Ok(wire::encode_gathered(&found))
             }
             Request::ListLive { tenant, live } => {
-                let held = self.live(&tenant, live).await?;
+                let held = self.live(&tenant, live, SEARCH_ROUTE).await?;
                 Ok(wire::encode_ids(&ids_of(&held.batches).await))
             }
             Request::GatherLive {
@@ -103,7 +111,7 @@ impl Inner {
                 live,
                 traces,
             } => {
-                let held = self.live(&tenant, live).await?;
+                let held = self.live(&tenant, live, SEARCH_ROUTE).await?;
                 let mut batches = Vec::new();
                 for batch in &held.batches {
                     batches.extend(only(batch, &traces)?);
@@ -170,8 +178,13 @@ impl Inner {
         })
     }
 
-    /// The records of live data, whichever shards have them.
-    async fn live(&self, tenant: &Arc<str>, live: LiveData) -> Result<Held, SourceError> {
+    /// The records of live data, whichever shards have them. `route`: what Tempo calls the question.
+    async fn live(
+        &self,
+        tenant: &Arc<str>,
+        live: LiveData,
+        route: &str,
+    ) -> Result<Held, SourceError> {
         let live = Arc::new(live);
         let asked = (0..self.shards.count()).map(|shard| {
             let taken = self.shards.ask(shard, |reply| Message::LiveData {
@@ -181,6 +194,9 @@ impl Inner {
             });
             async move {
                 let taken = taken.await.map_err(ask_error)?;
+                if let Err(LiveError::Behind { .. }) = taken {
+                    lagged_requests().with_label_values(&[route]).inc();
+                }
                 taken.map_err(|error| lookup_error(&error))
             }
         });

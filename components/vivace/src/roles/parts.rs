@@ -13,7 +13,8 @@ use super::ingest_log::{self, Copy, Folder};
 use super::live_store::{self, Part};
 use super::query_frontend::{self, Late};
 use super::{
-    Answers, Role, Shard, backend_scheduler, backend_worker, distributor, querier, servers,
+    Answers, Role, Shard, backend_scheduler, backend_worker, distributor, metrics_generator,
+    querier, servers,
 };
 use crate::api::Served;
 use crate::cluster::{Cluster, marker};
@@ -55,13 +56,19 @@ pub async fn start(shard: &Shard, cluster: &Cluster) -> Result<Vec<Role>, BoxErr
     if process.target.modules().contains(&"partition-ring") {
         shard.set("partition-ring", State::Starting);
         cluster.rings()?.joined().await?;
-        shard.set("partition-ring", State::Running);
+        // A live store is of no use to others until it owns its partition.
+        if process.target != Target::LiveStore {
+            shard.set("partition-ring", State::Running);
+        }
     }
     if process.target != Target::BackendWorker {
         cluster.topic().await?;
     }
     match process.target {
         Target::Distributor => {
+            if shard.id == 0 {
+                roles.extend(distributor::member(cluster)?);
+            }
             roles.push(distributor::start_alone(shard, cluster)?);
         }
         Target::LiveStore => live_store(shard, cluster, &answers, &mut roles).await?,
@@ -84,11 +91,12 @@ pub async fn start(shard: &Shard, cluster: &Cluster) -> Result<Vec<Role>, BoxErr
         Target::BackendWorker => {
             let (store, querier) = querier::start(shard, Some(cluster)).await?;
             roles.push(store);
-            roles.push(backend_worker::start_alone(shard, querier)?);
+            roles.push(backend_worker::start_alone(shard, cluster, querier)?);
         }
-        target @ (Target::All | Target::MetricsGenerator) => {
-            return Err(format!("internal error: {target:?} is no part of a cluster yet").into());
+        Target::MetricsGenerator => {
+            roles.push(metrics_generator::start_alone(shard, cluster).await?);
         }
+        Target::All => return Err("internal error: the whole server is no part".into()),
     }
     process.started.arrive();
     process.started.all().await;
@@ -121,6 +129,7 @@ async fn live_store(
     if shard.id == 0 {
         roles.push(member(shard, cluster, partition).await?);
     }
+    shard.set("partition-ring", State::Running);
     Ok(())
 }
 
@@ -132,8 +141,15 @@ async fn member(shard: &Shard, cluster: &Cluster, partition: u32) -> Result<Role
     rings.register(instance).await?;
     // Whoever was about to go must not make a partition that was given up.
     let file = marker(&shard.process.config);
-    let is_going = side::blocking(move || file.exists()).await?;
-    rings.own(partition, !is_going).await?;
+    let going = side::blocking(move || file.exists().then_some(file)).await?;
+    if let Some(file) = &going {
+        tracing::warn!(
+            partition,
+            marker = %file.display(),
+            "the live store was told to go and does not create its partition; to keep it, delete the marker and start it again"
+        );
+    }
+    rings.own(partition, going.is_none()).await?;
     Ok(Role::new("partition-ring", async move {
         rings.leave().await;
         Ok(())
@@ -184,11 +200,11 @@ async fn querier(
     answers.connect(shards, querier);
     let stop = Signal::new();
     let joining = (shard.id == 0).then(|| {
-        let (config, stop) = (Arc::clone(&process.config), stop.clone());
+        let (tls, stop) = (cluster.clients.queriers.clone(), stop.clone());
         let all = Arc::clone(process);
         spawn(Class::Background, async move {
             all.started.all().await;
-            querier::join(&config, stop).await;
+            querier::join(&all.config, tls, stop).await;
         })
     });
     shard.set("querier", State::Running);

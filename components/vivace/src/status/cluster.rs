@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use vivace_ring::{Error, PartitionState, Rings};
+use vivace_shards::BoxError;
 use vivace_shards::http::{Methods, RequestContext, Response, Router, response};
 use vivace_shards::side;
 use vivace_shards::time::unix_nanos;
@@ -32,7 +34,9 @@ pub fn add_routes(router: Router, process: &Arc<Process>, rings: &Rings) -> Rout
             both(),
             "/live-store/ring",
             "live_store_ring",
-            async move |request: RequestContext| instances(&of_instances, request).await,
+            async move |request: RequestContext| {
+                instances(&of_instances, Members::LiveStores, request).await
+            },
         )
         .route(
             both(),
@@ -40,6 +44,16 @@ pub fn add_routes(router: Router, process: &Arc<Process>, rings: &Rings) -> Rout
             "partition_ring",
             async move |request: RequestContext| partitions(&of_partitions, request).await,
         );
+    let router = match rings.distributors() {
+        None => router,
+        Some(_) => {
+            let rings = rings.clone();
+            let page = async move |request: RequestContext| {
+                instances(&rings, Members::Distributors, request).await
+            };
+            router.route(both(), "/distributor/ring", "distributor_ring", page)
+        }
+    };
     let Some(cluster) = process
         .cluster
         .clone()
@@ -128,21 +142,36 @@ fn seconds(unix_seconds: i64) -> String {
     )
 }
 
-async fn instances(rings: &Rings, mut request: RequestContext) -> Response {
+/// Whose ring a page shows.
+#[derive(Clone, Copy)]
+enum Members {
+    LiveStores,
+    Distributors,
+}
+
+async fn instances(rings: &Rings, members: Members, mut request: RequestContext) -> Response {
     if request.method == Method::POST {
         let field = match form(&mut request).await {
             Ok(field) => field,
             Err(refusal) => return refusal,
         };
         let Some(id) = field("forget") else {
-            return response::error(StatusCode::BAD_REQUEST, "forget=<id> says which live store");
+            return response::error(StatusCode::BAD_REQUEST, "forget=<id> says which instance");
         };
-        return match rings.forget(id).await {
+        let forgotten = match members {
+            Members::LiveStores => rings.forget(id).await,
+            Members::Distributors => rings.forget_distributor(id).await,
+        };
+        return match forgotten {
             Ok(()) => response::text(StatusCode::OK, ""),
             Err(error) => refused(&error),
         };
     }
-    let (all, now) = (rings.instances(), unix_nanos());
+    let (title, all) = match members {
+        Members::LiveStores => ("Live store ring", rings.instances()),
+        Members::Distributors => ("Distributor ring", rings.distributors().unwrap_or_default()),
+    };
+    let now = unix_nanos();
     let now_seconds = i64::try_from(now / SECOND).unwrap_or(i64::MAX);
     let state = |one| match all.is_alive(one, now_seconds) {
         true => one.state.name(),
@@ -174,7 +203,7 @@ async fn instances(rings: &Rings, mut request: RequestContext) -> Response {
     });
     let rows: Vec<_> = rows.collect();
     let head = ["Instance", "State", "Address", "Zone", "Last heartbeat"];
-    page("Live store ring", &table(head, &rows))
+    page(title, &table(head, &rows))
 }
 
 async fn partitions(rings: &Rings, mut request: RequestContext) -> Response {
@@ -292,21 +321,32 @@ async fn partition_downscale(rings: &Rings, cluster: &Cluster, method: &Method) 
     answer(&json!({ "timestamp": since, "state": format!("Partition{state}") }))
 }
 
+/// Why this live store must not give up its partition yet. None: nobody needs it.
+async fn still_needed(process: &Process, cluster: &Cluster) -> Result<Option<String>, BoxError> {
+    let own = cluster.live_store_partition()?;
+    if cluster.rings()?.partitions().state(own) != Some(PartitionState::Inactive) {
+        return Ok(Some(format!(
+            "partition {own} still takes spans: POST /live-store/prepare-partition-downscale first"
+        )));
+    }
+    let end = cluster.kafka.ends(&[own]).await?.get(&own).copied();
+    if end.is_none_or(|end| end <= cluster.released.load(Relaxed)) {
+        return Ok(None);
+    }
+    let stay = process.config.live_store.complete_block_timeout;
+    Ok(Some(format!(
+        "queries need this live store until the last spans of partition {own} have been in blocks for {stay} (live_store.complete_block_timeout): try again later"
+    )))
+}
+
 /// POST: this live store gives up its partition when it stops, and does not make it again. DELETE: it stays.
 async fn downscale(process: &Process, cluster: &Cluster, method: &Method) -> Response {
     let file = marker(&process.config);
     let done = match *method {
         Method::POST => {
-            let is_inactive = cluster.live_store_partition().and_then(|own| {
-                let state = cluster.rings()?.partitions().state(own);
-                Ok(state == Some(PartitionState::Inactive))
-            });
-            match is_inactive {
-                Ok(true) => {}
-                Ok(false) => {
-                    let why = "the partition still takes spans: POST /live-store/prepare-partition-downscale first";
-                    return response::error(StatusCode::CONFLICT, why);
-                }
+            match still_needed(process, cluster).await {
+                Ok(None) => {}
+                Ok(Some(why)) => return response::error(StatusCode::CONFLICT, &why),
                 Err(error) => {
                     return response::error(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string());
                 }

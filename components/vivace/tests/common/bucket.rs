@@ -1,5 +1,7 @@
 //! What the bucket of a simulated world has in the end.
 
+#![allow(dead_code, reason = "each test file uses its own part of this")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -19,6 +21,23 @@ pub const TENANT: &str = "single-tenant";
 
 /// What the bucket has after everything has settled: whole blocks, nothing else, and each acknowledged span once.
 pub fn every_span_is_in_one_block(world: &World, store: &SimStore) -> Result {
+    let stored = spans_of_blocks(store, &world.sent(), &world.acknowledged())?;
+    if let Some((trace, span)) = stored.iter().find(|one| !(world.kept.is_kept)(&one.0)) {
+        return Err(format!("span {span} of trace {trace} has expired, and is still there").into());
+    }
+    let left = world.files("/data/wal/blocks");
+    if !left.is_empty() {
+        return Err(format!("local blocks are left: {left:?}").into());
+    }
+    Ok(())
+}
+
+/// Trace and span ids of all blocks, which are whole, have none of these spans twice, and all that were acknowledged.
+pub fn spans_of_blocks(
+    store: &SimStore,
+    sent: &Spans,
+    acknowledged: &Spans,
+) -> Result<BTreeSet<(String, String)>> {
     let mut blocks: BTreeMap<_, BTreeMap<BlockObject, bytes::Bytes>> = BTreeMap::new();
     for (key, bytes) in store.objects() {
         let Some((block, object)) = keys::parse_block_object(TENANT, &key) else {
@@ -41,27 +60,20 @@ pub fn every_span_is_in_one_block(world: &World, store: &SimStore) -> Result {
                 );
             }
         }
-        for span in spans_of_block(objects, &world.sent())? {
+        for span in spans_of_block(objects, sent)? {
             if !stored.insert(span.clone()) {
                 return Err(format!("span {span:?} is in two blocks").into());
             }
         }
     }
-    if let Some((trace, span)) = stored.iter().find(|one| !(world.kept.is_kept)(&one.0)) {
-        return Err(format!("span {span} of trace {trace} has expired, and is still there").into());
-    }
-    for (trace, spans) in world.acknowledged() {
+    for (trace, spans) in acknowledged {
         for span in spans {
             if !stored.contains(&(trace.clone(), span.clone())) {
                 return Err(format!("span {span} of trace {trace} is in no block").into());
             }
         }
     }
-    let left = world.files("/data/wal/blocks");
-    if !left.is_empty() {
-        return Err(format!("local blocks are left: {left:?}").into());
-    }
-    Ok(())
+    Ok(stored)
 }
 
 /// Trace and span ids of those traces that a block has, in hex.

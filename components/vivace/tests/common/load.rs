@@ -14,6 +14,15 @@ use vivace_bench::data::{Generator, Shape};
 
 use crate::common::{Error, Result, Server, agent, answer, base64_to_hex, hex, list};
 
+/// Requests of one client among many.
+pub const SHAPE: Shape = Shape {
+    spans_per_request: 100,
+    spans_per_trace: 20,
+    attributes_per_span: 5,
+};
+/// Between the requests of a client.
+pub const PAUSE: Duration = Duration::from_millis(100);
+
 /// Span ids by trace id, both in hex.
 pub type Spans = BTreeMap<String, BTreeSet<String>>;
 

@@ -264,6 +264,14 @@ impl Server {
         )
     }
 
+    /// Posts OTLP in JSON, which has to be taken.
+    pub fn post_json(&self, request: &serde_json::Value) -> Result {
+        let json = [("content-type", "application/json")];
+        let answer = self.post("/v1/traces", &serde_json::to_vec(request)?, &json)?;
+        assert_eq!(answer.status, 200, "{}", answer.text());
+        Ok(())
+    }
+
     /// Posts to the OTLP HTTP receiver.
     pub fn post(&self, path: &str, body: &[u8], headers: &[(&str, &str)]) -> Result<Answer> {
         let mut request = agent().post(format!("http://127.0.0.1:{}{path}", self.otlp_http));

@@ -1,4 +1,4 @@
-//! `ingest` (configuration.md §5.2): the Kafka back-end of the ingest log. Parsed; the back-end itself comes later.
+//! `ingest` (configuration.md §5.2): the topic of Kafka that is the ingest log of a cluster.
 
 use super::tls::SwitchedTls;
 use crate::block::{block, choice};

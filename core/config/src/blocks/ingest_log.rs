@@ -15,6 +15,16 @@ choice! {
     }
 }
 
+choice! {
+    /// How spans lie in the log.
+    pub enum RecordFormat {
+        /// As columns, which nobody has to parse again.
+        Vivace = "vivace",
+        /// As Tempo's distributors write them, for readers of Tempo on the same topic.
+        Tempo = "tempo",
+    }
+}
+
 block! {
     /// The log in files.
     pub struct EmbeddedLog {
@@ -44,6 +54,8 @@ block! {
     pub struct IngestLog {
         /// What keeps the log.
         backend: LogBackend;
+        /// What distributors of a cluster write to Kafka. All readers of Vivace know both.
+        record_format: RecordFormat;
         embedded: EmbeddedLog;
     }
 }

@@ -21,6 +21,8 @@ choice! {
         Auto = "auto",
         IoUring = "io_uring",
         Pwrite = "pwrite",
+        /// Only in programs that are built with the cargo feature of this name.
+        Glommio = "glommio",
     }
 }
 

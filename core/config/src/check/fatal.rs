@@ -7,6 +7,7 @@ use crate::blocks::ingest_log::LogBackend;
 use crate::blocks::object_stores::StoreKind;
 use crate::blocks::root::Config;
 use crate::blocks::server::Server;
+use crate::blocks::tenant_limits::RateStrategy;
 use crate::error::Problem;
 use crate::types::Duration;
 use crate::yaml::Mark;
@@ -25,20 +26,13 @@ pub const TARGETS: &[&str] = &[
     "backend-worker",
 ];
 
-/// Those that this version has.
-const AVAILABLE: &[&str] = &[
-    "all",
+/// Those that neither read nor write blocks.
+const WITHOUT_STORE: &[&str] = &[
     "distributor",
     "live-store",
-    "block-builder",
-    "querier",
-    "query-frontend",
-    "backend-scheduler",
-    "backend-worker",
+    "metrics-generator",
+    "metrics-generator-no-local-blocks",
 ];
-
-/// Those that neither read nor write blocks.
-const WITHOUT_STORE: &[&str] = &["distributor", "live-store"];
 
 /// The highest level of zstd that needs no extra memory to read.
 const MAX_ZSTD_LEVEL: u32 = 19;
@@ -105,19 +99,13 @@ pub fn target(config: &Config) -> Vec<Problem> {
                 near.unwrap_or_default()
             ),
         );
-    } else if !AVAILABLE.contains(&target) {
-        let available = AVAILABLE.join(", ");
-        found.add(
-            "target",
-            format!("{target} is not available on its own in this version; there are {available}"),
-        );
     }
     found.0
 }
 
 /// What a part of a cluster needs beside its own settings.
 fn cluster(config: &Config, found: &mut Found) {
-    if config.target != "all" && AVAILABLE.contains(&config.target.as_str()) {
+    if config.target != "all" && TARGETS.contains(&config.target.as_str()) {
         found.add_if(
             config.ingest.kafka.topic.is_empty(),
             "ingest.kafka.topic",
@@ -126,6 +114,20 @@ fn cluster(config: &Config, found: &mut Found) {
                 config.target
             ),
         );
+    }
+    let ring = &config.distributor.ring;
+    let strategy = config.overrides.defaults.ingestion.rate_strategy;
+    if config.target == "distributor" && strategy == RateStrategy::Global {
+        for (name, time) in [
+            ("heartbeat_period", ring.heartbeat_period),
+            ("heartbeat_timeout", ring.heartbeat_timeout),
+        ] {
+            found.add_if(
+                time.is_zero(),
+                &format!("distributor.ring.{name}"),
+                "must be above 0: with rate_strategy global distributors have to know who of them lives",
+            );
+        }
     }
 }
 

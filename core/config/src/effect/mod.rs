@@ -28,24 +28,36 @@ pub enum Effect {
     Missing(&'static str),
 }
 
-static TABLE: LazyLock<BTreeMap<String, Effect>> = LazyLock::new(|| table::keys().collect());
+type Table = LazyLock<BTreeMap<String, Effect>>;
 
-/// The effect of a key, with the key of the table that says it: the key itself or one above it.
+static TABLE: Table = LazyLock::new(|| table::keys().collect());
+static OF_PARTS: Table = LazyLock::new(|| table::keys_of_parts().collect());
+
+/// The effect of a key in a process with this target, with the key of the table that says it: the key itself or one above
+/// it.
 ///
 /// `path` has no names of single tenants or receivers.
-pub fn effect_of(path: &str) -> Option<(&str, Effect)> {
+pub fn effect_of<'p>(target: &str, path: &'p str) -> Option<(&'p str, Effect)> {
+    let of_part = (target != "all").then(|| said_by(&OF_PARTS, path));
+    of_part.flatten().or_else(|| said_by(&TABLE, path))
+}
+
+fn said_by<'p>(table: &Table, path: &'p str) -> Option<(&'p str, Effect)> {
     let mut key = path;
     loop {
-        if let Some(effect) = TABLE.get(key) {
+        if let Some(effect) = table.get(key) {
             return Some((key, *effect));
         }
         key = &key[..key.rfind(['.', '['])?];
     }
 }
 
-/// Every key that the table names.
-pub fn table_keys() -> Vec<String> {
-    table::keys().map(|(key, _)| key).collect()
+/// Every key that the tables name, that of a single process and that of the parts of a cluster.
+pub fn table_keys() -> [Vec<String>; 2] {
+    [
+        table::keys().map(|(key, _)| key).collect(),
+        table::keys_of_parts().map(|(key, _)| key).collect(),
+    ]
 }
 
 /// Keys of which the same is to be said.
@@ -173,15 +185,12 @@ pub(crate) fn idle(config: &Config, given: &Given<'_>) -> Idle {
     let mut idle = Idle::default();
     // `kind`: the path as the table has it.
     let mut note = |leaf: Leaf<'_>, kind: &str, path: &str| {
-        let Some((key, effect)) = effect_of(kind) else {
+        let Some((key, effect)) = effect_of(&config.target, kind) else {
             return;
         };
         let spot = Spot::new(path, kind, key);
         if leaf.is_changed {
-            let effect = match is_for_parts(config, path) {
-                true => Effect::Works,
-                false => switched_off(config, path).unwrap_or(effect),
-            };
+            let effect = switched_off(config, path).unwrap_or(effect);
             idle.add(effect, spot, |key| given.named(key));
         } else if effect != Effect::Works && !is_nothing(leaf.value) && given.has(path) {
             idle.usual.add(spot, |key| given.named(key));
@@ -217,20 +226,7 @@ pub(crate) fn idle(config: &Config, given: &Given<'_>) -> Idle {
     idle
 }
 
-/// Keys that do nothing in a single process only.
-fn is_for_parts(config: &Config, path: &str) -> bool {
-    const KEYS: [&str; 6] = [
-        "block_builder.",
-        "ingest.kafka.",
-        "live_store.",
-        "memberlist.",
-        "querier.frontend_worker.",
-        "querier.partition_ring.",
-    ];
-    config.target != "all" && KEYS.iter().any(|key| path.starts_with(key))
-}
-
-/// Keys of a part that another key switches off.
+/// Keys that another key switches off.
 fn switched_off(config: &Config, path: &str) -> Option<Effect> {
     let storage = &config.storage.trace;
     let user_overrides = &config.overrides.user_configurable_overrides;
@@ -255,8 +251,9 @@ fn switched_off(config: &Config, path: &str) -> Option<Effect> {
     Some(Effect::Needless(why))
 }
 
-/// The limits of single tenants that do nothing. `named` says where one stands.
+/// The limits of single tenants that do nothing in a process with this target. `named` says where one stands.
 pub(crate) fn idle_limits<'l>(
+    target: &str,
     tenants: impl IntoIterator<Item = (&'l String, &'l Limits)>,
     named: impl Fn(&str) -> String,
 ) -> Idle {
@@ -267,7 +264,7 @@ pub(crate) fn idle_limits<'l>(
         let limits = limits.write(Secrets::Shown);
         changes::each(&nothing, &limits, DEFAULTS, &mut |leaf| {
             if leaf.is_changed
-                && let Some((key, effect)) = effect_of(leaf.path)
+                && let Some((key, effect)) = effect_of(target, leaf.path)
                 && effect != Effect::Works
             {
                 let own = leaf

@@ -25,6 +25,8 @@ pub struct TenantFile {
     pub is_legacy: bool,
     /// What the operator should know.
     pub warnings: Vec<Warning>,
+    /// Keys that rightly have no effect.
+    pub notes: Vec<Warning>,
 }
 
 impl TenantFile {
@@ -98,9 +100,10 @@ impl TenantFile {
             }));
         }
         if problems.is_empty() {
-            let idle = effect::idle_limits(&file.entries, |path| given.named(path));
+            let idle = effect::idle_limits(&config.target, &file.entries, |path| given.named(path));
             file.warnings = Warning::of_doubts(&reader.doubts);
             file.warnings.extend(idle.warnings());
+            file.notes = idle.notes().collect();
             for (tenant, limits) in &file.entries {
                 let cut_short = cut_short(&format!("overrides.{tenant}"), limits, config);
                 file.warnings.extend(cut_short);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use vivace_config::{
-    Config, Effect, Field, Invocation, KeyInfo, Loaded, Source, TenantFile, effect_of, load,
-    table_keys,
+    Config, Effect, Field, Invocation, KeyInfo, Loaded, Source, TenantFile, Warning, effect_of,
+    load, table_keys,
 };
 
 fn keys() -> Vec<KeyInfo> {
@@ -29,14 +29,14 @@ fn warnings(lines: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_table_says_of_every_key_what_it_does() {
+fn the_tables_say_of_every_key_what_it_does() {
     let mut unsaid = Vec::new();
     for key in keys() {
         // Sections, whose keys say it.
         if key.kind == "block" || key.kind.starts_with("section") {
             continue;
         }
-        let is_said = match effect_of(&key.path) {
+        let is_said = match effect_of("all", &key.path) {
             None => false,
             Some((_, Effect::Needless(_) | Effect::Missing(_))) => true,
             // What is inside of a list or of a free mapping works as that does; any other key is named itself.
@@ -58,7 +58,7 @@ fn the_table_says_of_every_key_what_it_does() {
 }
 
 #[test]
-fn the_table_has_no_other_keys() {
+fn the_tables_have_no_other_keys() {
     let keys = keys();
     let is_known = |named: &String| {
         keys.iter().any(|key| {
@@ -66,11 +66,12 @@ fn the_table_has_no_other_keys() {
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         })
     };
-    let named = table_keys();
-    let unknown: Vec<_> = named.iter().filter(|key| !is_known(key)).collect();
-    assert!(unknown.is_empty(), "{unknown:#?}");
-    let once: BTreeSet<_> = named.iter().collect();
-    assert_eq!(once.len(), named.len(), "a key stands in the table twice");
+    for named in table_keys() {
+        let unknown: Vec<_> = named.iter().filter(|key| !is_known(key)).collect();
+        assert!(unknown.is_empty(), "{unknown:#?}");
+        let once: BTreeSet<_> = named.iter().collect();
+        assert_eq!(once.len(), named.len(), "a key stands in a table twice");
+    }
 }
 
 #[test]
@@ -109,6 +110,51 @@ fn keys_that_rightly_do_nothing_are_noted() {
         "{notes:?}"
     );
     assert!(notes[1].starts_with("memberlist.bind_port (line 2) has no effect here: "));
+}
+
+#[test]
+fn keys_for_several_processes_work_in_a_part_of_a_cluster() {
+    let lines =
+        "live_store_client: {grpc_client_config: &tls {tls_enabled: true, tls_ca_path: ca.pem}}
+backend_scheduler_client: {grpc_client_config: *tls}
+memberlist: {<<: *tls}
+querier: {frontend_worker: {frontend_address: 'f:1', grpc_client_config: *tls}}
+live_store: {readiness_target_lag: 1s}
+overrides: {defaults: {ingestion: {rate_strategy: global}}}
+distributor: {ring: {heartbeat_period: 1s}}
+ingest: {kafka: {topic: t}}
+";
+    let store = "storage: {trace: {backend: local, local: {path: /x}}}\n";
+    let notes = |target: &str| loaded(&format!("{store}target: {target}\n{lines}")).notes;
+    let named: Vec<String> = notes("all").iter().map(ToString::to_string).collect();
+    let is_named = |key: &str| named.iter().any(|note| note.contains(key));
+    assert!(
+        is_named("live_store_client") && is_named("rate_strategy"),
+        "{named:?}"
+    );
+    assert_eq!(notes("querier"), []);
+}
+
+#[test]
+fn keys_without_effect_in_a_cluster_are_told_there() {
+    let store = "storage: {trace: {backend: s3, s3: {bucket: b, endpoint: 'e:1'}}}\n";
+    let lines = "backend_worker: {backend_scheduler_addr: 's:1'}
+ingest: {kafka: {topic: t, consumer_group: mine}}
+querier: {frontend_worker: {parallelism: 9}}
+";
+    let loaded = loaded(&format!("{store}target: backend-worker\n{lines}"));
+    let told = |all: &[Warning]| all.iter().map(ToString::to_string).collect::<String>();
+    let warned = told(&loaded.warnings);
+    assert!(
+        warned.starts_with("ingest.kafka.consumer_group (line 4) is configured, but not available"),
+        "{warned}"
+    );
+    let noted = told(&loaded.notes);
+    assert!(
+        noted.starts_with("querier.frontend_worker.parallelism (line 5) has no effect"),
+        "{noted}"
+    );
+    assert!(!noted.contains("backend_scheduler_addr"), "{noted}");
 }
 
 #[test]

@@ -161,17 +161,6 @@ fn flags_win_over_the_file() {
 
 #[test]
 fn targets_that_are_not_there_are_refused_clearly() {
-    for target in ["metrics-generator", "metrics-generator-no-local-blocks"] {
-        let error = layout("distributed", &[&format!("-target={target}")]).expect_err("refused");
-        assert_eq!(error.exit_code(), 1);
-        let text = error.to_string();
-        assert!(
-            text.starts_with(&format!(
-                "invalid config: target: {target} is not available on its own"
-            )),
-            "{text}"
-        );
-    }
     let text = layout("distributed", &["-target=ingester"])
         .expect_err("refused")
         .to_string();

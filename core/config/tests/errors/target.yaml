@@ -1,2 +1,2 @@
-target: metrics-generator
+target: metric-generator
 storage: {trace: {backend: local, local: {path: /x}}}

@@ -28,6 +28,7 @@ use self::search::BlockSearch;
 use self::traces::BlockTraces;
 use super::backend_scheduler::{Desk, Question};
 use super::{Role, Shard};
+use crate::cluster::Cluster;
 use crate::limits::ShardLimits;
 use crate::modules::State;
 use crate::peers::Message;
@@ -55,9 +56,10 @@ pub fn start(shard: &Shard, querier: Querier, shards: Peers<Message>) -> Result<
 }
 
 /// Works for the scheduler of a cluster.
-pub fn start_alone(shard: &Shard, querier: Querier) -> Result<Role, BoxError> {
+pub fn start_alone(shard: &Shard, cluster: &Cluster, querier: Querier) -> Result<Role, BoxError> {
     let process = &shard.process;
-    let jobs = Rc::new(RemoteScheduler::new(&process.config, name(shard)));
+    let tls = cluster.clients.scheduler.clone();
+    let jobs = Rc::new(RemoteScheduler::new(&process.config, tls, name(shard)));
     run(
         shard,
         LISTING_MOST,

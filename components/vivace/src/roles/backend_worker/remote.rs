@@ -13,8 +13,9 @@ use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::Class;
 use vivace_shards::grpc::client::Client as Connection;
 use vivace_shards::http::client::{Client as Http, ClientOptions, Version};
+use vivace_shards::tls;
 
-use crate::cluster::addresses_of;
+use crate::cluster::{addresses_of, host_of};
 use crate::settings::span;
 
 /// A scheduler holds the question for a job for `job_timeout`; its answer may take a little longer.
@@ -26,14 +27,17 @@ pub struct RemoteScheduler {
     name: String,
     worker: String,
     patience: Duration,
+    /// None: clear text.
+    tls: Option<tls::Client>,
     connection: RefCell<Option<Connection>>,
 }
 
 impl RemoteScheduler {
-    pub fn new(config: &Config, worker: String) -> Self {
+    pub fn new(config: &Config, tls: Option<tls::Client>, worker: String) -> Self {
         Self {
             name: config.backend_worker.backend_scheduler_addr.clone(),
             worker,
+            tls,
             patience: span(config.backend_scheduler.job_timeout) + ANSWER_MOST,
             connection: RefCell::default(),
         }
@@ -47,7 +51,10 @@ impl RemoteScheduler {
             None => {
                 let addresses: Vec<SocketAddr> = addresses_of(&self.name).await?;
                 let address = addresses.first().ok_or("the scheduler has no address")?;
+                let tls = self.tls.as_ref();
+                let name = tls.map(|tls| tls.name_of(host_of(&self.name)));
                 let options = ClientOptions {
+                    tls: tls.map(|tls| tls.config.clone()).zip(name.transpose()?),
                     class: Class::Background,
                     ..ClientOptions::new(Version::Http2)
                 };

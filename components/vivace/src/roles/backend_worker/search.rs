@@ -70,8 +70,7 @@ impl Search for BlockSearch {
                     window,
                     options: AnswerOptions {
                         spans_per_set: 1,
-                        limit: 0,
-                        most_recent: false,
+                        ..AnswerOptions::default()
                     },
                 }),
                 dedicated: Arc::new(settings::dedicated(&self.process.config, columns)),

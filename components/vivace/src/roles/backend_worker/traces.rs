@@ -209,8 +209,7 @@ impl WholeTraces for Opened {
                     window: 0..=u64::MAX,
                     options: AnswerOptions {
                         spans_per_set: 1,
-                        limit: 0,
-                        most_recent: false,
+                        ..AnswerOptions::default()
                     },
                 }),
                 dedicated: Arc::clone(&self.dedicated),

@@ -2,21 +2,50 @@
 
 use std::rc::Rc;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
+use vivace_config::blocks::ingest_log::RecordFormat;
 use vivace_distributor::{PartitionSink, Push, PushError, Pushed};
 use vivace_kafka::{Kafka, ProduceError};
 use vivace_model::Partitions;
 use vivace_protocol::record::{self, Header};
 use vivace_ring::Rings;
+use vivace_shards::breathe;
 
 use crate::limits::ShardLimits;
 
-/// Writes each push as a record of its partition.
+/// Writes each push as a record of its partition, or as several where they are Tempo's and one would be too large.
 pub struct KafkaPartitions {
     pub kafka: Kafka,
+    pub format: RecordFormat,
+    /// Of the largest record.
+    pub record_bytes: u64,
     pub rings: Rings,
     pub limits: Rc<ShardLimits>,
+}
+
+impl KafkaPartitions {
+    /// The records of a push, each in pieces.
+    async fn records(&self, push: &Push) -> Vec<Vec<Bytes>> {
+        match self.format {
+            RecordFormat::Vivace => {
+                let header = Header {
+                    tenant: push.tenant.to_string(),
+                    received_unix_nano: push.received_unix_nano,
+                    skip_metrics_generation: push.skip_metrics_generation,
+                };
+                vec![record::encode(&header, &push.batch)]
+            }
+            RecordFormat::Tempo => {
+                let (skip, most) = (push.skip_metrics_generation, self.record_bytes);
+                let most = usize::try_from(most).unwrap_or(usize::MAX);
+                let records = record::encode_foreign_pausing(&push.batch, skip, most, breathe);
+                let records = records.await.into_iter();
+                records.map(|record| vec![record]).collect()
+            }
+        }
+    }
 }
 
 impl PartitionSink for KafkaPartitions {
@@ -32,16 +61,13 @@ impl PartitionSink for KafkaPartitions {
     }
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
-        let header = Header {
-            tenant: push.tenant.to_string(),
-            received_unix_nano: push.received_unix_nano,
-            skip_metrics_generation: push.skip_metrics_generation,
-        };
-        let record = record::encode(&header, &push.batch);
-        let record_bytes = record.iter().map(|part| part.len() as u64).sum();
         async move {
-            let written = self.kafka.produce(push.partition, &push.tenant, record);
-            written.await.map_err(push_error)?;
+            let records = self.records(&push).await;
+            let record_bytes = records.iter().flatten().map(|part| part.len() as u64).sum();
+            let written = records
+                .into_iter()
+                .map(|record| self.kafka.produce(push.partition, &push.tenant, record));
+            try_join_all(written).await.map_err(push_error)?;
             Ok(Pushed {
                 record_bytes,
                 // Limits of traces are those of live stores and block builders, which count what they leave out.

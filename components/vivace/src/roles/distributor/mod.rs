@@ -34,20 +34,40 @@ pub fn start(
     placement: Placement,
     shards: Peers<Message>,
 ) -> Result<Role, BoxError> {
-    receive(shard, Rc::new(Owners { placement, shards }))
+    receive(shard, Rc::new(Owners { placement, shards }), || 1)
 }
 
 /// Sends spans to Kafka.
 pub fn start_alone(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> {
+    let config = &shard.process.config;
     let sink = KafkaPartitions {
         kafka: cluster.kafka.clone(),
+        format: config.ingest_log.record_format,
+        record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
         rings: cluster.rings()?.clone(),
         limits: Rc::clone(&shard.limits),
     };
-    receive(shard, Rc::new(sink))
+    let rings = cluster.rings()?.clone();
+    receive(shard, Rc::new(sink), move || rings.limit_shares())
 }
 
-fn receive(shard: &Shard, owners: Rc<dyn PartitionSink>) -> Result<Role, BoxError> {
+/// Stops after the receivers: this distributor has no share of the limits of rates any more.
+pub fn member(cluster: &Cluster) -> Result<Option<Role>, BoxError> {
+    let rings = cluster.rings()?.clone();
+    Ok(rings.distributors().map(|_| {
+        Role::new("partition-ring", async move {
+            rings.leave().await;
+            Ok(())
+        })
+    }))
+}
+
+/// `shares`: by what the limits of rates are divided.
+fn receive(
+    shard: &Shard,
+    owners: Rc<dyn PartitionSink>,
+    shares: impl Fn() -> u64 + Clone + 'static,
+) -> Result<Role, BoxError> {
     shard.set("distributor", State::Starting);
     let process = &shard.process;
     let mut servers = Servers::default();
@@ -66,11 +86,11 @@ fn receive(shard: &Shard, owners: Rc<dyn PartitionSink>) -> Result<Role, BoxErro
             Surface::OtlpGrpc(largest) => config.grpc_max_message_bytes = *largest,
             _ => {}
         }
-        let limits = Rc::clone(&shard.limits);
+        let (limits, shares) = (Rc::clone(&shard.limits), shares.clone());
         let service = Service::new(
             config,
             Arc::clone(&process.distributor),
-            move |tenant| limits_of(&limits, tenant),
+            move |tenant| limits_of(&limits, tenant, shares()),
             Rc::clone(&owners),
         );
         let router = match listener.surface {
@@ -97,10 +117,11 @@ fn receive(shard: &Shard, owners: Rc<dyn PartitionSink>) -> Result<Role, BoxErro
     Ok(role.stopped_together(|process| &process.ingest_stopped))
 }
 
-fn limits_of(limits: &ShardLimits, tenant: &str) -> distributor::TenantLimits {
+fn limits_of(limits: &ShardLimits, tenant: &str, shares: u64) -> distributor::TenantLimits {
     let limits = limits.of(tenant);
     distributor::TenantLimits {
-        rate_limit_bytes: limits.rate_limit_bytes,
+        // A limit never becomes none.
+        rate_limit_bytes: limits.rate_limit_bytes.div_ceil(shares),
         burst_size_bytes: limits.burst_size_bytes,
         max_attribute_bytes: limits.limits.ingestion.max_attribute_bytes,
         artificial_delay: limits.artificial_delay,

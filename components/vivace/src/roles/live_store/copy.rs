@@ -9,9 +9,9 @@ use vivace_kafka::{ReadError, Record};
 use vivace_live_store::Admission;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
-use vivace_protocol::record::{self, ForeignRecord, Header};
+use vivace_protocol::record::{self, ForeignRecord, Header, RecordError};
 use vivace_shards::time::{Instant, sleep};
-use vivace_shards::{BoxError, shutdown};
+use vivace_shards::{BoxError, breathe, shutdown};
 
 use super::Owner;
 use crate::cluster::Cluster;
@@ -52,7 +52,9 @@ async fn follow_on(
     loop {
         match reader.next().await {
             Ok(records) => {
+                let newest = records.last().map(|record| record.timestamp_millis);
                 owner.copy(partition, records).await?;
+                newest.into_iter().for_each(|at| owner.lag.reached(at));
                 *pause = PAUSE;
             }
             Err(error @ ReadError::Gone { start, .. }) => {
@@ -72,12 +74,17 @@ async fn follow_on(
 
 impl Owner {
     /// Takes records in, in their order. Resolves when all of them are durable here.
-    async fn copy(&self, partition: u32, records: Vec<Record>) -> Result<(), LogError> {
+    async fn copy(&self, partition: u32, records: Vec<Record>) -> Result<(), BoxError> {
         let mut waiting = Waiting::default();
         for record in records {
             let offset = record.offset;
-            let bytes = match decode(&record) {
+            let bytes = match decode(&record).await {
                 Ok((header, batch)) => self.judged(header, batch, &mut waiting).await?,
+                Err(error) if is_newer(&error) => {
+                    // It waits at Kafka until this process is replaced: passing over it would lose its spans.
+                    waiting.all().await?;
+                    return Err(error);
+                }
                 // Whoever reads it says what is wrong with it, and sets it aside.
                 Err(_) => vec![record.value],
             };
@@ -88,7 +95,7 @@ impl Owner {
                 waiting.all().await?;
             }
         }
-        waiting.all().await
+        Ok(waiting.all().await?)
     }
 
     /// A record without the spans that are beyond the limits of their tenant. One without any spans is empty: it keeps its offset.
@@ -147,13 +154,30 @@ impl Waiting {
     }
 }
 
-fn decode(record: &Record) -> Result<(Header, SpanBatch), BoxError> {
+/// A record as this server's own log has it, whoever has written it. What can't be read stays as it is.
+pub async fn in_own_form(record: Record) -> Bytes {
+    if record::decode_header(&record.value).is_ok() {
+        return record.value;
+    }
+    match decode(&record).await {
+        Ok((header, batch)) => record::encode(&header, &batch).concat().into(),
+        Err(_) => record.value,
+    }
+}
+
+/// Whether a newer release has written the record.
+fn is_newer(error: &BoxError) -> bool {
+    let error = error.downcast_ref::<RecordError>();
+    error.is_some_and(RecordError::is_newer)
+}
+
+async fn decode(record: &Record) -> Result<(Header, SpanBatch), BoxError> {
     match record::decode_any(record.value.clone())? {
         record::Record::Vivace(header, batch) => Ok((header, batch)),
         record::Record::Foreign(foreign) => {
             let tenant = std::str::from_utf8(&record.key)?;
             let received_unix_nano = u64::try_from(record.timestamp_millis)? * 1_000_000;
-            let batch = of_foreign(tenant, &foreign)?;
+            let batch = of_foreign(tenant, &foreign).await?;
             let header = Header {
                 tenant: tenant.to_owned(),
                 received_unix_nano,
@@ -165,7 +189,7 @@ fn decode(record: &Record) -> Result<(Header, SpanBatch), BoxError> {
 }
 
 /// The spans of a record that a distributor of Tempo has written.
-fn of_foreign(tenant: &str, foreign: &ForeignRecord) -> Result<SpanBatch, BoxError> {
+async fn of_foreign(tenant: &str, foreign: &ForeignRecord) -> Result<SpanBatch, BoxError> {
     // Messages of protobuf that stand behind each other are one.
     let traces = foreign.traces.iter();
     let traces: Vec<&[u8]> = traces.map(|trace| &*trace.otlp).collect();
@@ -174,7 +198,9 @@ fn of_foreign(tenant: &str, foreign: &ForeignRecord) -> Result<SpanBatch, BoxErr
         max_attribute_bytes: 0,
         partitions: Partitions::new(1),
     };
-    let scanned = Scanner::new().scan(tenant, &traces.concat(), &options)?;
+    let (mut scanner, traces) = (Scanner::new(), traces.concat());
+    let scanned = scanner.scan_pausing(tenant, &traces, &options, breathe);
+    let scanned = scanned.await?;
     let mut batches = scanned.batches.into_iter().map(|(_, batch)| batch);
     let first = batches.next().ok_or("the record has no valid span")?;
     let Some(second) = batches.next() else {

@@ -4,6 +4,7 @@
 //! `live_store.complete_block_timeout` after they were committed.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use vivace_config::blocks::live_store::LiveStore;
@@ -84,6 +85,7 @@ impl Kept {
             let offset = offset.min(*end);
             self.store.forget_before(partition, offset).await;
             log.commit(partition, COMMIT_GROUP, offset).await?;
+            self.cluster.released.store(offset, Relaxed);
         }
         Ok(())
     }

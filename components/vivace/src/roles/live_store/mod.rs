@@ -2,6 +2,7 @@
 
 mod copy;
 mod kept;
+mod lag;
 mod once;
 mod owner;
 mod records;
@@ -14,8 +15,9 @@ use vivace_live_store::{Store, Stored, TraceLimits};
 use vivace_querier::Querier;
 use vivace_shards::peer::Peers;
 use vivace_shards::time::Instant;
-use vivace_shards::{BoxError, Class, spawn};
+use vivace_shards::{BoxError, Class, Task, spawn};
 
+pub use self::copy::in_own_form;
 pub use self::once::{NothingStored, StoredSpans};
 pub use self::owner::Owner;
 use self::records::{LogReader, LogRecords};
@@ -25,6 +27,9 @@ use crate::cluster::Cluster;
 use crate::modules::State;
 use crate::peers::Message;
 use crate::settings;
+
+/// What `/ready` says of a live store that is behind by more than `readiness_target_lag`.
+const CATCHES_UP: &str = "it catches up with Kafka";
 
 /// Where spans come from and go to.
 pub enum Part<'c> {
@@ -87,6 +92,7 @@ pub async fn start(
         querier.clone(),
         stored,
         blocks.as_ref(),
+        lag::Lag::new(&process.config.live_store),
     )?;
     let inbox = process
         .inboxes
@@ -114,8 +120,18 @@ pub async fn start(
             blocks.run().await;
         }));
     }
-    store.caught_up_after(shard.began.elapsed());
-    store.set_ready(true);
+    match &part {
+        Part::LiveStore(cluster) if !process.config.live_store.readiness_target_lag.is_zero() => {
+            if !log.handle.owned().is_empty() {
+                process.modules.lacks(module, CATCHES_UP);
+                tasks.push(catch_up(shard, cluster, &owner));
+            }
+        }
+        _ => {
+            store.caught_up_after(shard.began.elapsed());
+            store.set_ready(true);
+        }
+    }
     shard.set(module, State::Running);
     let role = Role::new(module, async move {
         drop(tasks);
@@ -125,6 +141,22 @@ pub async fn start(
         role,
         process.inboxes.peers(move |message| owner.handle(message)),
     ))
+}
+
+/// The process is ready as soon as the shard's copies are near the end of Kafka's partitions.
+fn catch_up(shard: &Shard, cluster: &Cluster, owner: &Owner) -> Task<()> {
+    let (process, began) = (Arc::clone(&shard.process), shard.began);
+    let (kafka, owner) = (cluster.kafka.clone(), owner.clone());
+    spawn(Class::Background, async move {
+        for partition in owner.log.handle.owned() {
+            let end = || owner.log.handle.end_offset(partition).unwrap_or(0);
+            let config = &process.config.live_store;
+            owner.lag.is_small(&kafka, partition, end, config).await;
+        }
+        process.modules.lacks_nothing();
+        owner.store.caught_up_after(began.elapsed());
+        owner.store.set_ready(true);
+    })
 }
 
 fn store(shard: &Shard, log: &Log, part: &Part<'_>) -> Store {

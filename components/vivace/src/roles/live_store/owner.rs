@@ -21,6 +21,7 @@ use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{Class, spawn};
 
 use super::super::ingest_log::Log;
+use super::lag::Lag;
 use super::once;
 use crate::peers::Message;
 use crate::roles::querier;
@@ -34,10 +35,10 @@ pub struct Owner {
     /// What blocks have of the spans that come twice.
     stored: Rc<dyn Stored>,
     pub(super) under_way: Rc<UnderWay>,
+    pub(super) lag: Rc<Lag>,
 }
 
-/// How long a live store waits for records that others know already, and how often it looks.
-const BEHIND_MOST: Duration = Duration::from_secs(2);
+/// How often a live store looks whether it has what others know already.
 const BEHIND_STEP: Duration = Duration::from_millis(2);
 
 /// Batches that wait for the disk, by the address of their bytes: when a record has become durable, its batch and
@@ -119,6 +120,7 @@ impl Owner {
         querier: Querier,
         stored: Rc<dyn Stored>,
         blocks: Option<&BlockBuilder>,
+        lag: Lag,
     ) -> Result<Self, LogError> {
         let under_way = Rc::<UnderWay>::default();
         for partition in log.handle.owned() {
@@ -135,6 +137,7 @@ impl Owner {
             querier,
             stored,
             under_way,
+            lag: Rc::new(lag),
         })
     }
 
@@ -181,7 +184,8 @@ impl Owner {
         Ok(snapshot)
     }
 
-    /// Waits until everything below an offset is here, for a moment.
+    /// Waits until everything below an offset is here, for a moment. What is still missing then makes the query fail, unless it is to be answered
+    /// without.
     async fn wait_for(&self, partition: u32, wanted: u64) -> Result<(), LiveError> {
         let since = Instant::now();
         loop {
@@ -189,7 +193,10 @@ impl Owner {
             if end >= wanted {
                 return Ok(());
             }
-            if since.elapsed() >= BEHIND_MOST {
+            if since.elapsed() >= self.lag.patience() {
+                if !self.lag.waited_in_vain() {
+                    return Ok(());
+                }
                 return Err(LiveError::Behind {
                     partition,
                     wanted,

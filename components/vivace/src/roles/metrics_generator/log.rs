@@ -1,18 +1,20 @@
-//! The ingest log, as the metrics generator reads it.
+//! The ingest log of the process, as the metrics generator reads it.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use vivace_ingest_log::Reader;
-use vivace_metrics_generator::service::{self, GROUP};
+use vivace_metrics_generator::service::{self, Commit, GROUP};
 use vivace_shards::BoxError;
 
 use crate::roles::ingest_log::Log;
 
-pub struct GeneratorLog(pub Log);
+pub struct OwnLog(pub Log);
 
-pub struct GeneratorReader(Reader);
+pub struct OwnReader(Reader);
 
-impl service::Log for GeneratorLog {
-    type Reader = GeneratorReader;
+impl service::Log for OwnLog {
+    type Reader = OwnReader;
 
     fn id(&self) -> u64 {
         self.0.id
@@ -22,28 +24,47 @@ impl service::Log for GeneratorLog {
         self.0.handle.owned()
     }
 
-    fn end(&self, partition: u32) -> Result<u64, BoxError> {
-        Ok(self.0.handle.end_offset(partition)?)
+    async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, BoxError> {
+        let end = |partition: &u32| Ok((*partition, self.0.handle.end_offset(*partition)?));
+        partitions.iter().map(end).collect()
     }
 
-    fn read(&self, partition: u32, from: u64) -> Result<GeneratorReader, BoxError> {
-        Ok(GeneratorReader(self.0.handle.read(partition, from)?))
+    fn read(&self, partition: u32, from: u64) -> Result<OwnReader, BoxError> {
+        Ok(OwnReader(self.0.handle.read(partition, from)?))
     }
 
-    fn committed(&self, partition: u32) -> Result<Option<u64>, BoxError> {
-        Ok(self.0.handle.committed(partition, GROUP)?)
+    async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
+        let mut commits = BTreeMap::new();
+        for partition in partitions {
+            if let Some(offset) = self.0.handle.committed(*partition, GROUP)? {
+                // The log has kept what is needed, and nothing else.
+                commits.insert(*partition, Commit { offset, needed: 0 });
+            }
+        }
+        Ok(commits)
     }
 
-    async fn commit(&self, partition: u32, offset: u64) -> Result<(), BoxError> {
-        Ok(self.0.handle.commit(partition, GROUP, offset).await?)
+    async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
+        let log = &self.0.handle;
+        for (&partition, commit) in commits {
+            if log.committed(partition, GROUP)? != Some(commit.offset) {
+                log.commit(partition, GROUP, commit.offset).await?;
+            }
+            log.keep(partition, commit.needed)?;
+        }
+        Ok(())
     }
 
-    fn keep(&self, partition: u32, from: u64) -> Result<(), BoxError> {
-        Ok(self.0.handle.keep(partition, from)?)
+    fn let_go(&self, partitions: &[u32]) {
+        for partition in partitions {
+            if let Err(error) = self.0.handle.keep(*partition, u64::MAX) {
+                tracing::debug!(msg = "the ingest log keeps what it has", partition, %error);
+            }
+        }
     }
 }
 
-impl service::Reader for GeneratorReader {
+impl service::Reader for OwnReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         let entry = self.0.next().await?;
         Ok(entry.map(|entry| (entry.offset, entry.payload)))

@@ -2,23 +2,31 @@
 
 mod log;
 mod sinks;
+mod topic;
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, join, select};
 use vivace_config::blocks::generator::MetricsGenerator;
-use vivace_metrics_generator::service::{self, Common, Overrides};
+use vivace_kafka::Membership;
+use vivace_metrics_generator::service::{self, Common, GROUP, Overrides};
 use vivace_remote_write::Endpoints;
-use vivace_shards::shutdown::Signal;
+use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::{BoxError, Class, side, spawn};
 
-use self::log::GeneratorLog;
+use self::log::OwnLog;
 use self::sinks::Queues;
+use self::topic::TopicLog;
 use super::ingest_log::Log;
 use super::{Role, STEP_MAX, Shard};
+use crate::cluster::{Assigned, Cluster};
 use crate::limits::ShardLimits;
 use crate::modules::State;
+use crate::process::Process;
+use crate::settings::span;
 
 const MODULE: &str = "metrics-generator";
 
@@ -36,48 +44,101 @@ impl Overrides for Limits {
     }
 }
 
+/// Counts the spans of the process's own ingest log.
 pub fn start(shard: &Shard, log: &Log) -> Result<Role, BoxError> {
-    let process = &shard.process;
-    let config = &process.config.metrics_generator;
-    let limits = Rc::new(Limits(Rc::clone(&shard.limits)));
-    if config.storage.path.is_empty() {
-        if shard.id == 0 && limits.any() {
+    if !has_folder(shard) {
+        return Ok(Role::new(MODULE, async { Ok(()) }));
+    }
+    begin(shard, OwnLog(log.clone()), None)
+}
+
+/// Counts the partitions of Kafka's topic that its consumer group gives this process.
+pub async fn start_alone(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> {
+    if !has_folder(shard) {
+        return Ok(Role::new(MODULE, async { Ok(()) }));
+    }
+    let topic = cluster.topic().await?;
+    let config = &shard.process.config.metrics_generator;
+    let assigned = Arc::clone(&cluster.assigned);
+    if shard.id == 0 {
+        let membership = Membership {
+            group: GROUP.to_owned(),
+            name: instance(shard),
+            leaves_at_once: config.leave_consumer_group_on_shutdown,
+        };
+        assigned.join(cluster.kafka.join(membership).await?);
+    }
+    let log = TopicLog {
+        kafka: cluster.kafka.clone(),
+        id: topic.id,
+        assigned: Arc::clone(&assigned),
+        reach: span(config.metrics_ingestion_time_range_slack),
+    };
+    begin(shard, log, Some(assigned))
+}
+
+/// Without a folder for samples nothing is counted.
+fn has_folder(shard: &Shard) -> bool {
+    let has_folder = !shard
+        .process
+        .config
+        .metrics_generator
+        .storage
+        .path
+        .is_empty();
+    if !has_folder {
+        if shard.id == 0 && Limits(Rc::clone(&shard.limits)).any() {
             tracing::warn!(
                 msg = "no metrics are made of spans, though some tenant has a processor: metrics_generator.storage.path is not set",
             );
         }
         shard.set(MODULE, State::Running);
-        return Ok(Role::new(MODULE, async { Ok(()) }));
     }
-    let common = || Common {
-        config: config.clone(),
-        instance: match config.instance_id.as_str() {
-            "" => process.host.clone(),
-            own => own.to_owned(),
-        },
-    };
-    let (own, own_log, own_limits) = (
-        Arc::clone(process),
-        GeneratorLog(log.clone()),
-        Rc::clone(&limits),
-    );
-    let (id, own_common, bytes) = (shard.id, common(), process.memory.generator);
+    has_folder
+}
+
+/// The name of this process in labels, and in the consumer group.
+fn instance(shard: &Shard) -> String {
+    match shard.process.config.metrics_generator.instance_id.as_str() {
+        "" => shard.process.host.clone(),
+        own => own.to_owned(),
+    }
+}
+
+fn common(shard: &Shard) -> Common {
+    Common {
+        config: shard.process.config.metrics_generator.clone(),
+        instance: instance(shard),
+    }
+}
+
+/// Begins to count on a shard; the first one has samples made of what all have counted. `assigned`: partitions come and go.
+fn begin(
+    shard: &Shard,
+    log: impl service::Log,
+    assigned: Option<Arc<Assigned>>,
+) -> Result<Role, BoxError> {
+    let process = Arc::clone(&shard.process);
+    let limits = Rc::new(Limits(Rc::clone(&shard.limits)));
+    let (id, common, bytes) = (shard.id, common(shard), process.memory.generator);
+    let own = Arc::clone(&process);
+    let log_id = log.id();
     let reading = spawn(Class::Background, async move {
-        service::read(&own.generator, id, own_log, own_common, own_limits, bytes).await;
+        service::read(&own.generator, id, log, common, limits, bytes).await;
     });
     let stop = Signal::new();
     let mut collecting = None;
     if shard.id == 0 {
-        let sinks = Arc::new(queues(config)?);
-        let (own, common, stop) = (Arc::clone(process), common(), stop.clone());
-        let log = log.id;
+        let (collector, stop) = (Collector::new(shard, log_id)?, stop.clone());
         collecting = Some(spawn(Class::Background, async move {
-            own.started.all().await;
-            service::collect(&own.generator, (sinks, log), common, limits, stop).await;
+            collector.process.started.all().await;
+            match assigned {
+                None => collector.run(stop).await,
+                Some(assigned) => collector.share(&assigned, &stop).await,
+            }
         }));
     }
     shard.set(MODULE, State::Running);
-    let process = Arc::clone(process);
     Ok(Role::new(MODULE, async move {
         if let Some(collecting) = collecting {
             stop.trigger("the process stops");
@@ -88,6 +149,68 @@ pub fn start(shard: &Shard, log: &Log) -> Result<Role, BoxError> {
         drop(reading);
         Ok(())
     }))
+}
+
+/// Has samples made of what all shards count.
+struct Collector {
+    process: Arc<Process>,
+    limits: Rc<Limits>,
+    instance: String,
+    queues: Arc<Queues>,
+    /// The log that offsets belong to.
+    log: u64,
+}
+
+impl Collector {
+    fn new(shard: &Shard, log: u64) -> Result<Self, BoxError> {
+        Ok(Self {
+            process: Arc::clone(&shard.process),
+            limits: Rc::new(Limits(Rc::clone(&shard.limits))),
+            instance: instance(shard),
+            queues: Arc::new(queues(&shard.process.config.metrics_generator)?),
+            log,
+        })
+    }
+
+    async fn run(&self, stop: Signal) {
+        let sinks = (Arc::clone(&self.queues), self.log);
+        let common = Common {
+            config: self.process.config.metrics_generator.clone(),
+            instance: self.instance.clone(),
+        };
+        let limits = Rc::clone(&self.limits);
+        service::collect(&self.process.generator, sinks, common, limits, stop).await;
+    }
+
+    /// The same for whatever partitions the group gives this process. Before some go to another one, what was counted of them is durable.
+    async fn share(&self, assigned: &Assigned, stop: &Signal) {
+        let Ok(member) = assigned.member() else {
+            return;
+        };
+        while !stop.is_set() {
+            let partitions = match select(pin!(member.partitions()), pin!(stop.wait())).await {
+                Either::Left((Ok(partitions), _)) => partitions,
+                Either::Left((Err(error), _)) => {
+                    // Another process has its name, or Kafka does not let it in.
+                    shutdown::trigger(error.to_string());
+                    break;
+                }
+                Either::Right(_) => break,
+            };
+            tracing::info!(
+                msg = "the metrics generator has its partitions",
+                ?partitions
+            );
+            assigned.set(partitions);
+            let changes = Signal::new();
+            let until = async {
+                select(pin!(member.changed()), pin!(stop.wait())).await;
+                changes.trigger("partitions change");
+            };
+            join(self.run(changes.clone()), until).await;
+        }
+        member.leave().await;
+    }
 }
 
 /// Where samples go, or what is wrong with the configuration of it.

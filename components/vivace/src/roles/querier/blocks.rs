@@ -1,23 +1,28 @@
 //! The querier's way to the store, the caches in front of it and the blocklist.
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::lock::Mutex;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use vivace_block::{BlockMeta, Countable};
 use vivace_cache::Role;
-use vivace_querier::{Blocks, Part, StoreError};
+use vivace_querier::{Blocks, Part, REQUEST_BYTES, StoreError};
 use vivace_storage::{Blocklist, Error as StorageError, Poller, Storage, Update};
 
 use crate::process::Process;
+use crate::settings::span;
 
 /// The blocks that queries see.
 pub struct ListedBlocks {
     storage: Storage,
     caches: Option<vivace_cache::Caches>,
     blocklist: Arc<Blocklist>,
+    /// Lookups by id take no older list: live stores may have let go of spans that it does not have.
+    age_most: Duration,
     /// For lists that turn out to be old. One list is read at a time.
     poller: Mutex<Poller>,
 }
@@ -34,6 +39,7 @@ impl ListedBlocks {
             storage,
             caches: process.cache_servers.clone(),
             blocklist,
+            age_most: span(process.config.live_store.complete_block_timeout),
             poller: Mutex::new(poller),
         }
     }
@@ -44,6 +50,11 @@ impl ListedBlocks {
             None => self.storage.get(key).await,
         };
         read.map_err(|error| store_error(&error))
+    }
+
+    fn has_page_cache(&self) -> bool {
+        let caches = self.caches.as_ref();
+        caches.is_some_and(|caches| caches.has(Role::ParquetPage))
     }
 
     fn is_listed(&self, meta: &BlockMeta) -> bool {
@@ -61,7 +72,13 @@ impl ListedBlocks {
 
 impl Blocks for ListedBlocks {
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
-        self.known(tenant, |list| list.for_trace_by_id(tenant))
+        match self.blocklist.age(tenant) {
+            Some(age) if age > self.age_most => Err(format!(
+                "the blocks in the store have not been listed for {age:.0?}, and live stores keep what is in blocks for {:?}",
+                self.age_most
+            )),
+            _ => self.known(tenant, |list| list.for_trace_by_id(tenant)),
+        }
     }
 
     fn countable(&self, tenant: &str) -> Result<Countable, String> {
@@ -119,7 +136,32 @@ impl Blocks for ListedBlocks {
         }
         .boxed_local()
     }
+
+    fn read_pages<'a>(
+        &'a self,
+        key: &'a str,
+        ranges: &'a [Range<u64>],
+    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, StoreError>> {
+        if self.has_page_cache() {
+            let reads = ranges
+                .iter()
+                .map(|range| self.read(key, Part::Pages(range.clone())));
+            return try_join_all(reads).boxed_local();
+        }
+        let read = self.storage.get_ranges(key, ranges);
+        read.map_err(|error| store_error(&error)).boxed_local()
+    }
+
+    fn request_bytes(&self) -> u64 {
+        match self.storage.is_local() && !self.has_page_cache() {
+            true => FILE_READ_BYTES,
+            false => REQUEST_BYTES,
+        }
+    }
 }
+
+/// What opening a file and reading of it costs, in bytes that are copied meanwhile.
+const FILE_READ_BYTES: u64 = 16 << 10;
 
 /// The indexes of pages are read with the footer, so they have no cache of their own.
 fn role_of(part: &Part) -> Role {

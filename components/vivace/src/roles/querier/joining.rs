@@ -1,29 +1,31 @@
 //! A querier tells the query front ends of itself, again and again.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use vivace_config::Config;
 use vivace_limits::Throttle;
 use vivace_shards::Class;
-
 use vivace_shards::grpc::client::{CallOptions, Client};
-use vivace_shards::http::client::{ClientOptions, Version};
+use vivace_shards::http::client::{Client as Http, ClientOptions, Version};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_shards::tls;
 
-use crate::cluster::{JOIN, Joining, addresses_of};
+use crate::cluster::{JOIN, Joining, addresses_of, host_of};
 
 /// Between two calls.
 const PERIOD: Duration = Duration::from_secs(3);
-/// For a call.
+/// For a call, and for finding out whom to call.
 const CALL_MOST: Duration = Duration::from_secs(2);
 
 /// Runs until `stop`; then the front ends are told that this querier leaves.
-pub async fn join(config: &Config, stop: Signal) {
-    let names = &config.querier.frontend_worker.frontend_address;
-    if names.trim().is_empty() {
+pub async fn join(config: &Config, tls: Option<tls::Client>, stop: Signal) {
+    let names = config.querier.frontend_worker.frontend_address.split(',');
+    let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();
+    if names.is_empty() {
         tracing::error!(
             msg = "nobody will ask this querier anything",
             why = "querier.frontend_worker.frontend_address is not set"
@@ -35,24 +37,18 @@ pub async fn join(config: &Config, stop: Signal) {
         port: config.server.grpc_listen_port,
         leaves: false,
     };
-    let mut clients: HashMap<SocketAddr, Client> = HashMap::new();
-    let mut lines = Throttle::new(1);
+    let mut frontends = Frontends {
+        tls,
+        named: BTreeMap::new(),
+        clients: BTreeMap::new(),
+        lines: Throttle::new(1),
+    };
     loop {
         joining.leaves = stop.is_set();
-        let mut known = HashSet::new();
-        for name in names.split(',') {
-            match addresses_of(name).await {
-                Ok(addresses) => known.extend(addresses),
-                Err(why) => warn(&mut lines, name, &why),
-            }
+        if !joining.leaves {
+            frontends.find(&names).await;
         }
-        clients.retain(|address, _| known.contains(address));
-        for address in known {
-            if let Err(why) = tell(&mut clients, address, &joining).await {
-                clients.remove(&address);
-                warn(&mut lines, &address.to_string(), &why);
-            }
-        }
+        frontends.tell(&joining).await;
         if joining.leaves {
             return;
         }
@@ -62,34 +58,88 @@ pub async fn join(config: &Config, stop: Signal) {
     }
 }
 
-fn warn(lines: &mut Throttle, frontend: &str, why: &str) {
-    if let Some(kept_back) = lines.pass(Instant::now().as_nanos()) {
-        tracing::warn!(
-            frontend,
-            why,
-            kept_back,
-            "a query frontend can't be told of this querier"
-        );
+/// Those that the configuration names.
+struct Frontends<'n> {
+    tls: Option<tls::Client>,
+    /// The addresses of each name when it last had some.
+    named: BTreeMap<&'n str, Vec<SocketAddr>>,
+    /// Connections that are open.
+    clients: BTreeMap<SocketAddr, Client>,
+    lines: Throttle,
+}
+
+impl<'n> Frontends<'n> {
+    /// Looks the names up. One that can't be found at the moment keeps its addresses.
+    async fn find(&mut self, names: &[&'n str]) {
+        let found = names.iter().map(async |name| {
+            let found = timeout(CALL_MOST, addresses_of(name)).await;
+            let found = found.unwrap_or_else(|_| Err("the name is not found in time".to_owned()));
+            (*name, found)
+        });
+        for (name, found) in join_all(found).await {
+            match found {
+                Ok(addresses) => {
+                    self.named.insert(name, addresses);
+                }
+                Err(why) => self.warn(name, &why),
+            }
+        }
+    }
+
+    /// Calls all of them at once, so that none waits for another one's silence.
+    async fn tell(&mut self, joining: &Joining) {
+        let mut all = BTreeMap::new();
+        for (name, addresses) in &self.named {
+            all.extend(addresses.iter().map(|address| (*address, host_of(name))));
+        }
+        let mut clients = std::mem::take(&mut self.clients);
+        let told = all.into_iter().map(|(address, host)| {
+            let (open, tls) = (clients.remove(&address), self.tls.as_ref());
+            async move { (address, tell(open, address, host, tls, joining).await) }
+        });
+        for (address, told) in join_all(told).await {
+            match told {
+                Ok(client) => {
+                    self.clients.insert(address, client);
+                }
+                Err(why) => self.warn(&address.to_string(), &why),
+            }
+        }
+    }
+
+    fn warn(&mut self, frontend: &str, why: &str) {
+        if let Some(kept_back) = self.lines.pass(Instant::now().as_nanos()) {
+            tracing::warn!(
+                frontend,
+                why,
+                kept_back,
+                "a query frontend can't be told of this querier"
+            );
+        }
     }
 }
 
+/// Gives back the connection, if it can be used again.
 async fn tell(
-    clients: &mut HashMap<SocketAddr, Client>,
+    open: Option<Client>,
     frontend: SocketAddr,
+    host: &str,
+    tls: Option<&tls::Client>,
     joining: &Joining,
-) -> Result<(), String> {
-    let client = match clients.get(&frontend) {
-        Some(client) if client.is_open() => client.clone(),
-        _ => {
+) -> Result<Client, String> {
+    let client = match open.filter(Client::is_open) {
+        Some(client) => client,
+        None => {
+            let name = tls.map(|tls| tls.name_of(host)).transpose();
+            let name = name.map_err(|error| error.to_string())?;
             let options = ClientOptions {
                 class: Class::Background,
                 connect_timeout: CALL_MOST,
+                tls: tls.map(|tls| tls.config.clone()).zip(name),
                 ..ClientOptions::new(Version::Http2)
             };
-            let http = vivace_shards::http::client::Client::connect_with(frontend, options).await;
-            let client = Client::new(http.map_err(|error| error.to_string())?);
-            clients.insert(frontend, client.clone());
-            client
+            let http = Http::connect_with(frontend, options).await;
+            Client::new(http.map_err(|error| error.to_string())?)
         }
     };
     let options = CallOptions {
@@ -97,5 +147,81 @@ async fn tell(
         ..CallOptions::default()
     };
     let told = client.unary(JOIN, joining.encode(), &options).await;
-    told.map(|_| ()).map_err(|status| status.to_string())
+    told.map_err(|status| status.to_string())?;
+    Ok(client)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+    use std::sync::Arc;
+
+    use vivace_shards::grpc::{Call, Server};
+    use vivace_shards::http::{Router, ServerOptions, serve};
+    use vivace_shards::net::{ListenOptions, TcpListener};
+    use vivace_shards::sim::Sim;
+    use vivace_shards::spawn;
+
+    use super::*;
+    use crate::cluster::Joined;
+
+    /// A front end at an address of this machine; a deaf one never answers.
+    fn frontend(
+        address: SocketAddr,
+        joined: &Arc<Joined>,
+        is_deaf: bool,
+    ) -> Result<(), vivace_shards::BoxError> {
+        let joined = Arc::clone(joined);
+        let server = Server::new().unary(JOIN, async move |call: Call| {
+            if is_deaf {
+                std::future::pending::<()>().await;
+            }
+            joined.heard(call.peer.ip(), &Joining::decode(&call.message)?)?;
+            Ok(bytes::Bytes::new())
+        });
+        let listener = TcpListener::bind(address, ListenOptions::default())?;
+        let serving = serve(
+            listener,
+            Rc::new(Router::new().mount_grpc(server)),
+            ServerOptions::default(),
+            Signal::new(),
+        );
+        spawn(Class::Query, serving).detach();
+        Ok(())
+    }
+
+    #[test]
+    fn a_front_end_does_not_wait_for_those_that_are_silent() {
+        let run = Sim::new(1).run(|| async {
+            let joined = Arc::<Joined>::default();
+            let addresses: Vec<SocketAddr> =
+                (1..=6).map(|port| ([127, 0, 0, 1], port).into()).collect();
+            for address in &addresses {
+                frontend(*address, &joined, *address != addresses[0])?;
+            }
+            let mut frontends = Frontends {
+                tls: None,
+                named: BTreeMap::from([("frontends:1", addresses)]),
+                clients: BTreeMap::new(),
+                lines: Throttle::new(1),
+            };
+            let mut joining = Joining {
+                address: None,
+                port: 9095,
+                leaves: false,
+            };
+            for _ in 0..5 {
+                frontends.tell(&joining).await;
+                assert_eq!(joined.now().len(), 1);
+                sleep(PERIOD).await;
+                // It has not been silent for too long.
+                assert_eq!(joined.now().len(), 1);
+            }
+            joining.leaves = true;
+            frontends.tell(&joining).await;
+            assert_eq!(joined.now().len(), 0);
+            Ok(())
+        });
+        run.unwrap();
+    }
 }

@@ -57,6 +57,11 @@ impl TraceSource for Late {
     ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>> {
         async move { self.sources()?.traces.find_in_blocks(tenant, lookup).await }.boxed_local()
     }
+
+    fn is_cut(&self, tenant: &str, trace_id: TraceId) -> bool {
+        let sources = self.sources();
+        sources.is_ok_and(|sources| sources.traces.is_cut(tenant, trace_id))
+    }
 }
 
 impl QuerySource for Late {

@@ -46,6 +46,7 @@ pub fn connect(shard: &Shard, late: &Late, workers: Workers, querier: Querier) -
         Arc::clone(&redactions),
         dedicated,
         target_bytes,
+        shard.process.cache_servers.clone(),
     );
     late.set(Sources {
         queries: queries.clone(),
@@ -53,6 +54,7 @@ pub fn connect(shard: &Shard, late: &Late, workers: Workers, querier: Querier) -
             queries: queries.clone(),
             querier,
             redactions,
+            live: Arc::clone(&shard.process.live_store),
         }),
     });
     shard.set("query-frontend", State::Running);
@@ -65,14 +67,14 @@ pub fn others(shard: &Shard, cluster: &Cluster) -> Result<Workers, BoxError> {
     let live_stores = LiveStores::new(
         cluster.kafka.clone(),
         cluster.rings()?.clone(),
-        Connections::new(Class::Query),
+        Connections::new(Class::Query, cluster.clients.live_stores.clone()),
         ring.preferred_zone.clone(),
         span(ring.hedging_delay),
     );
     Ok(Workers::Others(Others {
         queriers: (shard.process.target == Target::QueryFrontend)
             .then(|| Arc::clone(&cluster.queriers)),
-        connections: Connections::new(Class::Query),
+        connections: Connections::new(Class::Query, cluster.clients.queriers.clone()),
         live_stores,
     }))
 }

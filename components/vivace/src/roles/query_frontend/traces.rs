@@ -22,6 +22,8 @@ pub struct Traces {
     /// Looks into blocks.
     pub querier: Querier,
     pub redactions: Arc<Redactions>,
+    /// What this process has taken in.
+    pub live: Arc<vivace_live_store::Shared>,
 }
 
 impl Traces {
@@ -63,8 +65,8 @@ impl TraceSource for Traces {
         trace_id: TraceId,
     ) -> LocalBoxFuture<'a, Result<Vec<Fragment>, SourceError>> {
         async move {
-            // Until it is known what is hidden, the lookup in blocks says why there is no answer.
-            if is_hidden(&self.redactions, tenant, trace_id).unwrap_or(true) {
+            // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
+            if is_hidden(&self.redactions, tenant, trace_id)? {
                 return Ok(Vec::new());
             }
             let tenant: Arc<str> = tenant.into();
@@ -113,6 +115,10 @@ impl TraceSource for Traces {
             }
         }
         .boxed_local()
+    }
+
+    fn is_cut(&self, tenant: &str, trace_id: TraceId) -> bool {
+        self.live.is_cut(tenant, trace_id)
     }
 }
 

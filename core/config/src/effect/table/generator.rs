@@ -1,7 +1,7 @@
 //! Metrics of spans.
 
 use super::Row;
-use super::why::{ONE_PROCESS, OWN_BUFFERS};
+use super::why::{NO_KAFKA, OWN_BUFFERS};
 use crate::effect::Effect::{Needless, Works};
 
 pub(super) const ROWS: &[Row] = &[
@@ -12,8 +12,18 @@ pub(super) const ROWS: &[Row] = &[
     ),
     (
         "metrics_generator",
-        Needless(ONE_PROCESS),
-        "ring override_ring_key ring_mode codec leave_consumer_group_on_shutdown",
+        Needless(NO_KAFKA),
+        "leave_consumer_group_on_shutdown",
+    ),
+    (
+        "metrics_generator",
+        Needless("Kafka's consumer group gives the generators their partitions"),
+        "ring override_ring_key ring_mode",
+    ),
+    (
+        "metrics_generator",
+        Needless("the form of a record is recognized"),
+        "codec",
     ),
     (
         "metrics_generator",

@@ -1,6 +1,7 @@
 //! What each key does in this version, and why where it does nothing.
 
 mod blocks;
+mod cluster;
 mod generator;
 mod ingest;
 mod process;
@@ -14,7 +15,7 @@ use super::Effect;
 /// `Needless` and `Missing` count for everything below a key; a key that works is named itself.
 type Row = (&'static str, Effect, &'static str);
 
-/// Every key with its effect.
+/// Every key with its effect in a single process.
 pub(super) fn keys() -> impl Iterator<Item = (String, Effect)> {
     let rows = [
         process::ROWS,
@@ -23,7 +24,15 @@ pub(super) fn keys() -> impl Iterator<Item = (String, Effect)> {
         blocks::ROWS,
         generator::ROWS,
     ];
-    let rows = rows.into_iter().flatten();
+    each(rows.into_iter().flatten())
+}
+
+/// Keys that have another effect in a part of a cluster.
+pub(super) fn keys_of_parts() -> impl Iterator<Item = (String, Effect)> {
+    each(cluster::ROWS.iter())
+}
+
+fn each(rows: impl Iterator<Item = &'static Row>) -> impl Iterator<Item = (String, Effect)> {
     rows.flat_map(|(at, effect, names)| {
         names.split_whitespace().map(move |name| match *at {
             "" => (name.to_string(), *effect),

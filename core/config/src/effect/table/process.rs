@@ -25,6 +25,7 @@ pub(super) const ROWS: &[Row] = &[
     ("runtime", Works, "driver disk pin pin_threads"),
     ("explorer", Works, "enabled log_link"),
     ("ingest_log", Works, "backend"),
+    ("ingest_log", Needless(NO_KAFKA), "record_format"),
     (
         "ingest_log.embedded",
         Works,

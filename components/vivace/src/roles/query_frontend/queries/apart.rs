@@ -1,6 +1,7 @@
 //! What the jobs of a query leave to its last ones.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use vivace_engine::{Met, Part};
@@ -14,7 +15,8 @@ use crate::redactions::Redaction;
 pub(super) struct Apart {
     /// Jobs that have not answered yet.
     waiting: Cell<usize>,
-    parts: RefCell<Vec<Part>>,
+    /// What the parts of each trace say together.
+    met: RefCell<HashMap<TraceId, Met, foldhash::fast::RandomState>>,
     memory: RefCell<FoundMemory>,
     /// By share: all jobs have answered.
     all_answered: Vec<Event>,
@@ -28,7 +30,7 @@ impl Apart {
     pub fn new(jobs: usize, shares: usize, hidden: Option<Arc<Redaction>>) -> Self {
         Self {
             waiting: Cell::new(jobs),
-            parts: RefCell::default(),
+            met: RefCell::default(),
             memory: RefCell::default(),
             all_answered: (0..shares).map(|_| Event::default()).collect(),
             traces: OnceCell::new(),
@@ -38,8 +40,18 @@ impl Apart {
 
     /// A job has ended, and left these.
     pub fn answered(&self, parts: Vec<Part>) -> Result<(), Error> {
-        self.memory.borrow_mut().grows(size_of_val(&parts[..]))?;
-        self.parts.borrow_mut().extend(parts);
+        let mut met = self.met.borrow_mut();
+        let before = met.len();
+        met.reserve(parts.len().saturating_sub(before));
+        for part in parts {
+            met.entry(part.trace)
+                .and_modify(|met| *met = met.or(part.met))
+                .or_insert(part.met);
+        }
+        // Tables are half empty when they have grown.
+        self.memory
+            .borrow_mut()
+            .grows((met.len() - before) * 2 * size_of::<Part>())?;
         self.waiting.set(self.waiting.get().saturating_sub(1));
         if self.waiting.get() == 0 {
             self.all_answered.iter().for_each(Event::set);
@@ -61,19 +73,15 @@ impl Apart {
     }
 
     fn merged(&self, may_match: &dyn Fn(Met) -> bool) -> Vec<TraceId> {
-        let mut parts = self.parts.take();
-        if let Some(hidden) = &self.hidden {
-            parts.retain(|part| !hidden.traces.contains(&part.trace));
-        }
-        parts.sort_unstable_by_key(|part| part.trace);
-        let of_traces = parts.chunk_by(|one, other| one.trace == other.trace);
-        let met = |parts: &[Part]| {
-            parts
-                .iter()
-                .map(|part| part.met)
-                .fold(Met::default(), Met::or)
+        let is_hidden = |trace| {
+            self.hidden
+                .as_ref()
+                .is_some_and(|hidden| hidden.traces.contains(&trace))
         };
-        let can_match = of_traces.filter(|parts| may_match(met(parts)));
-        can_match.map(|parts| parts[0].trace).collect()
+        let all = self.met.take().into_iter();
+        let can_match = all.filter(|&(trace, met)| may_match(met) && !is_hidden(trace));
+        let mut traces: Vec<TraceId> = can_match.map(|(trace, _)| trace).collect();
+        traces.sort_unstable();
+        traces
     }
 }

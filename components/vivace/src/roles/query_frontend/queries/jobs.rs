@@ -4,7 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use vivace_protocol::internal::{Cost, Found, LiveData, Partial, QueryJob, Source, TraceSet};
+use vivace_engine::{AnswerOptions, Order};
+use vivace_protocol::internal::{
+    Cost, Found, LiveData, Partial, QueryJob, Question, Source, TraceSet,
+};
 use vivace_querier::{Answer, FoundMemory, Overlap, QueryPlan};
 use vivace_query_frontend::{Job, Jobs, SourceError};
 
@@ -35,7 +38,7 @@ struct Cut<T> {
 
 impl<T> Cut<T> {
     async fn unit(&self, source: Source) -> Result<(T, Cost), SourceError> {
-        self.found(self.inner.run(&self.job, source).await?)
+        self.found(self.inner.run_unit(&self.job, source).await?)
     }
 
     /// The same for live data of another process.
@@ -100,9 +103,13 @@ impl Inner {
             mut traces,
             mut memory,
         } = overlap.map_err(|error| block_error(&error))?;
+        let shares = match traces.is_empty() {
+            true => 0,
+            false => self.workers.count(),
+        };
         let redaction = hidden(&self.redactions, &job.tenant)?;
         if let Some(redaction) = &redaction {
-            // Jobs leave them to the last ones, which don't look at them.
+            // Jobs leave them out, and so do the last ones.
             let grown = memory.grows(redaction.traces.len() * HIDDEN_BYTES);
             grown.map_err(|error| block_error(&error))?;
             traces.reserve(redaction.traces.len());
@@ -113,18 +120,17 @@ impl Inner {
                 }
             }
         }
+        let plan = self.plan(&job)?;
         let job = with_apart(job, traces);
-        let shares = match job.apart.is_empty() {
-            true => 0,
-            false => self.workers.count(),
-        };
-        let units = held.view.units(target);
+        let until = starts_until(&job, &plan);
+        let mut units = held.view.units(target);
+        units.retain(|unit| unit.oldest <= until);
         let elsewhere = held.elsewhere.clone();
         let (blocks, block_bytes) = (held.view.blocks.len() as u32, held.view.block_bytes());
         let cut = Rc::new(Cut {
             inner: Rc::clone(self),
             held,
-            plan: self.plan(&job)?,
+            plan,
             job,
             take,
             apart: Apart::new(elsewhere.len() + units.len(), shares, redaction),
@@ -169,6 +175,21 @@ impl Inner {
             blocks,
             block_bytes,
         })
+    }
+}
+
+/// When the parts of traces that a query looks for begin at the latest. Where whole traces are needed, those parts say nothing.
+fn starts_until(job: &QueryJob, plan: &QueryPlan) -> u64 {
+    match &job.question {
+        Question::Search(search) if !plan.needs_whole_traces() => match search.options {
+            AnswerOptions {
+                order: Order::Newest,
+                from: Some(from),
+                ..
+            } => from.nanos,
+            _ => u64::MAX,
+        },
+        _ => u64::MAX,
     }
 }
 

@@ -3,6 +3,7 @@
 mod apart;
 mod jobs;
 mod redact;
+mod results;
 mod search;
 mod source;
 mod view;

@@ -70,8 +70,7 @@ impl Queries {
             window: window.clone(),
             options: AnswerOptions {
                 spans_per_set: 1,
-                limit: 0,
-                most_recent: false,
+                ..AnswerOptions::default()
             },
         };
         let job = inner.job(tenant, Question::Search(question));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
+use vivace_cache::{Caches, Role};
 use vivace_engine::{Dedicated, FoundTags, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
@@ -39,6 +40,8 @@ pub(super) struct Inner {
     pub(super) dedicated: DedicatedOf,
     /// Bytes of a job.
     pub(super) target_bytes: TargetBytes,
+    /// Those that keep what jobs have found.
+    pub(super) caches: Option<Caches>,
 }
 
 /// `target_bytes_per_job` of searches and of metrics queries.
@@ -55,6 +58,7 @@ impl Queries {
         redactions: Arc<Redactions>,
         dedicated: DedicatedOf,
         target_bytes: TargetBytes,
+        caches: Option<Caches>,
     ) -> Self {
         Self {
             inner: Rc::new(Inner {
@@ -63,6 +67,7 @@ impl Queries {
                 redactions,
                 dedicated,
                 target_bytes,
+                caches: caches.filter(|caches| caches.has(Role::FrontendSearch)),
             }),
         }
     }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Gathered, LiveData, QueryJob, Request, Source, wire};
 use vivace_querier::{Answer, FoundMemory, Querier};
@@ -13,11 +14,13 @@ use vivace_shards::peer::{Peers, RemoteError};
 use vivace_shards::shard_id;
 use vivace_shards::time::{Instant, sleep};
 
-use crate::cluster::{Connections, Joined, LiveStores, remote_error};
+use crate::cluster::{
+    Connections, Joined, LiveStores, is_of_other_release, remote_error, understood,
+};
 use crate::peers::Message;
 use crate::roles::query_frontend::traces::{ask_error, block_error};
 
-/// Queriers that are tried for a job, if they can't be reached.
+/// Queriers that are tried for a job, if they can't be reached or are of another release.
 const QUERIERS_TRIED: usize = 4;
 /// How long a job waits for the first querier, and how often it looks. Queriers call every 3 s.
 const QUERIER_WAIT: Duration = Duration::from_secs(7);
@@ -175,40 +178,10 @@ impl Workers {
 }
 
 impl Others {
-    /// Asks the next querier, and another one if that can't be reached.
-    async fn ask(&self, request: &Request) -> Result<bytes::Bytes, SourceError> {
+    async fn ask(&self, request: &Request) -> Result<Bytes, SourceError> {
         let message = wire::encode_request(request);
         let message = message.map_err(|error| SourceError::Failed(error.to_string()))?;
-        let mut tries = 0;
-        loop {
-            let querier = self.next_querier().await?;
-            let answer = self.connections.to(querier).ask(message.clone()).await;
-            tries += 1;
-            match answer {
-                Err(RemoteError::NoConnection { .. }) if tries < QUERIERS_TRIED => {
-                    self.queriers.iter().for_each(|all| all.lost(querier));
-                }
-                answer => return answer.map_err(remote_error),
-            }
-        }
-    }
-
-    /// Waits for one, for a moment: queriers join again and again.
-    async fn next_querier(&self) -> Result<SocketAddr, SourceError> {
-        let since = Instant::now();
-        loop {
-            let queriers = self.queriers.as_ref().map(|queriers| queriers.now());
-            let queriers = queriers.unwrap_or_default();
-            if let Some(turn) = self.connections.turn(queriers.len()) {
-                return Ok(queriers[turn]);
-            }
-            if since.elapsed() >= QUERIER_WAIT {
-                return Err(SourceError::Unavailable(
-                    "no querier has joined this query frontend: see querier.frontend_worker.frontend_address".into(),
-                ));
-            }
-            sleep(QUERIER_STEP).await;
-        }
+        ask_querier(self.queriers.as_deref(), &self.connections, message).await
     }
 
     /// What blocks have of a trace.
@@ -219,10 +192,51 @@ impl Others {
     }
 }
 
-fn partial(
+/// Asks the next querier, and another one if that can't be reached or does not know the message.
+async fn ask_querier(
+    queriers: Option<&Joined>,
+    connections: &Connections,
+    message: Bytes,
+) -> Result<Bytes, SourceError> {
+    let mut tries = 0;
+    loop {
+        let querier = next_querier(queriers, connections).await?;
+        let answer = connections.to(querier, None).ask(message.clone()).await;
+        tries += 1;
+        match answer.and_then(|answer| understood(querier, answer)) {
+            Err(RemoteError::NoConnection { .. }) if tries < QUERIERS_TRIED => {
+                queriers.iter().for_each(|all| all.lost(querier));
+            }
+            Err(error) if tries < QUERIERS_TRIED && is_of_other_release(&error) => {}
+            answer => return answer.map_err(remote_error),
+        }
+    }
+}
+
+/// Waits for one, for a moment: queriers join again and again.
+async fn next_querier(
+    queriers: Option<&Joined>,
+    connections: &Connections,
+) -> Result<SocketAddr, SourceError> {
+    let since = Instant::now();
+    loop {
+        let queriers = queriers.map(Joined::now).unwrap_or_default();
+        if let Some(turn) = connections.turn(queriers.len()) {
+            return Ok(queriers[turn]);
+        }
+        if since.elapsed() >= QUERIER_WAIT {
+            return Err(SourceError::Unavailable(
+                "no querier has joined this query frontend: see querier.frontend_worker.frontend_address".into(),
+            ));
+        }
+        sleep(QUERIER_STEP).await;
+    }
+}
+
+pub(super) fn partial(
     querier: &Querier,
     job: &Arc<QueryJob>,
-    answer: &bytes::Bytes,
+    answer: &Bytes,
 ) -> Result<Answer, SourceError> {
     let plan = querier.plan(job).map_err(|error| block_error(&error))?;
     let partial = wire::decode_partial(answer, plan.metrics());
@@ -231,4 +245,88 @@ fn partial(
     let charged = memory.grows(answer.len());
     charged.map_err(|error| block_error(&error))?;
     Ok(Answer { partial, memory })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+    use std::ops::RangeInclusive;
+    use std::rc::Rc;
+
+    use vivace_shards::http::{Router, ServerOptions, serve};
+    use vivace_shards::net::{ListenOptions, TcpListener};
+    use vivace_shards::sim::{Ended, Sim};
+    use vivace_shards::{BoxError, Class, peer, shutdown};
+
+    use super::*;
+    use crate::cluster::Joining;
+
+    const PORT: u16 = 9095;
+
+    fn address(number: u8) -> IpAddr {
+        Ipv4Addr::new(10, 0, 0, number).into()
+    }
+
+    /// A querier that knows some versions of messages, and answers in one of them.
+    async fn querier(number: u8, known: RangeInclusive<u8>, version: u8) -> Result<(), BoxError> {
+        let answer = async move |_| Ok(Bytes::from(vec![version, number]));
+        let router = Router::new().mount_grpc(peer::server(known, answer));
+        let at = (address(number), PORT).into();
+        let listener = TcpListener::bind(at, ListenOptions::default())?;
+        let (options, stop) = (ServerOptions::default(), shutdown::signal());
+        serve(listener, Rc::new(router), options, stop).await?;
+        Ok(())
+    }
+
+    /// Asks these queriers, each of its own release, several times.
+    fn asked(releases: &'static [(RangeInclusive<u8>, u8)]) -> Vec<Result<Bytes, String>> {
+        let sim = Sim::new(1);
+        for (number, (known, version)) in (1..).zip(releases) {
+            let process = sim.add_process("querier", 1);
+            sim.start(process, move || querier(number, known.clone(), *version));
+        }
+        sim.run_for(std::time::Duration::from_millis(1)).unwrap();
+        let answers: Rc<std::cell::RefCell<Vec<_>>> = Rc::default();
+        let noted = Rc::clone(&answers);
+        sim.start(Sim::MAIN, move || {
+            let noted = Rc::clone(&noted);
+            async move {
+                let (joined, connections) =
+                    (Joined::default(), Connections::new(Class::Query, None));
+                let joining = Joining {
+                    address: None,
+                    port: PORT,
+                    leaves: false,
+                };
+                for (number, _) in (1..).zip(releases) {
+                    joined.heard(address(number), &joining)?;
+                }
+                for _ in 0..4 {
+                    let message = Bytes::from_static(&[wire::VERSION]);
+                    let answer = ask_querier(Some(&joined), &connections, message).await;
+                    noted
+                        .borrow_mut()
+                        .push(answer.map_err(|error| error.to_string()));
+                }
+                Ok(())
+            }
+        });
+        assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+        answers.take()
+    }
+
+    #[test]
+    fn queriers_of_another_release_are_passed_over() {
+        const PRESENT: u8 = wire::VERSION;
+        // One does not know the question, one answers as nobody here knows, one is of this release.
+        let answers = asked(&[(8..=9, 9), (PRESENT..=9, 9), (PRESENT..=PRESENT, PRESENT)]);
+        let good = Bytes::from_static(&[PRESENT, 3]);
+        assert_eq!(answers, vec![Ok(good); 4]);
+        for answer in asked(&[(8..=9, 9)]) {
+            let why = answer.unwrap_err();
+            for part in ["10.0.0.1:9095", "version 1 ", "8 to 9", "another release"] {
+                assert!(why.contains(part), "{why}");
+            }
+        }
+    }
 }

@@ -1,0 +1,237 @@
+//! What processes of a cluster are to each other: front ends beside each other, certificates, a live store that is behind.
+
+#[path = "common/cluster.rs"]
+mod cluster;
+mod common;
+#[path = "common/load.rs"]
+mod load;
+#[path = "common/conformance.rs"]
+mod recorded;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Certificates, Cluster, Size};
+use common::{Result, Server, eventually, list, with_params};
+use load::{Ledger, Load, PAUSE, SHAPE, check, unix_nanos};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prost::Message as _;
+use recorded::LIKE_RECORDED;
+use vivace_protocol::internal::{LiveData, LiveRange, Request, wire};
+use vivace_shards::Class;
+use vivace_shards::grpc::Code;
+use vivace_shards::peer::{Connection, ConnectionOptions, RemoteError};
+use vivace_shards::testing::on_shard;
+use vivace_shards::tls::{Client, ClientKeys};
+
+/// Whichever front end is asked, while all processes want certificates of each other.
+#[test]
+fn front_ends_answer_alike_and_strangers_get_nothing() -> Result {
+    let size = Size {
+        frontends: 2,
+        distributors: 2,
+        ..Size::SMALL
+    };
+    let certificates = Certificates::new()?;
+    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| certificates.path(name));
+    let limit = "overrides: {defaults: {ingestion: {rate_strategy: global, rate_limit_bytes: 3000001, burst_size_bytes: 500000}}}\n";
+    let extra = format!("{LIKE_RECORDED}{limit}stream_over_http_enabled: true\n");
+    let Some(mut cluster) = Cluster::start_with(size, &extra, Some(certificates))? else {
+        return Ok(());
+    };
+    // Each of two distributors has half of the limit.
+    eventually(Duration::from_secs(60), || {
+        let answer = cluster.face.post_otlp(&larger_than(500_000))?;
+        Ok(answer.status == 429 && answer.text().contains("(local: 1500001 bytes/s"))
+    })?;
+    let load = Load::with_pause(&cluster.face, 1, 3, SHAPE, PAUSE);
+    load.wait_for_answer()?;
+    let ledger = load.stop()?;
+    let names = ["query-frontend", "query-frontend-1"];
+    let answers = |cluster: &mut Cluster, name: &str| -> Result {
+        [cluster.face.http, cluster.face.grpc] = cluster.ports(name)?;
+        let found = check(&cluster.face, &ledger).and_then(|()| searched(&cluster.face, &ledger));
+        Ok(found.map_err(|error| format!("{name}: {error}\n{}", cluster.logs()))?)
+    };
+    for name in names {
+        answers(&mut cluster, name)?;
+    }
+    cluster.wait_for_blocks()?;
+    for name in names {
+        answers(&mut cluster, name)?;
+    }
+
+    let member = Client::new(&ClientKeys {
+        cert_path: &cert,
+        key_path: &key,
+        ca_path: &ca,
+        ..ClientKeys::default()
+    })?;
+    let stranger = Client::new(&ClientKeys {
+        ca_path: &ca,
+        ..ClientKeys::default()
+    })?;
+    for name in ["querier-0", "live-store-zone-a-0"] {
+        let [http, grpc] = cluster.ports(name)?;
+        // What it says to an empty message is an answer, too.
+        assert_eq!(code(grpc, Some(&member))?, Some(Code::InvalidArgument));
+        assert_eq!(code(grpc, Some(&stranger))?, Some(Code::Unavailable));
+        assert_eq!(code(grpc, None)?, Some(Code::Unavailable));
+        assert_eq!(code(http, None)?, Some(Code::PermissionDenied));
+    }
+
+    // The other one goes on when one is gone.
+    cluster.kill(names[0])?;
+    answers(&mut cluster, names[1])
+}
+
+/// A search finds all traces.
+fn searched(server: &Server, ledger: &Ledger) -> Result {
+    let now = unix_nanos() / 1_000_000_000;
+    let (start, end) = ((now - 3600).to_string(), (now + 60).to_string());
+    let params = [
+        ("q", "{}"),
+        ("limit", "10000"),
+        ("start", &start),
+        ("end", &end),
+    ];
+    let answer = server.get(&with_params("/api/search", &params))?;
+    let found = list(&answer.json()?["traces"]).len();
+    match found == ledger.sent.len() {
+        true => Ok(()),
+        false => Err(format!("{found} of {} traces: {}", ledger.sent.len(), answer.text()).into()),
+    }
+}
+
+/// A request with one large span.
+fn larger_than(bytes: usize) -> Vec<u8> {
+    let span = Span {
+        trace_id: vec![1; 16],
+        span_id: vec![1; 8],
+        name: "x".repeat(bytes),
+        ..Span::default()
+    };
+    let scope = ScopeSpans {
+        spans: vec![span],
+        ..ScopeSpans::default()
+    };
+    let resource = ResourceSpans {
+        scope_spans: vec![scope],
+        ..ResourceSpans::default()
+    };
+    let request = ExportTraceServiceRequest {
+        resource_spans: vec![resource],
+    };
+    request.encode_to_vec()
+}
+
+/// How a process refuses an empty message. None: it is not reached.
+fn code(port: u16, tls: Option<&Client>) -> Result<Option<Code>> {
+    let tls = tls.cloned();
+    let (tell, told) = std::sync::mpsc::channel();
+    on_shard(move || {
+        let (tls, tell) = (tls.clone(), tell.clone());
+        async move {
+            let address = ([127, 0, 0, 1], port).into();
+            let options = ConnectionOptions {
+                tls: tls.map(|tls| (tls.config.clone(), tls.name_at([127, 0, 0, 1].into()))),
+                ..ConnectionOptions::new(Class::Query)
+            };
+            let answer = Connection::new(address, options).ask(Bytes::new()).await;
+            Ok(tell.send(answer)?)
+        }
+    });
+    match told.recv()? {
+        Ok(answer) => Err(format!("{answer:?} to an empty message").into()),
+        Err(RemoteError::Failed { status, .. }) => Ok(Some(status.code)),
+        Err(_) => Ok(None),
+    }
+}
+
+/// A live store that does not have what others know says so, or answers with what it has.
+#[test]
+fn a_live_store_that_lags() -> Result {
+    let Some(mut cluster) = Cluster::start(Size::SMALL, "")? else {
+        return Ok(());
+    };
+    let [strict, lenient] = ["live-store-zone-a-0", "live-store-zone-b-0"];
+    cluster.stop(lenient)?;
+    let lag = "live_store:\n  fail_on_high_lag: false\n  readiness_target_lag: 1s\n";
+    cluster.change_config(lenient, "live_store:\n", lag)?;
+    cluster.start_again(lenient)?;
+    let kafka = cluster.kafka.config("spans");
+    let (tell, told) = std::sync::mpsc::channel();
+    let ports = [cluster.ports(strict)?[1], cluster.ports(lenient)?[1]];
+    on_shard(move || {
+        let (kafka, tell) = (vivace_kafka::Kafka::new(&kafka), tell.clone());
+        async move {
+            let live = LiveData {
+                log: kafka?.open().await?.id,
+                ranges: vec![LiveRange {
+                    partition: 0,
+                    from: 0,
+                    to: 1000,
+                }],
+            };
+            let request = wire::encode_request(&Request::ListLive {
+                tenant: "single-tenant".into(),
+                live,
+            })?;
+            for port in ports {
+                let options = ConnectionOptions::new(Class::Query);
+                let peer = Connection::new(([127, 0, 0, 1], port).into(), options);
+                tell.send(peer.ask(request.clone()).await)?;
+            }
+            Ok(())
+        }
+    });
+    let refused = told
+        .recv()?
+        .err()
+        .ok_or("an answer without what is missing")?;
+    let refused = refused.to_string();
+    assert!(
+        refused.contains("cannot guarantee complete results"),
+        "{refused}"
+    );
+    let counted = "tempo_live_store_lagged_requests_total{route=\"/tempopb.Querier/SearchRecent\"}";
+    assert_eq!(cluster.metric(strict, counted)?, Some(1.0));
+    assert!(wire::decode_ids(&told.recv()??)?.is_empty());
+    assert_eq!(cluster.metric(lenient, counted)?, Some(0.0));
+    assert_eq!(
+        cluster.metric(lenient, "tempo_live_store_ready")?,
+        Some(1.0)
+    );
+    Ok(())
+}
+
+/// A topic that grows, and an operator who takes the partition away again, while somebody writes and reads.
+#[test]
+fn a_partition_comes_and_goes() -> Result {
+    let size = Size {
+        stay: Duration::from_secs(20),
+        ..Size::SMALL
+    };
+    let Some(mut cluster) = Cluster::start(size, "")? else {
+        return Ok(());
+    };
+    let load = Load::with_pause(&cluster.face, 1, 5, SHAPE, PAUSE);
+    load.wait_for_answer()?;
+    cluster.add_partition()?;
+    let end = "vivace_ingest_log_end_offset{partition=\"1\"}";
+    eventually(Duration::from_secs(60), || {
+        let taken = cluster.metric("live-store-zone-a-1", end)?;
+        Ok(taken.is_some_and(|records| records > 10.0))
+    })?;
+    cluster.take_partition_away()?;
+    let ledger = load.stop()?;
+    assert_eq!(ledger.refused_requests, 0);
+    let whole = |cluster: &Cluster| {
+        let found = check(&cluster.face, &ledger).and_then(|()| searched(&cluster.face, &ledger));
+        found.map_err(|error| format!("{error}\n{}", cluster.logs()))
+    };
+    whole(&cluster)?;
+    cluster.wait_for_blocks()?;
+    Ok(whole(&cluster)?)
+}
