@@ -2,26 +2,35 @@
 # Checks, builds and tests the page. Installs what a fresh machine lacks.
 #   ./test.sh          everything, in a real browser, against the server that cargo has built (or VIVACE_BIN)
 #   ./test.sh quick    without a browser and a server
+#   ./test.sh short    in a browser, but for looks and speed; without the checks of `quick`
 set -euo pipefail
 cd "$(dirname "$0")"
+mode="${1:-all}"
+case "$mode" in all | quick | short) ;; *) echo "test.sh: $mode is unknown; there are quick and short" >&2; exit 2 ;; esac
 need() { command -v "$1" >/dev/null 2>&1; }
 
-need npm || { echo "test.sh: Node 20 or newer is needed" >&2; exit 1; }
-if [ "${1:-}" != quick ] && ! need chromium && ! need google-chrome; then
+need npm || { echo "test.sh: Node 20.19 or newer is needed" >&2; exit 1; }
+if [ "$mode" != quick ] && ! need chromium && ! need google-chrome; then
   sudo=""; [ "$(id -u)" = 0 ] || sudo="sudo"
   $sudo apt-get update -q
   $sudo apt-get install -q -y chromium
 fi
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --no-fund --no-audit
 
-npm run check
-npm test
-# Names tell the contents of all files but the index.
-built() { (cd ../dist && find . -type f | sort && gunzip -c index.html.gz); }
-before="$(built)"
-npm run build
-[ "$before" = "$(built)" ] || {
-  echo "test.sh: dist/ was not built from these sources; the new files are there now, commit them" >&2
-  exit 1
-}
-[ "${1:-}" = quick ] || npm run test:browser
+if [ "$mode" != short ]; then
+  npm run check
+  npm test
+  # Built beside dist/, which cargo may be reading. Names tell the contents of all files but the index.
+  fresh="$(mktemp -d)"
+  trap 'rm -rf "$fresh"' EXIT
+  npm run build -- "$fresh"
+  built() { (cd "$1" && find . -type f | sort && gunzip -c index.html.gz); }
+  [ "$(built ../dist)" = "$(built "$fresh")" ] || {
+    echo "test.sh: dist/ was not built from these sources: run \`npm run build\` and commit it" >&2
+    exit 1
+  }
+fi
+case "$mode" in
+  all) npm run test:browser ;;
+  short) npm run test:browser -- tests/jobs tests/odd tests/server tests/binary tests/sizes ;;
+esac

@@ -4,8 +4,6 @@ export default defineConfig({
   // Relative addresses: the page works behind any path.
   base: './',
   build: {
-    outDir: '../dist',
-    emptyOutDir: true,
     target: 'es2022',
     modulePreload: false,
     assetsInlineLimit: 0,

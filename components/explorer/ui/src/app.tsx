@@ -119,7 +119,7 @@ export function App(): VNode {
         <a class="icon-button" href={link('trace')} title="Open a trace file" aria-label="Open a trace file">
           <Icon name="open" />
         </a>
-        <IconButton icon="keyboard" label="Keys and help" onClick={() => (help.value = true)} />
+        <IconButton class="keys" icon="keyboard" label="Keys and help" onClick={() => (help.value = true)} />
       </header>
       {tenantForm.value && <TenantForm retry={() => (tenantForm.value = false)} />}
       <main>

@@ -22,12 +22,10 @@ test('hints and metrics functions are cut off, but not inside of texts', () => {
   expect(splitQuery('').spans).toBe('{}')
 })
 
-test('the newest traces are asked for unless the query has hints', () => {
-  expect(searchQuery('{}', ['name'])).toBe('{} | select(name) with(most_recent=true)')
+test('a search has more attributes and the hints of the query', () => {
+  expect(searchQuery('{}', ['name'])).toBe('{} | select(name)')
   expect(searchQuery('{} with(sample=true)', ['name'])).toBe('{} | select(name) with(sample=true)')
-  expect(searchQuery('({} | count() > 1) && ({ .a })', ['name'])).toBe(
-    '({} | count() > 1) && ({ .a }) with(most_recent=true)',
-  )
+  expect(searchQuery('({} | count() > 1) && ({ .a })', ['name'])).toBe('({} | count() > 1) && ({ .a })')
   expect(searchQuery('({ .a || .b }) >> {}', ['name'])).toContain('select(name)')
 })
 

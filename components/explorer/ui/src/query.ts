@@ -25,11 +25,11 @@ export function splitQuery(query: string): { spans: string; hints: string; metri
 const takesStages = (spans: string): boolean =>
   !/\([^()]*(?:\([^()]*\)[^()]*)*\|(?!\|)/.test(mask(spans).replace(/\|\|/g, '  '))
 
-/** What is sent to the search: more attributes, and the newest traces unless the query has hints of its own. */
+/** What is sent to the search: the query without a metrics function, and with more attributes. */
 export function searchQuery(query: string, attributes: string[]): string {
   const { spans, hints } = splitQuery(query)
   const select = takesStages(spans) ? ` | select(${attributes.join(', ')})` : ''
-  return `${spans}${select} ${hints || 'with(most_recent=true)'}`
+  return `${spans}${select} ${hints}`.trim()
 }
 
 /** The query's spans, narrowed by another condition and given to a metrics function. */

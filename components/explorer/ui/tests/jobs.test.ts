@@ -146,3 +146,35 @@ test('back from a trace, the list is as it was', async () => {
   expect(await rows.evaluateAll((all) => all.map((a) => a.getAttribute('href')))).toEqual(before)
   expect(await page.locator('main').evaluate((main) => main.scrollTop)).toBeGreaterThan(300)
 })
+
+test('the slowest traces first, and the next ones on demand', async () => {
+  const page = await open('#/search?limit=20')
+  await page.getByRole('combobox', { name: 'Order' }).selectOption('slowest')
+  await page.getByText('The 20 slowest').waitFor()
+  await page.getByRole('button', { name: 'Show faster traces' }).click()
+  await page.getByText('The 40 slowest').waitFor()
+  const rows = await page
+    .locator('.results tbody tr')
+    .evaluateAll((all) =>
+      all.map((row) => [
+        row.querySelector('a.root')?.getAttribute('href'),
+        parseFloat((row.querySelector('.length-bar') as HTMLElement).style.width),
+      ]),
+    )
+  expect(new Set(rows.map(([href]) => href)).size).toBe(40)
+  const widths = rows.map(([, width]) => Number(width))
+  expect(widths).toEqual([...widths].sort((a, b) => b - a))
+})
+
+test('what differs from a usual trace', async () => {
+  const page = await open(SLOW_PAYMENT)
+  await page.locator('.results .root').first().click()
+  await page.getByRole('button', { name: 'Compare' }).click()
+  const comparison = page.getByRole('region', { name: 'Comparison of traces' })
+  const first = comparison.locator('tbody tr').first()
+  await first.waitFor()
+  expect(await first.textContent()).toContain('acme-pay.example/charge')
+  await first.getByRole('button').first().click()
+  await page.locator('#span-details h2', { hasText: 'acme-pay.example/charge' }).waitFor()
+  expect(page.url()).toContain('with=')
+})

@@ -27,7 +27,16 @@ export interface FoundTrace {
   services: { name: string; spans: number; errors: number }[]
 }
 
+export type Order = 'newest' | 'slowest'
+
+export interface Page {
+  traces: FoundTrace[]
+  /** Leads to the traces that follow; undefined after the last one. */
+  next: string | undefined
+}
+
 interface Answer {
+  nextCursor?: string
   traces?: {
     traceID: string
     rootServiceName?: string
@@ -64,20 +73,22 @@ function readSpan(span: AnswerSpan): FoundSpan {
 export async function search(
   query: string,
   { start, end }: Range,
-  options: { limit: number; columns?: string[] },
+  options: { limit: number; columns?: string[]; order?: Order; cursor?: string | undefined },
   signal: AbortSignal,
-): Promise<FoundTrace[]> {
+): Promise<Page> {
   const answer = await fetchJson<Answer>(
     apiUrl('search', {
       q: searchQuery(query, [...new Set([...ALWAYS, ...(options.columns ?? [])])]),
       start,
       end,
+      order: options.order ?? 'newest',
+      cursor: options.cursor,
       limit: options.limit,
       spss: SPANS,
     }),
     signal,
   )
-  return (answer.traces ?? []).map((trace) => {
+  const traces = (answer.traces ?? []).map((trace): FoundTrace => {
     const services = Object.entries(trace.serviceStats ?? {})
       .map(([name, stats]) => ({ name, spans: stats.spanCount ?? 0, errors: stats.errorCount ?? 0 }))
       .sort((a, b) => b.spans - a.spans)
@@ -96,4 +107,5 @@ export async function search(
       services,
     }
   })
+  return { traces, next: answer.nextCursor }
 }

@@ -19,7 +19,9 @@ interface Snapshot {
 const rate = (now: number, before: number | undefined, seconds: number): string =>
   before === undefined || seconds <= 0 || now < before ? '' : `${number((now - before) / seconds)} per second`
 
-function Fact(props: { name: string; children: ComponentChildren; note?: string }): VNode {
+/** Nothing if there is nothing to tell. */
+function Fact(props: { name: string; children: ComponentChildren; note?: string }): VNode | null {
+  if (props.children === null) return null
   return (
     <div>
       <dt>{props.name}</dt>
@@ -31,8 +33,8 @@ function Fact(props: { name: string; children: ComponentChildren; note?: string 
 }
 
 /** A number that this process may not know. */
-const known = (value: number | null, text: (value: number) => string): string =>
-  value === null ? 'not known to this process' : text(value)
+const known = (value: number | null, text: (value: number) => string): string | null =>
+  value === null ? null : text(value)
 
 function Receivers({ now, before }: { now: Snapshot; before: Snapshot | undefined }): VNode {
   const seconds = before ? (now.at - before.at) / 1000 : 0
@@ -100,19 +102,21 @@ function Numbers({ server }: { server: Server }): VNode {
         <Fact name="Ingest lag">{known(ingest.lag_seconds, (s) => duration(s * 1e9))}</Fact>
         <Fact name="Not yet in blocks">{known(ingest.backlog_bytes, bytes)}</Fact>
         <Fact name="Waiting queries">{known(queries.queue_length, String)}</Fact>
-        <Fact name="Blocks" note={blocks.bytes === null ? '' : bytes(blocks.bytes)}>
+        <Fact name="Blocks" note={blocks.bytes ? `with ${bytes(blocks.bytes)}` : ''}>
           {known(blocks.count, (n) => n.toLocaleString('en'))}
         </Fact>
         <Fact name="Oldest data">{known(blocks.oldest_unix_seconds, (s) => ago(s * 1000))}</Fact>
-        <Fact
-          name="Memory"
-          note={part === null ? '' : `of ${bytes(memory.limit_bytes ?? 0)}, ${number(part * 100)} %`}
-        >
-          {known(memory.used_bytes, bytes)}
-          {part !== null && (
-            <meter min={0} max={1} high={0.8} value={part} aria-label="Memory against its limit" />
-          )}
-        </Fact>
+        {memory.used_bytes !== null && (
+          <Fact
+            name="Memory"
+            note={part === null ? '' : `of ${bytes(memory.limit_bytes ?? 0)}, ${number(part * 100)} %`}
+          >
+            {bytes(memory.used_bytes)}
+            {part !== null && (
+              <meter min={0} max={1} high={0.8} value={part} aria-label="Memory against its limit" />
+            )}
+          </Fact>
+        )}
       </dl>
     </section>
   )

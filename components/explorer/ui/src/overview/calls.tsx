@@ -17,7 +17,7 @@ function Neighbours({ service, direction }: { service: string; direction: 'calls
   const other = `{ resource.service.name != ${quote(service)} }`
   const query = direction === 'calls' ? `${own} > ${other}` : `${own} < ${other}`
   const loaded = useLoad(scope.value.key + query, async (signal) => {
-    const traces = await search(query, currentRange(), { limit: SAMPLE }, signal)
+    const { traces } = await search(query, currentRange(), { limit: SAMPLE }, signal)
     const counts = new Map<string, number>()
     for (const trace of traces) {
       for (const name of new Set(trace.spans.map((span) => span.service)))

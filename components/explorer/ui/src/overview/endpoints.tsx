@@ -8,7 +8,7 @@ import { SortHead, type Column } from '../parts/table'
 import { addCondition, narrow } from '../query'
 import type { Range } from '../range'
 import { link, route } from '../route'
-import { durationText, equals, filterBy, isService, scope } from './scope'
+import { equals, filterBy, isService, scope } from './scope'
 
 interface Endpoint {
   service: string
@@ -101,11 +101,8 @@ export function Endpoints(): VNode {
   const { from, to } = route.value.params
   const slowTraces = (endpoint: Endpoint) =>
     link('search', {
-      q: [
-        isService(endpoint.service),
-        equals('name', endpoint.name),
-        { attribute: 'duration', operator: '>=', value: durationText(endpoint.now * 0.8) },
-      ].reduce(addCondition, requests),
+      q: [isService(endpoint.service), equals('name', endpoint.name)].reduce(addCondition, requests),
+      order: 'slowest',
       from,
       to,
     })

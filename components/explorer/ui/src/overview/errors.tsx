@@ -17,7 +17,9 @@ const OPERATIONS = 6
 export function Errors(): VNode {
   const { range, key, spans } = scope.value
   const failed = narrow(spans, 'status = error')
-  const traces = useLoad(key, (signal) => search(failed, range, { limit: TRACES }, signal))
+  const traces = useLoad(key, (signal) =>
+    search(failed, range, { limit: TRACES }, signal).then((page) => page.traces),
+  )
   const operations = useLoad(key, (signal) =>
     instantQuery(`${failed} | count_over_time() by(resource.service.name, name)`, range, signal),
   )

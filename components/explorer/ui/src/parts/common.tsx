@@ -72,7 +72,7 @@ export function CopyButton({
     done.value = true
     setTimeout(() => (done.value = false), 1500)
   }
-  const icon = done.value ? 'check' : withText ? 'link' : 'copy'
+  const icon = done.value ? 'check' : withText === 'Copy link' ? 'link' : 'copy'
   return withText ? (
     <button type="button" onClick={copy}>
       <Icon name={icon} /> {done.value ? 'Copied' : withText}

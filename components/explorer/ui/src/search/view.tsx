@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 import { ApiError } from '../api/client'
-import { search, type FoundTrace } from '../api/search'
+import { search, type Order, type Page } from '../api/search'
 import { useKeys } from '../filter/add'
 import { FilterBar } from '../filter/bar'
 import { QueryBox } from '../filter/query-box'
@@ -93,16 +93,40 @@ function AddColumn({ columns }: { columns: string[] }): VNode {
   )
 }
 
-interface Found {
-  traces: FoundTrace[]
+interface Found extends Page {
   range: Range
 }
 
 /** If older traces are left out, the chart begins with the oldest that is there. */
-function shownRange({ traces, range }: Found, limit: number): Range {
-  if (traces.length < limit) return range
+function shownRange({ traces, range, next }: Found, order: Order): Range {
+  if (!next || order === 'slowest') return range
   const oldest = Math.min(...traces.map((trace) => trace.startMs / 1000))
   return { start: Math.min(range.end - 1, Math.max(range.start, Math.floor(oldest))), end: range.end }
+}
+
+/** The pages after the first one, of the answer that they belong to. */
+function useMore(first: Found | undefined, load: (cursor: string) => Promise<Page>) {
+  const more = useSignal<{ of?: Found; all?: Found; loading: boolean; error?: unknown }>({ loading: false })
+  const mine = more.value.of === first ? more.value : { loading: false }
+  const all = mine.all ?? first
+  const next = async (): Promise<Found | undefined> => {
+    if (!first || !all?.next || mine.loading) return undefined
+    more.value = { of: first, all, loading: true }
+    try {
+      const page = await load(all.next)
+      if (more.peek().of !== first) return undefined
+      // A trace that has grown since may come again.
+      const known = new Set(all.traces.map((trace) => trace.id))
+      const traces = [...all.traces, ...page.traces.filter((trace) => !known.has(trace.id))]
+      const grown = { ...all, traces, next: page.next }
+      more.value = { of: first, all: grown, loading: false }
+      return grown
+    } catch (error) {
+      if (more.peek().of === first) more.value = { of: first, all, loading: false, error }
+      return undefined
+    }
+  }
+  return { all, loading: mine.loading, error: mine.error, next }
 }
 
 export function SearchView(): VNode {
@@ -110,13 +134,15 @@ export function SearchView(): VNode {
   const query = params['q'] ?? ''
   const limit = Number(params['limit']) || 50
   const columns = readColumns(params['cols'])
+  const order: Order = params['order'] === 'slowest' ? 'slowest' : 'newest'
   const range = currentRange()
-  const key = JSON.stringify([query, limit, params['cols'], params['from'], params['to'], refreshes.value])
+  const { cols, from, to } = params
+  const key = JSON.stringify([query, limit, order, cols, from, to, refreshes.value])
   const kept = useRef(useMemo(recall, []))
   const found = useLoad<Found>(
     key,
     async (signal) => {
-      const answer = { traces: await search(query, range, { limit, columns }, signal), range }
+      const answer = { ...(await search(query, range, { limit, columns, order }, signal)), range }
       kept.current = keep(answer)
       return answer
     },
@@ -126,7 +152,19 @@ export function SearchView(): VNode {
   useEffect(() => {
     document.title = 'Search · Vivace'
   }, [])
-  const traces = found.data?.traces ?? []
+  const more = useMore(found.data, (cursor) =>
+    search(
+      query,
+      found.data?.range ?? range,
+      { limit, columns, order, cursor },
+      new AbortController().signal,
+    ),
+  )
+  const showMore = async () => {
+    const all = await more.next()
+    if (all && kept.current) kept.current.value = all
+  }
+  const traces = more.all?.traces ?? []
   return (
     <div class="page">
       <h1 class="hidden">Search</h1>
@@ -146,34 +184,54 @@ export function SearchView(): VNode {
           Searching…
         </p>
       )}
-      {found.data && found.error === undefined && (
+      {found.data && more.all && found.error === undefined && (
         <div class={found.loading ? 'stale' : ''} aria-busy={found.loading}>
           {traces.length === 0 ? (
             <Empty query={query} range={found.data.range} />
           ) : (
             <>
-              <Scatter traces={traces} range={shownRange(found.data, limit)} />
+              <Scatter traces={traces} range={shownRange(more.all, order)} />
               <div class="result-head">
                 <b role="status">
-                  {traces.length >= limit
-                    ? `${traces.length} newest, more exist`
-                    : count(traces.length, 'trace')}
+                  {more.all.next ? `The ${traces.length} ${order}` : count(traces.length, 'trace')}
                 </b>
+                <select
+                  aria-label="Order"
+                  value={order}
+                  onChange={(event) =>
+                    change({ order: event.currentTarget.value === 'slowest' ? 'slowest' : undefined })
+                  }
+                >
+                  <option value="newest">Newest first</option>
+                  <option value="slowest">Slowest first</option>
+                </select>
                 <label class="muted">
-                  at most{' '}
                   <select value={limit} onChange={(event) => change({ limit: event.currentTarget.value })}>
                     {[...new Set([...LIMITS, limit])].map((n) => (
                       <option key={n} value={n}>
                         {n}
                       </option>
                     ))}
-                  </select>
+                  </select>{' '}
+                  at a time
                 </label>
                 <AddColumn columns={columns} />
               </div>
               <div class="scroll" tabIndex={0} role="region" aria-label="Traces">
                 <Rows traces={traces} columns={columns} />
               </div>
+              {more.error !== undefined && <Failure error={more.error} retry={() => void showMore()} />}
+              {more.all.next && more.error === undefined && (
+                <p class="row-of-buttons">
+                  <button type="button" disabled={more.loading} onClick={() => void showMore()}>
+                    {more.loading
+                      ? 'Searching…'
+                      : order === 'newest'
+                        ? 'Show older traces'
+                        : 'Show faster traces'}
+                  </button>
+                </p>
+              )}
             </>
           )}
         </div>

@@ -51,9 +51,17 @@ export function Minimap({ state }: { state: TraceState }): VNode {
   useEffect(() => {
     const element = canvas.current
     if (!element || !trace) return
-    const observer = new ResizeObserver(() => draw(element, trace))
+    // After the rows are there: in one go with them it would block the page for too long.
+    let timer = 0
+    const observer = new ResizeObserver(() => {
+      clearTimeout(timer)
+      timer = window.setTimeout(() => draw(element, trace))
+    })
     observer.observe(element)
-    return () => observer.disconnect()
+    return () => {
+      observer.disconnect()
+      clearTimeout(timer)
+    }
   }, [trace, dark])
 
   const all = Math.max(trace?.duration ?? 1, 1)

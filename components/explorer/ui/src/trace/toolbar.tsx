@@ -53,9 +53,13 @@ function Find({ state }: { state: TraceState }): VNode {
   )
 }
 
+/** What stands beside the details of a span. */
+export type Panel = 'tree' | 'operations' | 'comparison'
+
 /** What can be done with the tree. */
-export function Toolbar(props: { state: TraceState; table: boolean; onTable: (on: boolean) => void }): VNode {
-  const { state, table, onTable } = props
+export function Toolbar(props: { state: TraceState; panel: Panel; onPanel: (panel: Panel) => void }): VNode {
+  const { state, panel, onPanel } = props
+  const isTree = panel === 'tree'
   const failure = useSignal('')
   const trace = state.trace.value
   const errors = trace?.errors ?? 0
@@ -72,10 +76,21 @@ export function Toolbar(props: { state: TraceState; table: boolean; onTable: (on
   return (
     <div class="toolbar" role="toolbar" aria-label="Tree">
       <Find state={state} />
-      <Toggle on={table} onChange={onTable} title="Counts and times by operation">
+      <Toggle
+        on={panel === 'operations'}
+        onChange={(on) => onPanel(on ? 'operations' : 'tree')}
+        title="Counts and times by operation"
+      >
         Operations
       </Toggle>
-      {!table && (
+      <Toggle
+        on={panel === 'comparison'}
+        onChange={(on) => onPanel(on ? 'comparison' : 'tree')}
+        title="What differs from a usual trace, or from any other"
+      >
+        Compare
+      </Toggle>
+      {isTree && (
         <>
           {errors > 0 && (
             <Toggle
@@ -102,7 +117,7 @@ export function Toolbar(props: { state: TraceState; table: boolean; onTable: (on
       >
         Typical
       </Toggle>
-      {!table && (
+      {isTree && (
         <>
           <button
             type="button"
@@ -120,7 +135,7 @@ export function Toolbar(props: { state: TraceState; table: boolean; onTable: (on
           </button>
         </>
       )}
-      {!table && (
+      {isTree && (
         <span class="zoom">
           <IconButton icon="zoomIn" label="Zoom in on this span" onClick={() => state.zoom('in')} />
           <IconButton icon="zoomOut" label="Zoom out" onClick={() => state.zoom('out')} />

@@ -6,13 +6,14 @@ import { ago, count, duration, number, timestamp } from '../format'
 import { CopyButton, Failure, IconButton, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { change, link, route } from '../route'
+import { Comparison } from './compare'
 import { Grid } from './grid'
 import { Minimap } from './minimap'
 import { FLAG, has, type TraceData } from './model'
 import { Side } from './side'
 import { TraceState } from './state'
 import { OperationTable } from './table'
-import { Toolbar } from './toolbar'
+import { Toolbar, type Panel } from './toolbar'
 
 function download(blob: Blob, name: string): void {
   const anchor = document.createElement('a')
@@ -143,7 +144,7 @@ function Missing({ id, state }: { id: string; state: TraceState }): VNode {
 export function TraceView(): VNode {
   const { id, params } = route.value
   const state = useMemo(() => new TraceState(), [])
-  const table = useSignal(false)
+  const panel = useSignal<Panel>(params['with'] ? 'comparison' : 'tree')
   useEffect(() => () => state.close(), [])
   useEffect(() => {
     if (id) void state.load(id)
@@ -165,16 +166,18 @@ export function TraceView(): VNode {
     )
   }
   const openSpan = (span: number) => {
-    table.value = false
+    panel.value = 'tree'
     state.go(span)
   }
   return (
     <div class={`trace ${loading.state === 'loading' ? 'stale' : ''}`}>
       <Head trace={trace} state={state} />
       <Minimap state={state} />
-      <Toolbar state={state} table={table.value} onTable={(on) => (table.value = on)} />
+      <Toolbar state={state} panel={panel.value} onPanel={(next) => (panel.value = next)} />
       <div class="trace-body">
-        {table.value ? <OperationTable state={state} onOpen={openSpan} /> : <Grid state={state} />}
+        {panel.value === 'operations' && <OperationTable state={state} onOpen={openSpan} />}
+        {panel.value === 'comparison' && <Comparison trace={trace} onOpen={openSpan} />}
+        {panel.value === 'tree' && <Grid state={state} />}
         <Side state={state} />
       </div>
     </div>

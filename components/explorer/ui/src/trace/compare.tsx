@@ -1,0 +1,187 @@
+import { useSignal } from '@preact/signals'
+import type { VNode } from 'preact'
+import { useEffect } from 'preact/hooks'
+import { search, type FoundTrace } from '../api/search'
+import { ago, count, duration } from '../format'
+import { Failure, serviceClass } from '../parts/common'
+import { Icon } from '../parts/icon'
+import { useLoad } from '../parts/load'
+import { change, link, route } from '../route'
+import { shortTraceIdIn } from '../search-box'
+import { quote } from '../traceql'
+import { differences, loadPatch, type Difference } from './difference'
+import type { TraceData } from './model'
+
+const HOUR = 3600
+const OTHERS = 20
+const SHOWN = 15
+
+/** Traces with the same root around the same time, the usual one first: not failed, and of median duration. */
+async function loadOthers(trace: TraceData, signal: AbortSignal): Promise<FoundTrace[]> {
+  const [service, name] = [
+    trace.services[trace.service[0] ?? 0] ?? '',
+    trace.strings[trace.name[0] ?? 0] ?? '',
+  ]
+  const query = `{ resource.service.name = ${quote(service)} && name = ${quote(name)} }`
+  const end = Math.ceil(Math.min(Date.now() / 1000, trace.startMs / 1000 + HOUR / 2))
+  const { traces } = await search(query, { start: end - HOUR, end }, { limit: OTHERS }, signal)
+  const others = traces.filter((other) => other.id !== trace.id && other.rootName === name)
+  const sound = others.filter((other) => other.errorCount === 0).sort((a, b) => a.duration - b.duration)
+  const usual = sound[Math.floor(sound.length / 2)]
+  return usual ? [usual, ...others.filter((other) => other !== usual)] : others
+}
+
+const describe = (other: FoundTrace): string =>
+  [
+    duration(other.duration),
+    count(other.spanCount, 'span'),
+    ...(other.errorCount > 0 ? [count(other.errorCount, 'error')] : []),
+    ago(other.startMs),
+  ].join(', ')
+
+/** A trace to compare with: one of those that began alike, or any by its id. */
+function Choice({ trace, other }: { trace: TraceData; other: string }): VNode {
+  const others = useLoad(`others ${trace.id}`, (signal) => loadOthers(trace, signal))
+  const list = others.data ?? []
+  const first = list[0]?.id
+  useEffect(() => {
+    if (!other && first) change({ with: first }, 'replace')
+  }, [other, first])
+  const known = list.some(({ id }) => id === other)
+  return (
+    <div class="versus-choice">
+      <label>
+        Compared with{' '}
+        <select value={other} onChange={(event) => change({ with: event.currentTarget.value })}>
+          {!known && <option value={other}>{other || 'no other trace'}</option>}
+          {list.map((item, i) => (
+            <option key={item.id} value={item.id}>
+              {i === 0 && item.errorCount === 0 ? 'a usual one: ' : ''}
+              {describe(item)}
+            </option>
+          ))}
+        </select>
+      </label>
+      <input
+        type="search"
+        placeholder="or paste a trace id"
+        aria-label="Trace id to compare with"
+        onChange={(event) => {
+          const id = shortTraceIdIn(event.currentTarget.value)
+          if (id) change({ with: id })
+        }}
+      />
+      {other && <a href={link('trace', {}, other)}>Open it</a>}
+      {others.error !== undefined && !others.loading && <Failure error={others.error} retry={others.retry} />}
+      {others.data?.length === 0 && !other && (
+        <p class="muted">No other trace of the hour around it begins with the same operation.</p>
+      )}
+    </div>
+  )
+}
+
+const time = (nanos: number | null): string => (nanos === null ? '–' : duration(nanos))
+
+function Row({ item, onOpen }: { item: Difference; onOpen: (span: number) => void }): VNode {
+  const name = `${item.name || 'unnamed'}${item.count > 1 ? ` ×${item.count.toLocaleString('en')}` : ''}`
+  const total = (item.here ?? 0) - (item.there ?? 0)
+  return (
+    <tr>
+      <td class={serviceClass(item.service)}>
+        <span class="dot" />{' '}
+        {item.span >= 0 ? (
+          <button type="button" class="link" onClick={() => onOpen(item.span)}>
+            {name}
+          </button>
+        ) : (
+          name
+        )}{' '}
+        <span class="muted">{item.service}</span>
+        {item.only !== 0 && (
+          <div class="muted">only in {item.only === 'here' ? 'this' : 'the other'} trace</div>
+        )}
+        {item.status && (
+          <div class="error-text">
+            <Icon name="alert" /> Status {item.status}
+          </div>
+        )}
+        {item.attributes.length > 0 && (
+          <details>
+            <summary class="muted">{count(item.attributes.length, 'attribute')}</summary>
+            {item.attributes.map((text) => (
+              <div key={text} class="code">
+                {text}
+              </div>
+            ))}
+          </details>
+        )}
+      </td>
+      <td class="number">{time(item.here)}</td>
+      <td class="number">{time(item.there)}</td>
+      <td class={`number ${total > 0 ? 'worse' : 'muted'}`}>
+        {total === 0 ? 'same' : `${total > 0 ? '▲ +' : '▼ −'}${duration(Math.abs(total))}`}
+      </td>
+      <td class="number">
+        {item.own === 0 ? '–' : `${item.own < 0 ? '−' : ''}${duration(Math.abs(item.own))}`}
+      </td>
+    </tr>
+  )
+}
+
+/** What differs between this trace and another one. A row leads to its span. */
+export function Comparison(props: { trace: TraceData; onOpen: (span: number) => void }): VNode {
+  const { trace, onOpen } = props
+  const other = route.value.params['with'] ?? ''
+  const every = useSignal(false)
+  const loaded = useLoad(other ? `${trace.id} ${other}` : null, async (signal) => {
+    const patch = await loadPatch(trace.id, other, signal)
+    return { patch, list: differences(patch, trace) }
+  })
+  const { patch, list = [] } = loaded.data ?? {}
+  return (
+    <div class="versus scroll" tabIndex={0} role="region" aria-label="Comparison of traces">
+      <Choice trace={trace} other={other} />
+      {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
+      {!patch && loaded.loading && (
+        <p class="muted" role="status">
+          Comparing…
+        </p>
+      )}
+      {patch && loaded.error === undefined && (
+        <div class={loaded.loading ? 'stale' : ''}>
+          <p role="status">
+            {list.length === 0
+              ? `All ${count(patch.stats.matchedSpans, 'span')} took about as long in both, with the same attributes.`
+              : `${count(patch.stats.matchedSpans, 'span')} are in both traces. What explains most of the time comes first.`}
+            {patch.stats.truncated && ' Only a part of the differences is listed.'}
+          </p>
+          {list.length > 0 && (
+            <table>
+              <thead>
+                <tr>
+                  <th>Span</th>
+                  <th class="number">Here</th>
+                  <th class="number">There</th>
+                  <th class="number">Difference</th>
+                  <th class="number" title="The difference that no span below it explains">
+                    Of its own
+                  </th>
+                </tr>
+              </thead>
+              <tbody>
+                {(every.value ? list : list.slice(0, SHOWN)).map((item, i) => (
+                  <Row key={i} item={item} onOpen={onOpen} />
+                ))}
+              </tbody>
+            </table>
+          )}
+          {list.length > SHOWN && (
+            <button type="button" class="quiet" onClick={() => (every.value = !every.value)}>
+              {every.value ? `First ${SHOWN}` : `All ${list.length}`}
+            </button>
+          )}
+        </div>
+      )}
+    </div>
+  )
+}

@@ -1,0 +1,156 @@
+import { apiUrl, ApiError, noteRefusal, tenantHeaders } from '../api/client'
+import { spanId, type TraceData } from './model'
+
+interface SpanRef {
+  path: number[]
+  service: string
+  name: string
+}
+
+/** The server's answer, as far as it is shown. Its first trace is the one on the page. */
+export interface Patch {
+  stats: { matchedSpans: number; truncated: boolean }
+  modified: {
+    span: SpanRef
+    changes: {
+      op: string
+      target: { type: string; name?: string; key?: string }
+      before: unknown
+      after: unknown
+    }[]
+  }[]
+  added: { span: SpanRef & { duration_nanos: number } }[]
+  removed: { span: SpanRef & { duration_nanos: number } }[]
+}
+
+/** What differs between two traces, by operation or span. */
+export interface Difference {
+  service: string
+  name: string
+  /** Spans that only one trace has; 0 for one that both have. */
+  only: 0 | 'here' | 'there'
+  count: number
+  /** Nanoseconds; null where the trace lacks it, or where they do not differ. */
+  here: number | null
+  there: number | null
+  /** The difference that no span below it explains. */
+  own: number
+  status: string
+  attributes: string[]
+  /** A span of the shown trace, or -1. */
+  span: number
+}
+
+export async function loadPatch(id: string, other: string, signal: AbortSignal): Promise<Patch> {
+  const response = await fetch(apiUrl('v2/traces/diff'), {
+    method: 'POST',
+    signal,
+    headers: { 'content-type': 'application/json', ...tenantHeaders() },
+    body: JSON.stringify({ base: { traceId: id }, compare: { traceId: other } }),
+  })
+  if (response.ok) return (await response.json()) as Patch
+  const text = (await response.text()).trim()
+  noteRefusal(response.status, text)
+  throw new ApiError(response.status, response.status === 404 ? 'One of the two traces is not there.' : text)
+}
+
+/** The span at a path of places among siblings, which the server orders by start and id; -1 if there is none. */
+export function spanAt(trace: TraceData, path: number[]): number {
+  let [first, end] = [0, trace.count]
+  let found = -1
+  for (const place of path) {
+    const siblings: number[] = []
+    for (let i = first; i < end; i = Math.max(i + 1, trace.end[i] ?? end)) siblings.push(i)
+    siblings.sort(
+      (a, b) =>
+        (trace.start[a] ?? 0) - (trace.start[b] ?? 0) || (spanId(trace, a) < spanId(trace, b) ? -1 : 1),
+    )
+    found = siblings[place] ?? -1
+    if (found < 0) return -1
+    ;[first, end] = [found + 1, trace.end[found] ?? found + 1]
+  }
+  return found
+}
+
+const text = (value: unknown): string =>
+  value === null ? 'none' : typeof value === 'string' ? value : JSON.stringify(value)
+const statusText = (value: unknown): string =>
+  text(value)
+    .replace(/^STATUS_CODE_/, '')
+    .toLowerCase()
+
+/** Differences, those first that explain most of the time. */
+export function differences(patch: Patch, trace: TraceData): Difference[] {
+  const list: Difference[] = []
+  /** What the spans below a path explain. */
+  const explained = new Map<string, number>()
+  const explain = (path: number[], nanos: number) => {
+    const above = path.slice(0, -1).join('.')
+    explained.set(above, (explained.get(above) ?? 0) + nanos)
+  }
+  const byPath = new Map<Difference, string>()
+  for (const { span, changes } of patch.modified) {
+    const field = (name: string) => changes.find(({ target }) => target.name === name)
+    const [length, status] = [field('duration_nanos'), field('status')]
+    const [here, there] = length ? [Number(length.before), Number(length.after)] : [null, null]
+    const own = (here ?? 0) - (there ?? 0)
+    explain(span.path, own)
+    const item: Difference = {
+      service: span.service,
+      name: span.name,
+      only: 0,
+      count: 1,
+      here,
+      there,
+      own,
+      status: status ? `${statusText(status.before)}, there ${statusText(status.after)}` : '',
+      attributes: changes
+        .filter(({ target }) => target.type === 'attribute')
+        .map(({ target, before, after }) => `${target.key}: ${text(before)}, there ${text(after)}`),
+      span: spanAt(trace, span.path),
+    }
+    byPath.set(item, span.path.join('.'))
+    list.push(item)
+  }
+  for (const [only, spans] of [
+    ['here', patch.removed],
+    ['there', patch.added],
+  ] as const) {
+    const groups = new Map<string, Difference>()
+    for (const { span } of spans) {
+      const key = `${span.service}\0${span.name}`
+      const sign = only === 'here' ? 1 : -1
+      if (only === 'here') explain(span.path, span.duration_nanos)
+      const known = groups.get(key)
+      if (known) {
+        known.count++
+        known[only] = (known[only] ?? 0) + span.duration_nanos
+        known.own += sign * span.duration_nanos
+        continue
+      }
+      const item: Difference = {
+        service: span.service,
+        name: span.name,
+        only,
+        count: 1,
+        here: null,
+        there: null,
+        own: sign * span.duration_nanos,
+        status: '',
+        attributes: [],
+        span: only === 'here' ? spanAt(trace, span.path) : -1,
+      }
+      item[only] = span.duration_nanos
+      groups.set(key, item)
+      list.push(item)
+    }
+  }
+  for (const [item, path] of byPath) {
+    const below = explained.get(path) ?? 0
+    // Children that run side by side explain more than there is.
+    item.own = item.own >= 0 ? Math.max(0, item.own - Math.max(0, below)) : Math.min(0, item.own - below)
+  }
+  return list.sort(
+    (a, b) => Math.abs(b.own) - Math.abs(a.own) || Number(b.status !== '') - Number(a.status !== ''),
+  )
+}
