@@ -4,7 +4,7 @@
 # --results names it: then only the columns of what ran are replaced.
 set -eu
 cd "$(dirname "$0")/.."
-cargo build --release -p vivace -p vivace-bench --bins
+cargo build --release -p vivace -p vivace-bench --bins --features vivace/glommio
 results="--results bench/RESULTS.md"
 for word in "$@"; do
     case "$word" in

@@ -1,5 +1,7 @@
 //! The spans that all loops run over: the same ones each time.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::Range;
 use std::pin::pin;
@@ -10,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_bench::data::varied::{Window, chunk};
 use vivace_block::Format;
-use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_reader::{KeptPage, KeptPages, OpenBlock, Ranges};
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::SpanBatch;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
@@ -71,6 +73,25 @@ pub fn spans(batches: &[SpanBatch]) -> u64 {
 pub struct File {
     written: BytesMut,
     bytes: Bytes,
+    pub pages: Option<Pages>,
+}
+
+/// Keeps all pages of a file.
+#[derive(Default)]
+pub struct Pages(RefCell<BTreeMap<u64, KeptPage>>);
+
+impl KeptPages for Pages {
+    fn get(&self, offset: u64) -> Option<KeptPage> {
+        self.0.borrow().get(&offset).cloned()
+    }
+
+    fn put(&self, offset: u64, page: KeptPage) {
+        self.0.borrow_mut().insert(offset, page);
+    }
+
+    fn most_bytes(&self) -> usize {
+        usize::MAX
+    }
 }
 
 impl Sink for File {
@@ -84,6 +105,10 @@ impl Sink for File {
 
 impl Ranges for File {
     type Error = Infallible;
+
+    fn kept_pages(&self) -> Option<&dyn KeptPages> {
+        Some(self.pages.as_ref()?)
+    }
 
     /// The reader asks for nothing that its own footer does not name.
     async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {

@@ -45,6 +45,7 @@ pub fn cold_s3(options: &Options) -> Result<Vec<Measured>, Error> {
     let moto = Moto::start(&python)?;
     let setup = Setup {
         store: Some(moto.bucket.clone()),
+        keeps_blocks: true,
         ..Setup::default()
     };
     let mut server = Server::prepare_with(options, &setup)?;

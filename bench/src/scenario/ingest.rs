@@ -54,7 +54,8 @@ pub fn load(
     Ok(report)
 }
 
-fn arguments(list: &[(&str, u64)]) -> Vec<String> {
+/// Options of the load generator.
+pub fn arguments(list: &[(&str, u64)]) -> Vec<String> {
     let words = list.iter();
     words
         .flat_map(|(name, value)| [format!("--{name}"), value.to_string()])

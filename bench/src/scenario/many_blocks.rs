@@ -29,6 +29,7 @@ const FILTERED: &str = "vivace_querier_blocks_filtered_total";
 pub fn many_blocks(options: &Options) -> Result<Vec<Measured>, Error> {
     let setup = Setup {
         yaml: FILLING.into(),
+        keeps_blocks: true,
         ..Setup::default()
     };
     let mut server = Server::prepare_with(options, &setup)?;

@@ -2,11 +2,15 @@
 
 mod blocks;
 mod bucket;
+mod cluster;
 mod cold;
 mod connection;
 mod criterion;
+mod everyday;
+mod explorer;
 mod fair;
 mod footer;
+mod foreign;
 mod http;
 mod ingest;
 mod machine;
@@ -67,60 +71,56 @@ impl Error {
 pub fn run(options: &Options) -> Result<Vec<Summary>, Error> {
     let mut summaries = Vec::new();
     for scenario in options.scenarios() {
-        if scenario == Scenario::Queries {
-            // Each query is repeated by itself.
-            eprintln!("{}", scenario.name());
-            for summary in queries::queries(options)? {
-                eprint!("{}", summary.text());
-                summaries.push(summary);
-            }
-            continue;
-        }
-        if scenario == Scenario::Storage {
-            // The same data each time.
-            eprintln!("{}", scenario.name());
-            let summary = storage::storage(options)?;
-            eprint!("{}", summary.text());
-            summaries.push(summary);
-            continue;
-        }
-        // Criterion repeats by itself, and two hours are long.
-        let repeat = match scenario {
-            Scenario::Criterion | Scenario::TwoHours => 1,
-            _ => options.repeat.max(1),
-        };
-        let mut runs = Vec::new();
-        for n in 1..=repeat {
-            eprintln!("{} ({n} of {repeat})", scenario.name());
-            runs.push(once(scenario, options)?);
-        }
-        let summary = Summary::new(scenario, &runs);
-        eprint!("{}", summary.text());
-        summaries.push(summary);
+        let of_scenario = summaries_of(scenario, options)?;
+        of_scenario.iter().for_each(|one| eprint!("{}", one.text()));
+        summaries.extend(of_scenario);
     }
     Ok(summaries)
 }
 
-fn once(scenario: Scenario, options: &Options) -> Result<Vec<Measured>, Error> {
+fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, Error> {
+    eprintln!("{}", scenario.name());
+    let times = |times: usize, once: &dyn Fn(&Options) -> Result<Vec<Measured>, Error>| {
+        let runs = (1..=times).map(|number| {
+            eprintln!("  {number} of {times}");
+            once(options)
+        });
+        Ok(vec![Summary::new(
+            scenario,
+            &runs.collect::<Result<Vec<_>, _>>()?,
+        )])
+    };
+    let repeat = options.repeat.max(1);
     match scenario {
-        Scenario::Start => start::empty(options),
-        Scenario::Replay => start::replay(options),
-        Scenario::RateHttp | Scenario::RateGrpc => ingest::at_rate(scenario, options),
-        Scenario::FullHttp | Scenario::FullGrpc => ingest::full_speed(scenario, options),
-        Scenario::Mixed => ingest::mixed(options),
+        Scenario::Start => times(repeat, &start::empty),
+        Scenario::Replay => times(repeat, &start::replay),
+        Scenario::RateHttp | Scenario::RateGrpc => {
+            times(repeat, &|options| ingest::at_rate(scenario, options))
+        }
+        Scenario::FullHttp | Scenario::FullGrpc => {
+            times(repeat, &|options| ingest::full_speed(scenario, options))
+        }
+        Scenario::Mixed => times(repeat, &ingest::mixed),
+        Scenario::Everyday => times(repeat, &everyday::everyday),
+        Scenario::DiskLanes => everyday::disk_lanes(options),
         Scenario::Blocks
         | Scenario::BlocksGrpc
         | Scenario::BlocksRateHttp
-        | Scenario::BlocksRateGrpc => blocks::blocks(scenario, options),
-        Scenario::TwoHours => two_hours::two_hours(options),
-        Scenario::ColdS3 => cold::cold_s3(options),
-        Scenario::Shards => shards::shards(options),
-        Scenario::Memory => memory::memory(options),
-        Scenario::ManyBlocks => many_blocks::many_blocks(options),
-        Scenario::Fair => fair::fair(options),
-        Scenario::Criterion => criterion::run(options),
-        Scenario::Queries | Scenario::Storage => Err(Error::Failed(
-            "this scenario makes summaries of its own".into(),
-        )),
+        | Scenario::BlocksRateGrpc => times(repeat, &|options| blocks::blocks(scenario, options)),
+        Scenario::ColdS3 => times(repeat, &cold::cold_s3),
+        Scenario::Shards => times(repeat, &shards::shards),
+        Scenario::Memory => times(repeat, &memory::memory),
+        Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
+        Scenario::Fair => times(repeat, &fair::fair),
+        Scenario::Cluster => times(repeat, &cluster::cluster),
+        // Two hours are long, and the data of storage is the same each time.
+        Scenario::TwoHours => times(1, &two_hours::two_hours),
+        Scenario::Storage => Ok(vec![storage::storage(options)?]),
+        // These repeat by themselves.
+        Scenario::Criterion => times(1, &criterion::run),
+        Scenario::Explorer => times(1, &|_| explorer::explorer()),
+        Scenario::Queries => queries::queries(options),
+        Scenario::CutTraces => queries::cut_traces(options),
+        Scenario::ForeignBlocks => queries::foreign_blocks(options),
     }
 }

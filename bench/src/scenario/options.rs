@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 
+use super::cluster::kafka_home;
 use super::moto::python;
 use super::server::External;
 
@@ -23,6 +24,10 @@ pub enum Scenario {
     FullGrpc,
     /// Half the fixed rate with trace reads beside it.
     Mixed,
+    /// Small and large requests of many clients at --everyday-rate, while blocks are made.
+    Everyday,
+    /// The fixed rate and full speed with each disk lane that the server is built with.
+    DiskLanes,
     /// A filled log: killed, started, ready again.
     Replay,
     /// As fast as answers come back over OTLP/HTTP, until everything is in blocks; then traces from there.
@@ -48,10 +53,18 @@ pub enum Scenario {
     ManyBlocks,
     /// Ingest at half of full speed with and without queries beside it, while blocks are made.
     Fair,
+    /// The processes of a cluster around Kafka, at the fixed rate. Without --only it runs where there is a Kafka.
+    Cluster,
     /// Queries of all kinds over blocks and live data, warm and cold.
     Queries,
+    /// Filters, queries over whole traces and lookups, where most traces lie in several blocks.
+    CutTraces,
+    /// The same over one large block, as Vivace writes it and with Tempo's pages, encodings and codecs.
+    ForeignBlocks,
     /// The criterion benches.
     Criterion,
+    /// The web page in Chromium, with traces of up to 50,000 spans. Runs only when it is named.
+    Explorer,
 }
 
 impl Scenario {
@@ -81,6 +94,21 @@ pub struct Options {
     /// Spans per second of the fixed rate.
     #[arg(long, default_value_t = 30_000)]
     pub rate: u64,
+    /// Spans per second of the everyday load.
+    #[arg(long, default_value_t = 20_000)]
+    pub everyday_rate: u64,
+    /// Spans of cut traces.
+    #[arg(long, default_value_t = 283_000)]
+    pub cut_spans: u64,
+    /// Numbers of blocks that they are in (comma-separated).
+    #[arg(long, value_delimiter = ',', default_value = "12")]
+    pub cut_blocks: Vec<u64>,
+    /// Spans of the foreign block.
+    #[arg(long, default_value_t = 750_000)]
+    pub foreign_spans: u64,
+    /// Blocks are not compacted beside the load.
+    #[arg(long)]
+    pub no_compaction: bool,
     /// Spans in the log before the replay.
     #[arg(long, default_value_t = 1_000_000)]
     pub replay_spans: u64,
@@ -135,6 +163,9 @@ pub struct Options {
     /// A Python with moto[server], the S3 server of cold-s3 [default: that in the folder VIVACE_TEST_STORES].
     #[arg(long)]
     pub moto_python: Option<PathBuf>,
+    /// A folder with Apache Kafka, for the cluster [default: that of VIVACE_TEST_KAFKA].
+    #[arg(long)]
+    pub kafka_home: Option<PathBuf>,
     /// Connections of the load generator.
     #[arg(long, default_value_t = 16)]
     pub connections: usize,
@@ -182,8 +213,9 @@ impl Options {
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::TwoHours => false,
+            Scenario::TwoHours | Scenario::Explorer => false,
             Scenario::ColdS3 => python(self.moto_python.as_deref()).is_some(),
+            Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
         };
         if self.query_url.is_some() {
@@ -201,9 +233,12 @@ impl Options {
             Scenario::Start,
             Scenario::Replay,
             Scenario::ColdS3,
+            Scenario::Cluster,
             Scenario::Criterion,
             Scenario::Shards,
+            Scenario::DiskLanes,
             Scenario::ManyBlocks,
+            Scenario::Explorer,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);
         asked.into_iter().filter(possible).collect()

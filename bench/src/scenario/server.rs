@@ -33,6 +33,10 @@ pub struct Setup {
     pub store: Option<S3>,
     /// Other servers run at the same time: pinned shards would all be on the first CPUs.
     pub beside_others: bool,
+    /// Blocks are not compacted: their number is part of what is measured.
+    pub keeps_blocks: bool,
+    /// `runtime.disk`
+    pub disk: Option<&'static str>,
 }
 
 /// A bucket of an S3 server without TLS.
@@ -146,10 +150,11 @@ impl Server {
         Ok(server)
     }
 
-    /// Another difference for the next start of a server whose blocks are in its data folder.
+    /// Another difference for the next start of a server whose blocks are in its data folder, and stay as they are.
     pub fn reconfigure(&self, options: &Options, yaml: &str) -> Result<(), Error> {
         let setup = Setup {
             yaml: yaml.into(),
+            keeps_blocks: true,
             ..Setup::default()
         };
         self.configure(options, &setup)
@@ -182,14 +187,17 @@ impl Server {
         } else {
             "always"
         };
+        let disk = setup.disk.unwrap_or("auto");
+        let keeps = setup.keeps_blocks || options.no_compaction;
         // No limits: a bench that is refused measures nothing.
         let yaml = format!(
             "shards: {shards}\n\
-             runtime: {{pin: {pin}}}\n\
+             runtime: {{pin: {pin}, disk: {disk}}}\n\
+             backend_scheduler: {{local_work_path: '{data}/scheduler'}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
              storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
-             overrides: {{defaults: {{ingestion: {{max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}}}}}}\n{extra}",
+             overrides: {{defaults: {{compaction: {{compaction_disabled: {keeps}}}, ingestion: {{max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}}}}}}\n{extra}",
             http.port(),
             grpc.port(),
         );

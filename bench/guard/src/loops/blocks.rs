@@ -9,7 +9,7 @@ use vivace_traceql::Intrinsic;
 
 use super::query::{Query, open_chunk};
 use super::{Failure, Ready, check};
-use crate::data::{File, batches, block, now, options, spans};
+use crate::data::{Block, File, Pages, batches, block, now, options, spans};
 
 /// Looked up in one round.
 const TRACES: usize = 100;
@@ -34,7 +34,17 @@ pub fn write() -> Result<Ready, Failure> {
 
 /// Traces by id in an open block.
 pub fn find_trace() -> Result<Ready, Failure> {
-    let block = block()?;
+    find_in(block()?)
+}
+
+/// The same where pages are kept.
+pub fn find_trace_warm() -> Result<Ready, Failure> {
+    let mut block = block()?;
+    block.file.pages = Some(Pages::default());
+    find_in(block)
+}
+
+fn find_in(block: Block) -> Result<Ready, Failure> {
     let mut chunk = open_chunk(&block)?;
     now(chunk.load_trace_ids())?;
     let all = chunk.trace_ids().unwrap_or_default();

@@ -2,6 +2,7 @@
 
 mod blocks;
 mod ingest;
+mod joined;
 mod metrics;
 mod predicates;
 mod query;
@@ -52,6 +53,13 @@ pub const ALL: &[Loop] = &[
         rounds: 1,
         make: blocks::find_trace,
     },
+    Loop {
+        name: "find_trace_warm",
+        unit: "trace",
+        rounds: 1,
+        make: blocks::find_trace_warm,
+    },
+    Loop::of_spans("join", 4, joined::join),
     Loop::of_spans("load_columns", 4, blocks::load_columns),
     Loop::of_spans("block_query", 4, predicates::of_block),
     Loop::of_spans("batch_query", 4, predicates::of_batches),

@@ -53,8 +53,13 @@ type Scopes = BTreeMap<Role, Vec<Span>>;
 
 /// Two encoded `ExportTraceServiceRequest`s, as two collectors would send them: each has the spans of half of the services.
 pub fn chunk(seed: u64, number: u64, window: Window) -> [Vec<u8>; 2] {
+    chunk_of_collectors(seed, number, window)
+}
+
+/// The same spans as `N` collectors would send them.
+pub fn chunk_of_collectors<const N: usize>(seed: u64, number: u64, window: Window) -> [Vec<u8>; N] {
     let mut random = Random::new(seed ^ number.wrapping_mul(0xd6e8_feb8_6659_fd93));
-    let mut halves: [BTreeMap<Pod, Scopes>; 2] = Default::default();
+    let mut collectors = [const { BTreeMap::<Pod, Scopes>::new() }; N];
     let (mut made, mut trace) = (0, 0);
     while made < CHUNK_SPANS {
         let tree = Tree::grow(&mut random, CHUNK_SPANS - made, window);
@@ -64,14 +69,14 @@ pub fn chunk(seed: u64, number: u64, window: Window) -> [Vec<u8>; 2] {
         let spans = attributes::spans(&mut random, &tree, id, &order);
         for (node, span) in tree.nodes.iter().zip(spans) {
             let pod = (pods >> (node.service * 2)) % resource::PODS;
-            let scopes = halves[node.service % 2].entry((node.service, pod));
+            let scopes = collectors[node.service % N].entry((node.service, pod));
             let scopes = scopes.or_default();
             scopes.entry(node.role).or_default().push(span);
         }
         made += tree.nodes.len();
         trace += 1;
     }
-    halves.map(|resources| {
+    collectors.map(|resources| {
         let resource_spans = resources
             .into_iter()
             .map(|((service, pod), scopes)| ResourceSpans {

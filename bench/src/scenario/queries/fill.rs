@@ -56,7 +56,8 @@ pub fn fill(otlp: &str, seed: u64, part: Part) -> Result<(), Error> {
     })
 }
 
-fn post(connection: &mut Connection, body: &[u8]) -> Result<(), Error> {
+/// Sends one request, again while it is refused for the moment.
+pub fn post(connection: &mut Connection, body: &[u8]) -> Result<(), Error> {
     for _ in 0..TRIES {
         match connection.post("/v1/traces", "application/x-protobuf", body)? {
             (200, _) => return Ok(()),

@@ -41,7 +41,8 @@ pub struct Query {
     pub finds: bool,
 }
 
-const fn of(kind: Kind, name: &'static str, text: &'static str) -> Query {
+/// One that finds something.
+pub const fn of(kind: Kind, name: &'static str, text: &'static str) -> Query {
     Query {
         name,
         kind,

@@ -2,12 +2,14 @@
 
 mod answer;
 mod fill;
+mod layouts;
 mod list;
 mod measure;
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use self::fill::{Part, fill};
+pub use self::layouts::{cut_traces, foreign_blocks};
 use self::list::{Kind, QUERIES, Query};
 use self::measure::{About, Cold, Warm, cold, geometric_mean, warm};
 use super::Error;
@@ -153,6 +155,7 @@ fn parts(options: &Options, now: u64, blocks: u64) -> (Vec<Part>, Part) {
 fn load(options: &Options, blocks: u64) -> Result<Loaded, Error> {
     let setup = Setup {
         yaml: filling(options.query_section_bytes),
+        keeps_blocks: true,
         ..Setup::default()
     };
     let mut server = Server::start_with(options, &setup)?;

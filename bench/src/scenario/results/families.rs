@@ -14,8 +14,12 @@ pub struct Family {
 /// The place of a column: its section, and its scenario's number there. `queries-SPANS-BLOCKS` are columns of `queries`.
 pub fn place(column: &str) -> Option<(usize, usize)> {
     let of = |scenario: &Scenario| {
-        column == scenario.name()
-            || (*scenario == Scenario::Queries && column.starts_with("queries-"))
+        let has_variants = matches!(
+            scenario,
+            Scenario::Queries | Scenario::CutTraces | Scenario::ForeignBlocks | Scenario::DiskLanes
+        );
+        let rest = column.strip_prefix(&scenario.name());
+        rest.is_some_and(|rest| rest.is_empty() || (has_variants && rest.starts_with('-')))
     };
     let mut sections = FAMILIES.iter().enumerate();
     sections.find_map(|(section, family)| Some((section, family.scenarios.iter().position(of)?)))
@@ -48,6 +52,16 @@ pub const FAMILIES: &[Family] = &[
             "trace by id beside p50, ms",
             "trace by id beside p99, ms",
         ],
+    },
+    Family {
+        title: "Everyday load",
+        scenarios: &[Scenario::Everyday],
+        figures: &["server CPU, us/span", "ack p99, ms"],
+    },
+    Family {
+        title: "Disk lanes",
+        scenarios: &[Scenario::DiskLanes],
+        figures: &["server CPU, us/span", "ack p50, ms", "throughput, spans/s"],
     },
     Family {
         title: "Ingest beside queries",
@@ -190,6 +204,31 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
+        title: "Cluster",
+        scenarios: &[Scenario::Cluster],
+        figures: &[
+            "throughput, spans/s",
+            "ack p50, ms",
+            "ack p99, ms",
+            "send to found p50, ms",
+            "send to found p99, ms",
+            "CPU of distributor, us/span",
+            "CPU of live-store, us/span",
+            "CPU of block-builder, us/span",
+            "CPU of metrics-generator, us/span",
+            "CPU of querier, us/span",
+            "CPU of query-frontend, us/span",
+            "CPU of backend-scheduler, us/span",
+            "CPU of backend-worker, us/span",
+            "CPU of all without kafka, us/span",
+            "CPU of kafka, us/span",
+            "search p50, ms",
+            "search, CPU of query-frontend, ms",
+            "search, CPU of querier, ms",
+            "search, CPU of live-store, ms",
+        ],
+    },
+    Family {
         title: "Queries",
         scenarios: &[Scenario::Queries],
         figures: &[
@@ -225,6 +264,24 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
+        title: "Cut traces, foreign blocks",
+        scenarios: &[Scenario::CutTraces, Scenario::ForeignBlocks],
+        figures: &[
+            "five filters, ms",
+            "five searches over whole traces, ms",
+            "these to filters",
+            "the slowest to filters",
+            "`{ nestedSetParent < 0 } \\| rate()`, p50 ms",
+            "`{ kind = server } >> { kind = client } \\| rate()`, p50 ms",
+            "`{ nestedSetParent < 0 } \\| compare({ status = error })`, p50 ms",
+            "`values of rootServiceName`, p50 ms",
+            "all queries, cold, ms",
+            "trace by id, cold, ms",
+            "trace by id, warm, ms",
+            "trace by id, warm, CPU, ms",
+        ],
+    },
+    Family {
         title: "Hot loops",
         scenarios: &[Scenario::Criterion],
         figures: &[
@@ -253,6 +310,20 @@ pub const FAMILIES: &[Family] = &[
             "tempo vParquet5: find the largest trace, us",
             "ours vParquet5: all traces, us",
             "tempo vParquet5: all traces, us",
+        ],
+    },
+    Family {
+        title: "Web page",
+        scenarios: &[Scenario::Explorer],
+        figures: &[
+            "first page usable, ms",
+            "10,000 spans, click to rows, ms",
+            "10,000 spans, longest block of the page, ms",
+            "50,000 spans, click to rows, ms",
+            "50,000 spans, longest block of the page, ms",
+            "scrolling, 95 % of the frames, ms",
+            "find in 50,000 spans, ms",
+            "memory of page and worker, MiB",
         ],
     },
 ];

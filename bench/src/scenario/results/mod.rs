@@ -15,13 +15,14 @@ use super::summary::{Row, Summary, Table, Target, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 6] = [
+const ASIDE: [&str; 7] = [
     "--only",
     "--repeat",
     "--results",
     "--commit",
     "--data",
     "--moto-python",
+    "--kafka-home",
 ];
 
 /// Puts these runs in the place of earlier ones of the same scenarios. Everything else on the page stays.
