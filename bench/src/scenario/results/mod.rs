@@ -125,7 +125,7 @@ fn figure(row: &Row) -> String {
 /// Figures of a table, each named after its line and its column. A line is known by its note, if it has one.
 fn wide(table: &Table) -> impl Iterator<Item = (String, String)> {
     table.rows.iter().flat_map(|row| {
-        let name = match row.note.as_str() {
+        let name = match row.note.trim_end() {
             "" => row.name.clone(),
             note => code(note),
         };

@@ -124,7 +124,7 @@ fn queries_are_named_by_their_text() -> Result<(), Error> {
         rows: vec![TableRow {
             name: "rate".into(),
             values: vec![Some(1.5), None],
-            note: "{} | rate()".into(),
+            note: "{} | rate() ".into(),
         }],
     };
     let summary = Summary::new(Scenario::Queries, &[vec![]]).with_table(table);
