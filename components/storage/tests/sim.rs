@@ -10,8 +10,10 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use support::{Result, block_id, meta, suite};
 use vivace_block::keys::{self, BlockObject};
+use vivace_block::{BlockMeta, Origin};
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_shards::sim::{Ended, Sim};
+use vivace_storage::limits::LEFT_ALONE;
 use vivace_storage::sim::{Effect, Fault, Faults, Operation, SimStore};
 use vivace_storage::{Blocklist, Poller, Storage};
 
@@ -337,6 +339,34 @@ fn a_store_that_forgets_everything_is_asked_twice() -> Result {
             assert!(list.tenants().is_empty());
             Ok(())
         }
+    })?;
+    Ok(())
+}
+
+/// A process dies between the commit of a block and its publication, and is back at once.
+#[test]
+fn a_restart_publishes_what_a_crash_has_left() -> Result {
+    let sim = Sim::new(10);
+    sim.run(|| async {
+        let (storage, block) = (open(), block_id(0, 10));
+        let origin = Origin {
+            log: 7,
+            partition: 0,
+            first_offset: 0,
+        };
+        let left = BlockMeta {
+            origin: Some(origin),
+            ..meta("a", 0, 10)
+        };
+        let key = keys::block_object("a", block, BlockObject::FreshMeta);
+        storage.put(&key, left.to_json()).await?;
+        let list = Arc::new(Blocklist::new());
+        list.begin(origin.log, origin.partition, 1, None);
+        let polls = poller(&list, |_| {});
+        polls.run(vivace_shards::time::sleep(LEFT_ALONE * 2)).await;
+        let ids = storage.block_ids("a").await?;
+        assert_eq!((ids.live, ids.fresh), (vec![block], vec![]));
+        Ok(())
     })?;
     Ok(())
 }

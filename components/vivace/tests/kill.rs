@@ -7,11 +7,13 @@ mod load;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{Options, Result, Server};
+use common::{Options, Result, Server, eventually};
 use load::{Ledger, Load};
 use vivace_bench::data::{Random, Shape};
 
 const KILLS: usize = 20;
+/// A kill may fall between the commit of a block and its publication. Far less than `blocklist_poll`.
+const PUBLISHED_MAX: Duration = Duration::from_secs(30);
 const UNLIMITED: &str = "overrides:\n  defaults:\n    ingestion:\n      max_traces_per_user: 0\n";
 
 fn survive_kills(options: Options, kills: usize) -> Result<(Server, Ledger)> {
@@ -73,7 +75,7 @@ fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
     let (server, all) = survive_kills(
         Options {
             extra_yaml: format!(
-                "{UNLIMITED}live_store: {{flush_check_period: 50ms, max_trace_idle: 20ms, max_trace_live: 50ms, max_block_duration: 50ms}}\n"
+                "{UNLIMITED}    compaction: {{compaction_disabled: true}}\nlive_store: {{flush_check_period: 50ms, max_trace_idle: 20ms, max_trace_live: 50ms, max_block_duration: 50ms}}\n"
             ),
             ..Options::default()
         },
@@ -90,7 +92,8 @@ fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
             continue;
         }
         blocks += 1;
-        assert!(folder.join("meta.json").exists(), "{folder:?} is an orphan");
+        eventually(PUBLISHED_MAX, || Ok(folder.join("meta.json").exists()))
+            .map_err(|error| format!("{folder:?} is an orphan: {error}"))?;
         let verified = vivace_block(&["verify", &folder.display().to_string()])?;
         assert!(verified.status.success(), "{folder:?}: {verified:?}");
         let traces = vivace_block(&["cat", &folder.display().to_string()])?;

@@ -57,6 +57,7 @@ impl Poller {
     ) {
         let least_age = TimeDelta::from_std(least_age).unwrap_or(TimeDelta::MAX);
         for one in fresh {
+            self.has_met_fresh.set(true);
             let age = now() - one.since;
             if age < least_age {
                 continue;

@@ -12,7 +12,7 @@ mod loss;
 mod metrics;
 mod tenant;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::pin;
@@ -46,6 +46,8 @@ pub struct Poller {
     failures: RefCell<BTreeMap<String, u32>>,
     /// Tenants of which the last poll found nothing any more.
     lost: RefCell<BTreeSet<String>>,
+    /// A poll has met a block that only Vivace sees.
+    has_met_fresh: Cell<bool>,
 }
 
 /// What a poll has found.
@@ -84,6 +86,7 @@ impl Poller {
             metrics: Metrics::new(),
             failures: RefCell::default(),
             lost: RefCell::default(),
+            has_met_fresh: Cell::new(false),
         }
     }
 
@@ -96,12 +99,15 @@ impl Poller {
         }
         let mut stop = pin!(stop);
         let mut retry = POLL_RETRY_MIN;
+        // What a crash has left unpublished is too young for the first poll of a quick restart: the second one comes when it is old enough.
+        let mut second = self.duties.publish_after;
         loop {
             let poll = pin!(self.poll_once());
             let pause = match select(poll, stop.as_mut()).await {
                 Either::Left((Ok(_), _)) => {
                     retry = POLL_RETRY_MIN;
-                    self.config.period
+                    let soon = second.take().filter(|_| self.has_met_fresh.get());
+                    soon.unwrap_or(Duration::MAX).min(self.config.period)
                 }
                 Either::Left((Err(_), _)) => {
                     let pause = retry.min(self.config.period);
