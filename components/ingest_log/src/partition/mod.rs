@@ -3,6 +3,7 @@
 mod append;
 mod commit;
 mod erase;
+mod pace;
 mod recover;
 mod recycle;
 mod retention;

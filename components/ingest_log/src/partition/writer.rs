@@ -9,11 +9,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use vivace_shards::time::{Instant, sleep, unix_nanos};
+use vivace_shards::time::{Instant, sleep, sleep_until, unix_nanos};
 use vivace_shards::{Class, breathe_short, lull};
 
 use super::Partition;
 use super::append::Pending;
+use super::pace::{Pace, Waiting};
 use crate::Position;
 use crate::dir;
 use crate::error::Error;
@@ -35,6 +36,7 @@ struct Group {
 impl Partition {
     /// Runs until the partition is closed and its queue empty.
     pub(crate) async fn write_on(self: Rc<Self>) {
+        let mut pace = Pace::default();
         loop {
             let (waiting, closed) = {
                 let state = self.state.borrow();
@@ -50,16 +52,38 @@ impl Partition {
                 }
                 (0, false) => self.work.wait().await,
                 (_, closed) => {
-                    // Requests that are being read now will want the same sync. A configured delay gathers them as well.
                     match self.config.commit_delay {
                         _ if closed => {}
-                        Duration::ZERO => lull(Class::Ingest, MAX_LULL).await,
+                        Duration::ZERO => self.gather(&mut pace).await,
                         delay => sleep(delay).await,
                     }
                     self.write_group().await;
                 }
             }
         }
+    }
+
+    /// Waits for records that will want the same sync: those of requests that are being read, or that come until the next tick.
+    async fn gather(&self, pace: &mut Pace) {
+        let waiting = self.waiting();
+        let Some(tick) = waiting.and_then(|waiting| pace.tick(Instant::now(), waiting)) else {
+            return lull(Class::Ingest, MAX_LULL).await;
+        };
+        sleep_until(tick).await;
+        if let Some(waiting) = self.waiting() {
+            pace.waited(Instant::now(), waiting);
+        }
+    }
+
+    fn waiting(&self) -> Option<Waiting> {
+        let state = self.state.borrow();
+        Some(Waiting {
+            // At most `MAX_PENDING_RECORDS`.
+            records: state.queue.len() as u32,
+            bytes: state.queue_bytes,
+            first: state.queue.front()?.since,
+            last: state.queue.back()?.since,
+        })
     }
 
     async fn write_group(&self) {
