@@ -154,11 +154,11 @@ impl<P: AsyncFn()> JoinedChunk<P> {
         self.columns.insert(column.clone(), cells);
     }
 
-    async fn of_roots(&mut self, column: &Column, of: &Column) -> Cells {
+    async fn of_roots(&mut self, column: &Column, of: &Column, keep: Option<&Bitmap>) -> Cells {
         self.load_taken(of).await;
         let (values, mut pool) = (&self.columns[of], Pool::default());
         let mut bits = vec![pool.number(b"").into(); self.ids.len()];
-        for trace in 0..self.shape.traces() {
+        for trace in kept(self.shape.traces(), keep) {
             let rows = self.rows(trace);
             let owner = root(&self.spans[rows.clone()]).map(|at| match of.level() {
                 Level::Resource => self.shape.resource_of_span[rows.start + at as usize],
@@ -174,9 +174,7 @@ impl<P: AsyncFn()> JoinedChunk<P> {
 
     async fn trees(&mut self, keep: Option<&Bitmap>) -> Vec<Nested> {
         let (mut all, mut trees) = (vec![Nested::default(); self.spans.len()], Trees::default());
-        for trace in
-            (0..self.shape.traces()).filter(|trace| keep.is_none_or(|keep| keep.contains(*trace)))
-        {
+        for trace in kept(self.shape.traces(), keep) {
             let rows = self.rows(trace);
             trees.number(&self.spans[rows.clone()], &mut all[rows.clone()]);
             self.pause.after(rows.len() * CELLS_PER_SPAN).await;
@@ -202,6 +200,11 @@ impl<P: AsyncFn()> JoinedChunk<P> {
     }
 }
 
+/// The traces that will be looked at.
+fn kept(traces: u32, keep: Option<&Bitmap>) -> impl Iterator<Item = u32> {
+    (0..traces).filter(move |trace| keep.is_none_or(|keep| keep.contains(*trace)))
+}
+
 impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
     type Error = Infallible;
 
@@ -217,10 +220,10 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
             }
             let made = match (column, needs(column)) {
                 (Column::Intrinsic(Intrinsic::TraceRootName), _) => {
-                    Some(self.of_roots(column, &NAME).await)
+                    Some(self.of_roots(column, &NAME, keep).await)
                 }
                 (Column::Intrinsic(Intrinsic::TraceRootService), _) => {
-                    Some(self.of_roots(column, &service()).await)
+                    Some(self.of_roots(column, &service(), keep).await)
                 }
                 (Column::Intrinsic(Intrinsic::TraceId), _) => Some(
                     hex(
