@@ -44,6 +44,8 @@ enum Trouble {
     Crash,
     /// One process is told to end.
     Stop,
+    /// One process comes back with an empty disk.
+    Disk,
     /// All live stores of a zone are gone.
     Zone,
     /// No broker answers.
@@ -64,9 +66,10 @@ enum Trouble {
     StopAll,
 }
 
-const TROUBLE: [Trouble; 11] = [
+const TROUBLE: [Trouble; 12] = [
     Trouble::Crash,
     Trouble::Stop,
+    Trouble::Disk,
     Trouble::Zone,
     Trouble::Broker,
     Trouble::BrokerAnswers,
@@ -124,6 +127,13 @@ fn happens(cluster: &Cluster, trouble: Trouble) -> Result<String> {
         Trouble::Stop => {
             let member = one_of(cluster, members);
             stop(cluster, member)?;
+            return Ok(member.name.clone());
+        }
+        Trouble::Disk => {
+            let member = one_of(cluster, members);
+            cluster.lose_disk(member);
+            cluster.go_on(some(cluster, 20))?;
+            cluster.start(member);
             return Ok(member.name.clone());
         }
         Trouble::Zone => {
@@ -271,6 +281,38 @@ fn whoever_fails_each_span_is_found_once() -> Result {
         return Err(Error::from(failures.join("\n")));
     }
     assert!(acknowledged > 0, "nothing was ever acknowledged");
+    Ok(())
+}
+
+/// A span is in a block, and its copy is not, as no blocks are made for longer than live stores keep what is in blocks. Then these start anew.
+#[test]
+fn live_stores_that_start_know_copies_of_what_is_in_blocks() -> Result {
+    for end in [Cluster::kill, Cluster::lose_disk] {
+        let size = Size {
+            partitions: 1,
+            shards: 1,
+        };
+        let cluster = Cluster::new(2, size);
+        let named = |name| {
+            cluster
+                .members
+                .iter()
+                .filter(move |one| one.name.starts_with(name))
+        };
+        cluster.members.iter().for_each(|one| cluster.start(one));
+        cluster.go_on(START)?;
+        cluster.under_load(|| cluster.go_on(START))?;
+        cluster.go_on(START)?;
+        named("block-builder").for_each(|one| cluster.kill(one));
+        cluster.repeat_a_request();
+        cluster.under_load(|| cluster.go_on(START))?;
+        cluster.go_on(QUIET)?;
+        for one in named("live-store") {
+            end(&cluster, one);
+            cluster.start(one);
+        }
+        cluster.verify()?;
+    }
     Ok(())
 }
 

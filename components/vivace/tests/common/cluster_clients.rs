@@ -41,6 +41,8 @@ pub struct Books {
 pub struct Requests {
     generator: Generator,
     last: VecDeque<Bytes>,
+    /// The next one is one of the last.
+    pub repeats: bool,
 }
 
 impl Requests {
@@ -53,11 +55,12 @@ impl Requests {
         Self {
             generator: Generator::new(seed, shape),
             last: VecDeque::new(),
+            repeats: false,
         }
     }
 
     fn next(&mut self) -> Bytes {
-        if rand::below(AGAIN) == 0
+        if (std::mem::take(&mut self.repeats) || rand::below(AGAIN) == 0)
             && let Some(again) = self.last.get(rand::below(self.last.len() as u64) as usize)
         {
             return again.clone();

@@ -39,7 +39,7 @@ pub fn is_replayed() -> bool {
 pub struct Member {
     pub name: String,
     pub process: ProcessId,
-    config: String,
+    config: RefCell<String>,
     stop: Rc<RefCell<Option<Signal>>>,
     /// Shards that have ended, and why if that was no wish.
     ended: Rc<RefCell<Vec<Option<String>>>>,
@@ -129,7 +129,7 @@ impl Cluster {
             sim.durable(process, || bucket.clone());
             sim.durable(process, || rings.clone());
             Member {
-                config: config(&name, target, number as u16, partitions),
+                config: RefCell::new(config(&name, target, number as u16, partitions)),
                 name,
                 process,
                 stop: Rc::default(),
@@ -154,7 +154,7 @@ impl Cluster {
 
     /// Starts a member, which must not run.
     pub fn start(&self, member: &Member) {
-        let (config, seed, shards) = (member.config.clone(), self.seed, self.size.shards);
+        let (config, seed, shards) = (member.config.borrow().clone(), self.seed, self.size.shards);
         let (stop, ended) = (Rc::clone(&member.stop), Rc::clone(&member.ended));
         ended.take();
         member.is_down.set(false);
@@ -182,6 +182,19 @@ impl Cluster {
     pub fn kill(&self, member: &Member) {
         self.sim.crash(member.process);
         member.is_down.set(true);
+    }
+
+    /// Ends a member, and gives it other folders than it had.
+    pub fn lose_disk(&self, member: &Member) {
+        self.kill(member);
+        let folder = format!("/simulated/{}", member.name);
+        let other = |config: &mut String| config.replace(&folder, &format!("{folder}/other"));
+        member.config.replace_with(other);
+    }
+
+    /// The next request is one that was sent before.
+    pub fn repeat_a_request(&self) {
+        self.requests.borrow_mut().repeats = true;
     }
 
     /// Asks a member to end, as SIGTERM does.

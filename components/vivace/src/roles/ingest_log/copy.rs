@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use vivace_shards::time::unix_nanos;
+use vivace_shards::time::{timeout, unix_nanos};
 use vivace_shards::{BoxError, shard_count, side};
 
+use super::resent::{first_original, offset_since};
 use super::{Log, open};
 use crate::cluster::{BLOCKS_GROUP, Cluster};
 use crate::roles::{Role, Shard};
@@ -15,6 +16,8 @@ use crate::settings;
 
 /// Folders of copies begin with this.
 const PREFIX: &str = "kafka-";
+/// For a record that Kafka has said to have.
+const RECORD_WAIT: Duration = Duration::from_secs(30);
 
 /// Where a copy lies.
 pub struct Folder {
@@ -30,7 +33,8 @@ pub struct Copy {
     pub partitions: Vec<u32>,
     /// Consumer groups that still need what they have not committed.
     pub needed_by: Vec<String>,
-    /// A copy that has nothing yet begins where blocks end, or with what came so long ago, whichever is earlier.
+    /// A copy that has nothing yet begins where blocks end, or with what came so long ago, whichever is earlier; and before
+    /// that with what may have been sent again since.
     pub reach: Duration,
 }
 
@@ -96,13 +100,31 @@ async fn begin(
     }
     let committed = kafka.committed(BLOCKS_GROUP).await?;
     let committed = committed.get(&partition).copied().unwrap_or(oldest);
-    let since = unix_nanos().saturating_sub(u64::try_from(reach.as_nanos()).unwrap_or(u64::MAX));
-    let recent = i64::try_from(since / 1_000_000).unwrap_or(i64::MAX);
-    let recent = kafka.offset_at(partition, recent).await?;
-    let first = committed.min(recent).max(oldest).max(end);
+    let since = Duration::from_nanos(unix_nanos()).saturating_sub(reach);
+    let recent = offset_since(kafka, partition, since).await?;
+    let mut first = committed.min(recent);
+    if first > oldest && !reach.is_zero() {
+        let came = match first < recent {
+            true => came(cluster, partition, first).await?,
+            false => since,
+        };
+        first = first_original(kafka, partition, first, came, reach).await?;
+    }
+    let first = first.max(oldest).max(end);
     log.handle.skip_to(partition, first)?;
     tracing::info!(msg = "a copy of a partition begins", partition, first);
     Ok(())
+}
+
+/// When Kafka got a record, in Unix time.
+async fn came(cluster: &Cluster, partition: u32, offset: u64) -> Result<Duration, BoxError> {
+    let mut reader = cluster.kafka.read(partition, offset)?;
+    let silent = |_| format!("Kafka does not give record {offset} of partition {partition}");
+    let records = timeout(RECORD_WAIT, reader.next())
+        .await
+        .map_err(silent)??;
+    let millis = records.first().map_or(0, |record| record.timestamp_millis);
+    Ok(Duration::from_millis(millis.try_into().unwrap_or(0)))
 }
 
 /// Removes copies of other topics, and of earlier processes that can't be used.

@@ -1,6 +1,7 @@
 //! The durable log of the shard's partitions: the only one, or a copy of what Kafka has.
 
 mod copy;
+mod resent;
 
 use std::rc::Rc;
 
@@ -9,6 +10,7 @@ use vivace_ring::Placement;
 use vivace_shards::{BoxError, shard_count};
 
 pub use self::copy::{Copy, Folder, copy};
+pub use self::resent::first_original;
 use super::block_builder::COMMIT_GROUP;
 use super::{Role, Shard};
 use crate::modules::State;

@@ -1,7 +1,7 @@
 //! What a live store of a cluster lets go of, and what it tells Kafka.
 //!
 //! Others find recent spans here from the offset on up to which they know blocks. Their lists of blocks may be some time old, so spans stay for
-//! `live_store.complete_block_timeout` after they were committed.
+//! `live_store.complete_block_timeout` after they were committed. So do those that came shortly before them, and may have been sent again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_live_store::Store;
-use vivace_shards::time::{Instant, sleep};
+use vivace_protocol::record;
+use vivace_shards::time::{Instant, sleep, unix_nanos};
 
 use crate::cluster::{BLOCKS_GROUP, Cluster};
 use crate::roles::COMMIT_GROUP;
-use crate::roles::ingest_log::Log;
+use crate::roles::ingest_log::{Log, first_original};
 use crate::settings::span;
 
 /// Kafka is asked no more often.
@@ -83,10 +84,27 @@ impl Kept {
             };
             // What is committed and not here yet is still to come.
             let offset = offset.min(*end);
-            self.store.forget_before(partition, offset).await;
-            log.commit(partition, COMMIT_GROUP, offset).await?;
             self.cluster.released.store(offset, Relaxed);
+            let kept = self.log.committed(partition)?;
+            if offset <= kept {
+                continue;
+            }
+            let came = self.came(partition, offset).await;
+            let first = first_original(kafka, partition, offset, came, self.stay).await?;
+            if first > kept {
+                self.store.forget_before(partition, first).await;
+                log.commit(partition, COMMIT_GROUP, first).await?;
+            }
         }
         Ok(())
+    }
+
+    /// When a record was received, in Unix time. Of one that is still to come, or does not say: now.
+    async fn came(&self, partition: u32, offset: u64) -> Duration {
+        let entry = self.log.handle.read_one(partition, offset).await.ok();
+        let header = entry.and_then(|entry| record::decode_header(&entry.payload).ok());
+        Duration::from_nanos(
+            header.map_or_else(unix_nanos, |(header, ..)| header.received_unix_nano),
+        )
     }
 }
