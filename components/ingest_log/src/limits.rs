@@ -15,8 +15,9 @@ pub const PACE: Duration = MAX_COMMIT_DELAY;
 /// A group of this size is worth a sync of its own.
 pub const PACED_BYTES: u64 = 128 << 10;
 
-/// Groups that are written at once after waiting has not helped, before it is tried again.
-pub const UNPACED_GROUPS_MOST: u32 = 1024;
+/// How often that pace is tried, and for how many ticks: clients that wait for each answer lose this share of their time.
+pub const PACE_TRIAL_EVERY: Duration = Duration::from_secs(2);
+pub const PACE_TRIAL_TICKS: u32 = 12;
 
 /// Records waiting for the disk in one partition, whatever their size.
 pub const MAX_PENDING_RECORDS: usize = 65_536;

@@ -1,71 +1,58 @@
 //! Small records that come often share syncs, which take more CPU than such a record: their groups are written at ticks of the clock.
 //!
 //! That is free where clients send at a rate of their own. Clients that each wait for an answer before they send again would be slowed down
-//! instead. They are known by the silence before a tick, and then ticks are waited for less and less often.
+//! instead. These are all waiting long before the tick comes. So ticks are tried now and then, and kept while records come just before them.
 
 use std::time::Duration;
 
 use vivace_shards::time::Instant;
 
-use crate::limits::{PACE, PACED_BYTES, UNPACED_GROUPS_MOST};
+use crate::limits::{PACE, PACE_TRIAL_EVERY, PACE_TRIAL_TICKS, PACED_BYTES};
 
-/// Records have stopped coming when none has for so many of their usual gaps. Of random gaps one in twenty is longer.
-const SILENT_GAPS: u32 = 3;
-/// Fewer records don't tell what their usual gap is.
-const RECORDS_LEAST: u32 = 4;
+/// A record that comes so shortly before a tick shows that clients go on sending.
+const JUST_BEFORE: Duration = Duration::from_millis(1);
+/// Ticks that such a record earns: the pace stays where a quarter of the ticks have one.
+const EARNED: u32 = 3;
 
-/// What waits for the disk.
-#[derive(Clone, Copy)]
-pub(super) struct Waiting {
-    pub records: u32,
-    pub bytes: u64,
-    /// When the first and the last record came.
-    pub first: Instant,
-    pub last: Instant,
-}
-
-/// Decides when the groups of one partition are written.
+/// Decides when the groups of one partition are written. All partitions have the same ticks and trials, as a request waits for several.
 #[derive(Default)]
 pub(super) struct Pace {
     written: Option<Instant>,
-    /// That was at a tick, so the wait for the next one is a whole one. Only these tell something.
-    was_paced: bool,
-    /// Groups that are still written at once, and how many these were after the last wait in vain.
-    unpaced: u32,
-    patience: u32,
+    /// Those that are still waited for.
+    ticks: u32,
 }
 
 impl Pace {
-    /// The tick to wait for; None: the group is written at once. All partitions have the same ticks, as a request waits for several.
-    pub fn tick(&mut self, now: Instant, waiting: Waiting) -> Option<Instant> {
-        let is_often = self.written.is_some_and(|written| now - written < PACE);
-        self.written = Some(now);
-        if !is_often || waiting.bytes >= PACED_BYTES || self.unpaced > 0 {
-            self.unpaced = self.unpaced.saturating_sub(1);
-            self.was_paced = false;
-            return None;
-        }
-        // Exact: a tick is some milliseconds.
-        let since_tick = now.as_nanos() % PACE.as_nanos() as u64;
-        Some(now + (PACE - Duration::from_nanos(since_tick)))
+    /// The tick that records of so many bytes wait for; None: they are written at once.
+    pub fn tick(&mut self, now: Instant, bytes: u64) -> Option<Instant> {
+        let written = self.move_to(now)?;
+        (self.ticks > 0 && now - written < PACE && bytes < PACED_BYTES).then(|| next(now, PACE))
     }
 
-    /// The tick has come.
-    pub fn waited(&mut self, now: Instant, waiting: Waiting) {
-        self.written = Some(now);
-        if !std::mem::replace(&mut self.was_paced, true) {
-            return;
-        }
-        let gap = || (waiting.last - waiting.first) / (waiting.records - 1);
-        let keep_coming =
-            waiting.records >= RECORDS_LEAST && now - waiting.last <= gap() * SILENT_GAPS;
-        if keep_coming && waiting.bytes < PACED_BYTES {
-            self.patience = self.patience * 3 / 4;
-        } else {
-            self.patience = (self.patience * 4 + 1).min(UNPACED_GROUPS_MOST);
-            self.unpaced = self.patience;
-        }
+    /// The tick has come. So many bytes wait, of which the `last` came then.
+    pub fn waited(&mut self, now: Instant, bytes: u64, last: Instant) {
+        self.ticks = match now - last <= JUST_BEFORE && bytes < PACED_BYTES {
+            true => (self.ticks + EARNED).min(PACE_TRIAL_TICKS),
+            false => self.ticks.saturating_sub(1),
+        };
+        self.move_to(now);
     }
+
+    /// Begins a trial if it is time. Gives back when the last group was written.
+    fn move_to(&mut self, now: Instant) -> Option<Instant> {
+        let written = self.written.replace(now)?;
+        if next(written, PACE_TRIAL_EVERY) <= now {
+            self.ticks = PACE_TRIAL_TICKS;
+        }
+        Some(written)
+    }
+}
+
+/// The next multiple of a period.
+fn next(after: Instant, period: Duration) -> Instant {
+    // Exact: periods are seconds at most.
+    let since = after.as_nanos() % period.as_nanos() as u64;
+    after + (period - Duration::from_nanos(since))
 }
 
 #[cfg(test)]
@@ -89,20 +76,13 @@ mod tests {
         let (end, mut pace, mut records, mut syncs) = (now + RUN, Pace::default(), 0, 0);
         while let Some(&(first, _)) = coming.first().filter(|_| now < end) {
             now = now.max(first);
-            let waiting = |now| {
-                let come = coming.range(..=(now, u32::MAX));
-                let records = come.clone().count() as u32;
-                Waiting {
-                    records,
-                    bytes: u64::from(records) * bytes,
-                    first,
-                    last: come.last().map_or(first, |(at, _)| *at),
-                }
-            };
+            let come = |now| coming.range(..=(now, u32::MAX));
+            let waiting = |now| come(now).count() as u64 * bytes;
             if let Some(tick) = pace.tick(now, waiting(now)).filter(|_| is_paced) {
                 assert!(tick - now <= PACE);
                 now = tick;
-                pace.waited(now, waiting(now));
+                let last = come(now).last().map_or(first, |(at, _)| *at);
+                pace.waited(now, waiting(now), last);
             }
             let group: Vec<_> = coming.extract_if(..=(now, u32::MAX), |_| true).collect();
             (now, records, syncs) = (now + SYNC, records + group.len() as u32, syncs + 1);
@@ -122,8 +102,11 @@ mod tests {
 
     #[test]
     fn small_records_at_a_high_rate_share_syncs() {
-        let syncs = |is_paced| run(is_paced, 2000, at_rate(2000), |_| None).1;
-        assert!(syncs(true) * 4 < syncs(false), "{}", syncs(true));
+        for (rate, percent) in [(500, 70), (2000, 30)] {
+            let syncs = |is_paced| run(is_paced, 2000, at_rate(rate), |_| None).1;
+            let (paced, free) = (syncs(true), syncs(false));
+            assert!(paced * 100 < free * percent, "{rate}: {paced} of {free}");
+        }
     }
 
     #[test]

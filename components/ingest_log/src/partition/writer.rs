@@ -14,7 +14,7 @@ use vivace_shards::{Class, breathe_short, lull};
 
 use super::Partition;
 use super::append::Pending;
-use super::pace::{Pace, Waiting};
+use super::pace::Pace;
 use crate::Position;
 use crate::dir;
 use crate::error::Error;
@@ -65,25 +65,15 @@ impl Partition {
 
     /// Waits for records that will want the same sync: those of requests that are being read, or that come until the next tick.
     async fn gather(&self, pace: &mut Pace) {
-        let waiting = self.waiting();
-        let Some(tick) = waiting.and_then(|waiting| pace.tick(Instant::now(), waiting)) else {
+        let bytes = self.state.borrow().queue_bytes;
+        let Some(tick) = pace.tick(Instant::now(), bytes) else {
             return lull(Class::Ingest, MAX_LULL).await;
         };
         sleep_until(tick).await;
-        if let Some(waiting) = self.waiting() {
-            pace.waited(Instant::now(), waiting);
-        }
-    }
-
-    fn waiting(&self) -> Option<Waiting> {
         let state = self.state.borrow();
-        Some(Waiting {
-            // At most `MAX_PENDING_RECORDS`.
-            records: state.queue.len() as u32,
-            bytes: state.queue_bytes,
-            first: state.queue.front()?.since,
-            last: state.queue.back()?.since,
-        })
+        if let Some(last) = state.queue.back() {
+            pace.waited(Instant::now(), state.queue_bytes, last.since);
+        }
     }
 
     async fn write_group(&self) {
