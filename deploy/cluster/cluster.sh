@@ -26,7 +26,7 @@ querier-0 querier - 3207
 querier-1 querier - 3208
 distributor-0 distributor - 3209
 metrics-generator-0 metrics-generator - 3212
-backend-scheduler-0 backend-scheduler - 3210
+backend-scheduler backend-scheduler - 3210
 backend-worker-0 backend-worker - 3211
 END
 }
