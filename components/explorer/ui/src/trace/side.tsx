@@ -41,6 +41,10 @@ function Value({ text }: { text: string }): VNode {
   )
 }
 
+/** Stack traces, statements and long keys can't be read in half of the panel. */
+const isWide = ({ key, value }: Attribute): boolean =>
+  key.length > 22 || value.length > 48 || value.includes('\n')
+
 function Attributes(props: { title: string; list: Attribute[]; scope?: 'span' | 'resource' }): VNode | null {
   const { title, list, scope } = props
   if (list.length === 0) return null
@@ -51,7 +55,7 @@ function Attributes(props: { title: string; list: Attribute[]; scope?: 'span' | 
         {list.map((item) => {
           const type = TYPES[item.type]
           return (
-            <div key={item.key}>
+            <div key={item.key} class={isWide(item) ? 'wide' : undefined}>
               <dt>{item.key}</dt>
               <dd>
                 <Value text={item.value} />
