@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what a fresh machine lacks, then runs every test. Fails on the first thing that is wrong.
+# Installs what a fresh machine lacks, then runs every test. Ends at the first step that fails.
 #   ./test.sh            everything
 #   ./test.sh quick      formatting, lints and Rust tests only (no packages of Python and Node, no release build)
 #   ./test.sh soak       for hours: ten thousand simulated worlds of crashes, random queries against the oracles, a large cluster in trouble
@@ -20,6 +20,9 @@ step() {
   name="$1" budget="${2:-0}" began=$SECONDS
   printf '\n== %s (%ss; %s min)\n' "$name" "$SECONDS" "$budget"
 }
+# What runs beside a step that fails ends with it.
+end_tree() { for child in $(pgrep -P "$1"); do end_tree "$child"; done; kill "$1" 2>/dev/null || true; }
+trap 'for job in $(jobs -p); do end_tree "$job"; done' EXIT
 need() { command -v "$1" >/dev/null 2>&1; }
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
@@ -35,6 +38,7 @@ need make || missing+=(make)
 need perl || missing+=(perl)
 need python3 || missing+=(python3 python3-venv)
 need curl || missing+=(curl)
+need pgrep || missing+=(procps)
 need npm || missing+=(nodejs npm)
 if [ "$mode" != quick ]; then
   need valgrind || missing+=(valgrind)
@@ -80,7 +84,7 @@ if [ "$mode" = soak ]; then
 fi
 
 if [ "$mode" != quick ]; then
-  # Fetched while the lints run: this is mostly waiting.
+  # Fetched while the tests are built.
   mkdir -p "${CARGO_TARGET_DIR:-target}"
   target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
   (
@@ -102,37 +106,45 @@ fi
 step "format" 1
 cargo fmt --all -- --check
 
-step "lints" 12
-cargo clippy --workspace --all-targets -q -- -D warnings
-
-if [ "$mode" != quick ]; then
-  step "clients and servers" 5
-  wait "$installing" || { cat "$target/install.log" >&2; exit 1; }
-fi
-
-step "tests" 30
 if cargo nextest --version >/dev/null 2>&1; then
-  cargo nextest run --workspace --features vivace/glommio --no-fail-fast
+  tests=(cargo nextest run --workspace --features vivace/glommio)
 else
-  cargo test --workspace --features vivace/glommio --tests --no-fail-fast
+  tests=(cargo test --workspace --features vivace/glommio --tests)
 fi
+lints() { cargo clippy --workspace --all-targets -q -- -D warnings; }
 
-if [ "$mode" != quick ]; then
-  step "page" 4
-  ./components/explorer/ui/test.sh quick
-  if [ "$SECONDS" -lt 3000 ]; then
-    VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
-  else
-    echo "skipped in a browser: there is no time left; ./components/explorer/ui/test.sh does it"
-  fi
+step "build" 22
+"${tests[@]}" --no-run
 
-  step "instruction counts" 6
-  # Whoever waits for the tests waits an hour at most.
-  if [ "$SECONDS" -lt 3060 ]; then
+if [ "$mode" = quick ]; then
+  step "lints" 6
+  lints
+  step "tests" 18
+  "${tests[@]}" --no-fail-fast
+else
+  step "clients and servers" 1
+  wait "$installing" || { cat "$target/install.log" >&2; exit 1; }
+
+  # Many tests wait for servers. These checks don't depend on time, and get the CPU that is left. Lints come last: they lock the folder of the tests.
+  (
+    renice -n 19 -p "$BASHPID" >/dev/null
+    ./components/explorer/ui/test.sh quick
     ./bench/guard/run.sh
-  else
-    echo "skipped: there is no time left; ./bench/guard/run.sh counts them"
-  fi
+    lints
+  ) >"$target/checks.log" 2>&1 &
+  checking=$!
+
+  step "tests" 16
+  "${tests[@]}" --no-fail-fast
+
+  step "page in a browser" 2
+  VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
+
+  step "instruction counts, lints" 3
+  outcome=0
+  wait "$checking" || outcome=$?
+  cat "$target/checks.log"
+  [ "$outcome" = 0 ] || exit "$outcome"
 fi
 
 step "done"
