@@ -21,8 +21,8 @@ pub struct Config {
     pub max_group_bytes: u64,
     /// What may wait for the disk in one partition, before appends are refused as `Busy`.
     pub max_pending_bytes: u64,
-    /// Deliberate wait for more records before a group is written, at most 5 ms. With zero, whatever
-    /// arrives during one sync shares the next, and only small records that come often wait.
+    /// Deliberate wait for more records before a group is written, at most 5 ms. Zero is right for
+    /// most disks: whatever arrives during one sync shares the next.
     pub commit_delay: Duration,
     /// Space that a new segment has to leave free.
     pub min_free_bytes: u64,

@@ -9,16 +9,6 @@ pub const MAX_COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// Longest wait for requests that the shard is reading, before a group is written: they will want a sync too.
 pub const MAX_LULL: Duration = Duration::from_millis(2);
 
-/// Between two syncs of small records that come more often than that.
-pub const PACE: Duration = MAX_COMMIT_DELAY;
-
-/// A group of this size is worth a sync of its own.
-pub const PACED_BYTES: u64 = 128 << 10;
-
-/// How often that pace is tried, and for how many ticks: clients that wait for each answer lose this share of their time.
-pub const PACE_TRIAL_EVERY: Duration = Duration::from_secs(2);
-pub const PACE_TRIAL_TICKS: u32 = 12;
-
 /// Records waiting for the disk in one partition, whatever their size.
 pub const MAX_PENDING_RECORDS: usize = 65_536;
 

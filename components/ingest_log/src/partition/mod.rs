@@ -3,7 +3,6 @@
 mod append;
 mod commit;
 mod erase;
-mod pace;
 mod recover;
 mod recycle;
 mod retention;

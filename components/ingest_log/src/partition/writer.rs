@@ -9,12 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use vivace_shards::time::{Instant, sleep, sleep_until, unix_nanos};
+use vivace_shards::time::{Instant, sleep, unix_nanos};
 use vivace_shards::{Class, breathe_short, lull};
 
 use super::Partition;
 use super::append::Pending;
-use super::pace::Pace;
 use crate::Position;
 use crate::dir;
 use crate::error::Error;
@@ -36,7 +35,6 @@ struct Group {
 impl Partition {
     /// Runs until the partition is closed and its queue empty.
     pub(crate) async fn write_on(self: Rc<Self>) {
-        let mut pace = Pace::default();
         loop {
             let (waiting, closed) = {
                 let state = self.state.borrow();
@@ -52,27 +50,15 @@ impl Partition {
                 }
                 (0, false) => self.work.wait().await,
                 (_, closed) => {
+                    // Requests that are being read now will want the same sync. A configured delay gathers them as well.
                     match self.config.commit_delay {
                         _ if closed => {}
-                        Duration::ZERO => self.gather(&mut pace).await,
+                        Duration::ZERO => lull(Class::Ingest, MAX_LULL).await,
                         delay => sleep(delay).await,
                     }
                     self.write_group().await;
                 }
             }
-        }
-    }
-
-    /// Waits for records that will want the same sync: those of requests that are being read, or that come until the next tick.
-    async fn gather(&self, pace: &mut Pace) {
-        let bytes = self.state.borrow().queue_bytes;
-        let Some(tick) = pace.tick(Instant::now(), bytes) else {
-            return lull(Class::Ingest, MAX_LULL).await;
-        };
-        sleep_until(tick).await;
-        let state = self.state.borrow();
-        if let Some(last) = state.queue.back() {
-            pace.waited(Instant::now(), state.queue_bytes, last.since);
         }
     }
 
