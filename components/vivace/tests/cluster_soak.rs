@@ -175,8 +175,8 @@ fn add_others(cluster: &mut Cluster, prometheus: &Prometheus) -> Result {
 fn lead_to(cluster: &mut Cluster, name: &str) -> Result<Proxy> {
     let way = Proxy::to(cluster.ports(name)?[1])?;
     cluster.stop(name)?;
-    let (id, port) = (format!("instance_id: {name}"), way.port);
-    cluster.change_config(name, &id, &format!("instance_port: {port}, {id}"))?;
+    let advertised = format!("instance_port: {}, instance_zone:", way.port);
+    cluster.change_config(name, "instance_zone:", &advertised)?;
     cluster.start_again(name)?;
     Ok(way)
 }
