@@ -113,7 +113,7 @@ else
 fi
 lints() { cargo clippy --workspace --all-targets -q -- -D warnings; }
 
-step "build" 22
+step "build" 20
 "${tests[@]}" --no-run
 
 if [ "$mode" = quick ]; then
