@@ -73,7 +73,7 @@ if [ "$mode" = soak ]; then
   export VIVACE_TEST_KAFKA="$PWD/target/kafka"
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
   cargo test -p vivace-kafka -p vivace-ring --tests -- --ignored --nocapture
-  step "a cluster in trouble" 20
+  step "a cluster in trouble" 35
   export VIVACE_TEST_CACHES="$PWD/target/caches" VIVACE_TEST_PROMETHEUS="$PWD/target/prometheus"
   ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
   ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"

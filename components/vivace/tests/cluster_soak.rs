@@ -1,7 +1,7 @@
 //! A larger cluster under load, with one trouble after the other: what was acknowledged is found at once, whole and once, or the answer says
 //! that it can't be told. Prints how long each trouble was felt.
 //!
-//! Takes some minutes: `./test.sh soak` runs it.
+//! Takes 25 minutes: `./test.sh soak` runs it.
 
 #[path = "common/cluster.rs"]
 mod cluster;
@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use cluster::{Cluster, Size};
-use common::{Options, Result, Server, eventually, free_ports, list, with_params};
+use common::{Options, Result, Server, free_ports, list, with_params};
 use load::{Load, SHAPE, check, unix_nanos};
 use memcached::Memcached;
 use prometheus::Prometheus;
@@ -310,7 +310,7 @@ fn troubles(names: &[String], way: &Rc<Proxy>, caches: &Rc<Caches>) -> Vec<Troub
 }
 
 #[test]
-#[ignore = "takes some minutes: ./test.sh soak"]
+#[ignore = "takes 25 minutes: ./test.sh soak"]
 fn one_trouble_after_the_other() -> Result {
     let caches = Rc::new(Caches {
         ports: free_ports(3)?,
@@ -391,8 +391,5 @@ fn one_trouble_after_the_other() -> Result {
     );
     check(&cluster.face, &ledger)?;
     cluster.wait_for_blocks()?;
-    eventually(Duration::from_secs(60), || {
-        Ok(check(&cluster.face, &ledger).is_ok())
-    })?;
     check(&cluster.face, &ledger)
 }
