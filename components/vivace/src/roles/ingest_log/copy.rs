@@ -127,7 +127,7 @@ async fn came(cluster: &Cluster, partition: u32, offset: u64) -> Result<Duration
     Ok(Duration::from_millis(millis.try_into().unwrap_or(0)))
 }
 
-/// Removes copies of other topics, and of earlier processes that can't be used.
+/// Removes copies of other topics, and of earlier processes that can't be used. That blocks, so it is done beside the shards.
 async fn clear(root: PathBuf, current: String) -> Result<(), BoxError> {
     let cleared = side::blocking(move || {
         let entries = match std::fs::read_dir(&root) {
@@ -147,6 +147,7 @@ async fn clear(root: PathBuf, current: String) -> Result<(), BoxError> {
     Ok(cleared.await??)
 }
 
+/// Blocks: not for a shard's thread.
 fn remove(path: &Path) -> std::io::Result<()> {
     tracing::info!(msg = "an earlier copy of the ingest log is removed", path = %path.display());
     std::fs::remove_dir_all(path)
