@@ -16,16 +16,18 @@ pub mod hash;
 mod ids;
 pub mod limits;
 mod partitions;
+mod size;
 mod value;
 mod verify;
 mod view;
 
 pub use batch::SpanBatch;
 pub use builder::{
-    BatchFull, EventRow, LinkRow, ListMark, Owner, SpanBatchBuilder, SpanRow, TooDeep,
+    BatchFull, EventRow, LinkRow, ListMark, Owner, RowCopier, SpanBatchBuilder, SpanRow, TooDeep,
 };
 pub use ids::{IdError, SpanId, TraceId};
 pub use partitions::Partitions;
+pub use size::Sizes;
 pub use value::{ResourceId, ScopeId, StringId, Value, ValueType};
 pub use verify::VerifyError;
 pub use view::{

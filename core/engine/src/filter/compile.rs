@@ -82,11 +82,22 @@ impl Needs {
 #[derive(Default)]
 pub struct Compiler {
     dedicated: Dedicated,
+    values_as_text: bool,
 }
 
 impl Compiler {
     pub fn new(dedicated: Dedicated) -> Self {
-        Self { dedicated }
+        Self {
+            dedicated,
+            values_as_text: false,
+        }
+    }
+
+    /// Makes `field =~ "…"` match numbers and booleans by their text, as OTTL's `IsMatch` does.
+    #[must_use]
+    pub fn with_values_as_text(mut self) -> Self {
+        self.values_as_text = true;
+        self
     }
 
     pub(crate) fn dedicated(&self) -> &Dedicated {
@@ -141,6 +152,9 @@ impl Compiler {
                 ..
             } => self.chain(expr, *op)?,
             _ => match against_literal(expr)? {
+                Some((field, test)) if self.values_as_text => {
+                    Node::Compare(field.clone(), test.on_values_as_text())
+                }
                 Some((field, test)) => Node::Compare(field.clone(), test),
                 None => Node::General(General::new(expr, self)?),
             },

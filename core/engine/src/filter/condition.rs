@@ -1,6 +1,7 @@
 //! A field compared with a literal, on whole columns.
 
 use std::collections::HashSet;
+use std::io::Write;
 use std::sync::Arc;
 
 use vivace_columns::{Bitmap, CellKind, Cells, Kinds, Strings};
@@ -30,6 +31,8 @@ pub enum Literal {
     Status(Status),
     Kind(Kind),
     Regex(Arc<Matcher>),
+    /// Also matches numbers and booleans, by their text.
+    RegexOnText(Arc<Matcher>),
 }
 
 impl Literal {
@@ -115,6 +118,15 @@ impl<'t> Texts<'t> {
 }
 
 impl Test {
+    /// The same test, but a regular expression sees numbers and booleans as text.
+    pub fn on_values_as_text(self) -> Self {
+        let literal = match (self.op, self.literal) {
+            (Compare::Regex, Literal::Regex(matcher)) => Literal::RegexOnText(matcher),
+            (_, other) => other,
+        };
+        Self { literal, ..self }
+    }
+
     /// Whether `nestedSetParent` passes for roots (-1) only.
     pub fn is_root(&self) -> bool {
         matches!(self.literal, Literal::Numbers(numbers) if numbers.end_below_0())
@@ -130,6 +142,7 @@ impl Test {
             }
             (Literal::Regex(matcher), Compare::Regex) => matcher.is_match(text),
             (Literal::Regex(matcher), Compare::NotRegex) => !matcher.is_match(text),
+            (Literal::RegexOnText(matcher), _) => matcher.is_match(text),
             _ => false,
         }
     }
@@ -152,6 +165,7 @@ impl Test {
             (Val::Kind(value), Literal::Kind(literal)) if is_equality => {
                 holds(self.op, Some(value.cmp(literal)))
             }
+            (_, Literal::RegexOnText(matcher)) => matches_as_text(matcher, value),
             _ => false,
         }
     }
@@ -163,6 +177,7 @@ impl Test {
             Literal::Text(_) | Literal::Texts(_) | Literal::Regex(_) => {
                 matches!(value, Val::Text(_) | Val::SpanId(_))
             }
+            Literal::RegexOnText(_) => true,
             Literal::Bool(_) => matches!(value, Val::Bool(_)),
             Literal::Status(_) => matches!(value, Val::Status(_)),
             Literal::Kind(_) => matches!(value, Val::Kind(_)),
@@ -245,6 +260,23 @@ impl Test {
             }
         }
     }
+}
+
+/// Matches the text of a number or a boolean. Doubles have no exponent.
+#[cold]
+fn matches_as_text(matcher: &Matcher, value: Val<'_>) -> bool {
+    /// The longest text of a double: a sign, `0.` and 324 digits.
+    const ROOM: usize = 327;
+    let mut buffer = [0; ROOM];
+    let mut rest = &mut buffer[..];
+    let written = match value {
+        Val::Int(value) => write!(rest, "{value}"),
+        Val::Float(value) => write!(rest, "{value}"),
+        Val::Bool(value) => write!(rest, "{value}"),
+        _ => return false,
+    };
+    let len = ROOM - rest.len();
+    written.is_ok() && matcher.is_match(&buffer[..len])
 }
 
 /// Owners with a value.

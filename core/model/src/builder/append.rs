@@ -33,7 +33,47 @@ impl Remap {
     }
 }
 
+/// Copies single rows of one batch, and changes them on the way.
+pub struct RowCopier<'b, 'v> {
+    builder: &'b mut SpanBatchBuilder,
+    view: &'v View<'v>,
+}
+
+impl RowCopier<'_, '_> {
+    /// A string of the batch under construction.
+    pub fn intern(&mut self, text: &str) -> StringId {
+        self.builder.intern(text)
+    }
+
+    /// Copies a row with another trace state, and with an attribute before its own. Stop at the first error.
+    pub fn append(
+        &mut self,
+        row: usize,
+        trace_state: StringId,
+        attribute: Option<(StringId, Value)>,
+    ) -> Result<(), BatchFull> {
+        if let Some((key, value)) = attribute {
+            self.builder.attribute(Owner::Span, key, value);
+        }
+        self.builder.append_span(self.view, &self.view.span(row))?;
+        if let Some(state) = self.builder.rows.spans.trace_state.last_mut() {
+            *state = trace_state.0;
+        }
+        Ok(())
+    }
+}
+
 impl SpanBatchBuilder {
+    /// Begins to copy rows of another batch that are changed on the way.
+    pub fn copy_from<'b, 'v>(&'b mut self, view: &'v View<'v>) -> RowCopier<'b, 'v> {
+        self.abort();
+        self.remap.reset(view);
+        RowCopier {
+            builder: self,
+            view,
+        }
+    }
+
     /// Copies rows of another batch, all or (when the batch would get too large) the first ones.
     pub fn append_rows(&mut self, view: &View<'_>, rows: Range<usize>) -> Result<(), BatchFull> {
         self.append_row_ranges(view, [rows])

@@ -8,6 +8,7 @@ mod write;
 
 use hashbrown::HashTable;
 
+pub use self::append::RowCopier;
 use self::columns::{Element, Elements, Resources, Rows, Runs, Scopes};
 use self::strings::Strings;
 use crate::batch::SpanBatch;
