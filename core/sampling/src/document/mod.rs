@@ -1,0 +1,46 @@
+//! Reads documents. One pass checks a set and makes its `Program`, so whatever passes the checks can run.
+
+mod body;
+mod leaves;
+mod policy;
+mod reader;
+mod set;
+mod whole;
+
+use serde_json::Value;
+
+use self::body::Builder;
+use self::reader::Reader;
+pub(crate) use self::reader::{go_duration, quoted, suggestion};
+use crate::policy::Policy;
+use crate::problem::Problem;
+use crate::program::Program;
+use crate::set::{Checked, PolicySet};
+
+pub(crate) fn read_set(value: &Value) -> Result<Checked, Vec<Problem>> {
+    read(value).map(|(checked, _)| checked)
+}
+
+pub(crate) fn program(set: &PolicySet) -> Result<Program, Vec<Problem>> {
+    read(&set.to_value()).map(|(_, program)| program)
+}
+
+pub(crate) fn read_policy(value: &Value) -> Result<Policy, Vec<Problem>> {
+    let reader = Reader::default();
+    let read = policy::read(&reader.root(value));
+    if let Some(read) = &read {
+        Builder::default().policy(read, None);
+    }
+    let policy = read.map(|read| read.policy).unwrap_or_default();
+    reader.finish().map(|_| policy)
+}
+
+fn read(value: &Value) -> Result<(Checked, Program), Vec<Problem>> {
+    let reader = Reader::default();
+    let root = reader.root(value);
+    let (mut set, policies) = set::read(&root);
+    let program = whole::check(&root, &set, &policies);
+    set.policies = policies.into_iter().map(|read| read.policy).collect();
+    let warnings = reader.finish()?;
+    Ok((Checked { set, warnings }, program))
+}
