@@ -6,6 +6,8 @@ pub const MAX_TEXT_BYTES: usize = 64 * 1024 * 1024;
 pub const MAX_NODES: usize = 4_000_000;
 /// Most YAML nodes that anchors and aliases copy. Bounds what nested aliases can blow up to.
 pub const MAX_ALIASED_NODES: usize = 200_000;
+/// A copied scalar counts as one more node for so many bytes.
+pub const SCALAR_BYTES_PER_NODE: usize = 128;
 /// Deepest nesting of one file, aliases expanded. Bounds the recursion of every reader of the tree.
 pub const MAX_DEPTH: usize = 64;
 /// Most problems that are reported for one file; more are cut off with a note.

@@ -5,7 +5,7 @@ use super::ingest::{Kafka, SaslMechanism};
 use super::receivers::Receivers;
 use super::ring::Ring;
 use crate::block::block;
-use crate::effect::{unsupported, unused, why};
+use crate::effect::{own, unsupported, unused, why};
 use crate::types::{Duration, mins, secs};
 
 block! {
@@ -78,6 +78,10 @@ block! {
         max_attribute_bytes: u64 = 2048;
         /// Minimum latency of ingest requests, for testing clients.
         artificial_delay: Option<Duration>;
+        /// Trust requests that say they come from a sampler, which exempts their spans from metrics generation and from the
+        /// limits of traces. Enable it only if clients cannot reach the distributors.
+        #[effect(own())]
+        trust_sampler_header: bool;
     }
 }
 

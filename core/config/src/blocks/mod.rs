@@ -1,5 +1,6 @@
 //! The blocks of the configuration, one file each. A key is declared once: name, type, default, description, effect.
 
+pub mod adaptive_traces;
 pub mod backend_work;
 pub mod block_builder;
 pub mod cache;

@@ -1,5 +1,6 @@
 //! The whole configuration.
 
+use super::adaptive_traces::AdaptiveTraces;
 use super::backend_work::{BackendScheduler, BackendWorker};
 use super::block_builder::BlockBuilder;
 use super::cache::Caches;
@@ -21,10 +22,11 @@ use crate::effect::{own, unsupported, unused, why};
 use crate::types::Duration;
 
 block! {
-    /// The whole configuration, in Tempo's order; Vivace's own blocks (`shards`, `runtime`, `ingest_log`, `explorer`) at the end.
+    /// The whole configuration, in Tempo's order; Vivace's own blocks (`shards`, `runtime`, `ingest_log`, `explorer`, `adaptive_traces`) at the end.
     pub struct Config {
         /// Component to run: `all` (monolithic mode), `distributor`, `live-store`, `block-builder`, `metrics-generator`,
-        /// `metrics-generator-no-local-blocks`, `querier`, `query-frontend`, `backend-scheduler` or `backend-worker`.
+        /// `metrics-generator-no-local-blocks`, `querier`, `query-frontend`, `backend-scheduler`, `backend-worker`,
+        /// `sampler-gateway` or `sampler`.
         target: String = "all".into();
         /// Deprecated alias of `multitenancy_enabled`.
         auth_enabled: bool;
@@ -79,6 +81,7 @@ block! {
         ingest_log: IngestLog;
         #[effect(own())]
         explorer: Explorer;
+        adaptive_traces: AdaptiveTraces;
     }
 }
 
@@ -98,6 +101,16 @@ impl Config {
             )
         } else {
             own.clone()
+        }
+    }
+
+    /// Folder of the adaptive log and the decision log: its own key, or one beside the ingest log.
+    pub fn adaptive_traces_path(&self) -> String {
+        let wal = self.storage.trace.wal.path.trim_end_matches('/');
+        match (&*self.adaptive_traces.path, &*self.ingest_log.embedded.path) {
+            ("", "") => format!("{wal}/adaptive-traces"),
+            ("", log) => format!("{}-adaptive-traces", log.trim_end_matches('/')),
+            (own, _) => own.to_owned(),
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::adaptive_traces::SamplingSet;
 use super::generator::{DimensionMapping, FilterPolicy};
 use super::storage::DedicatedColumn;
 use crate::block::{block, choice};
@@ -288,5 +289,7 @@ block! {
         storage: StorageLimits;
         #[effect(unsupported(why::NO_COSTS))]
         cost_attribution: CostLimits;
+        #[effect(own())]
+        adaptive_traces: SamplingSet;
     }
 }

@@ -12,7 +12,7 @@ use crate::error::Problem;
 use crate::types::Duration;
 use crate::yaml::Mark;
 
-/// The targets of Tempo 3.
+/// The targets of Tempo 3, and those of sampling.
 pub const TARGETS: &[&str] = &[
     "all",
     "distributor",
@@ -24,6 +24,8 @@ pub const TARGETS: &[&str] = &[
     "query-frontend",
     "backend-scheduler",
     "backend-worker",
+    "sampler-gateway",
+    "sampler",
 ];
 
 /// Those that work without a Kafka topic.
@@ -79,6 +81,7 @@ pub fn fatal(config: &Config) -> Vec<Problem> {
     super::receivers::receivers(config, &mut found);
     super::ports::clashes(config, &mut found);
     ingest_log(config, &mut found);
+    super::adaptive_traces::adaptive_traces(config, &mut found);
     let mut problems = found.0;
     let defaults = &config.overrides.defaults;
     problems.extend(super::retention_policies("overrides.defaults", defaults));
@@ -109,7 +112,10 @@ pub fn target(config: &Config) -> Vec<Problem> {
 /// What a part of a cluster needs beside its own settings.
 fn cluster(config: &Config, found: &mut Found) {
     let target = config.target.as_str();
-    if TARGETS.contains(&target) && !WITHOUT_KAFKA.contains(&target) {
+    // These have topics of their own, and do not write to the ingest log then.
+    let forwards = matches!(target, "sampler-gateway" | "sampler")
+        && !config.adaptive_traces.forward.endpoint.is_empty();
+    if TARGETS.contains(&target) && !WITHOUT_KAFKA.contains(&target) && !forwards {
         found.add_if(
             config.ingest.kafka.topic.is_empty(),
             "ingest.kafka.topic",
@@ -121,7 +127,7 @@ fn cluster(config: &Config, found: &mut Found) {
     }
     let ring = &config.distributor.ring;
     let strategy = config.overrides.defaults.ingestion.rate_strategy;
-    if config.target == "distributor" && strategy == RateStrategy::Global {
+    if matches!(target, "distributor" | "sampler-gateway") && strategy == RateStrategy::Global {
         for (name, time) in [
             ("heartbeat_period", ring.heartbeat_period),
             ("heartbeat_timeout", ring.heartbeat_timeout),
@@ -227,12 +233,16 @@ pub(super) fn is_path(text: &str) -> bool {
     text.starts_with('/') && !text.contains(['{', '}'])
 }
 
+pub(super) fn is_header_name(name: &str) -> bool {
+    let token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    name.bytes().all(token)
+}
+
 /// Checks a list with commas.
 fn header_names(path: &str, list: &str, found: &mut Found) {
-    let token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     for name in list.split(',').map(str::trim) {
         found.add_if(
-            !name.bytes().all(token),
+            !is_header_name(name),
             path,
             format!("{name:?} is not a valid header name"),
         );

@@ -1,5 +1,6 @@
 //! What no single key can tell: contradictions (fatal) and doubtful settings (warnings), configuration.md §1.
 
+mod adaptive_traces;
 mod fatal;
 mod ports;
 mod receivers;

@@ -247,6 +247,9 @@ const NAMED: &[(&str, &str)] = &[
         "live-store.partition-ring.delete-inactive-partition-after",
         "live_store.partition_ring.delete_inactive_partition_after",
     ),
+    ("adaptive-traces.instance-id", "adaptive_traces.instance_id"),
+    ("adaptive-traces.replicas", "adaptive_traces.replicas"),
+    ("adaptive-traces.path", "adaptive_traces.path"),
     ("block-builder.instance-id", "block_builder.instance_id"),
     (
         "block-builder.assigned-partitions",

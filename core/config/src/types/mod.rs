@@ -3,6 +3,7 @@
 mod any;
 mod credentials;
 mod csv;
+mod document;
 mod duration;
 mod prom_duration;
 mod secret;
@@ -12,6 +13,8 @@ pub use any::{Any, Enabled};
 pub use credentials::mask_url;
 pub(crate) use credentials::printed;
 pub use csv::Csv;
+pub(crate) use document::to_json;
+pub use document::{Document, Explicit, mark_of};
 pub use duration::{Duration, hours, millis, mins, secs};
 pub use prom_duration::PromDuration;
 pub use secret::Secret;

@@ -6,7 +6,9 @@ use granit_parser::{Event, Parser, ScalarStyle, Span, Tag};
 
 use super::node::{Entry, Mark, Node, Scalar, Style, Value};
 use crate::error::Problem;
-use crate::limits::{MAX_ALIASED_NODES, MAX_DEPTH, MAX_NODES, MAX_TEXT_BYTES};
+use crate::limits::{
+    MAX_ALIASED_NODES, MAX_DEPTH, MAX_NODES, MAX_TEXT_BYTES, SCALAR_BYTES_PER_NODE,
+};
 
 /// A tree, and what is wrong with it that does not keep the rest from being read (repeated keys).
 #[derive(Debug)]
@@ -22,7 +24,7 @@ struct Built {
     node: Node,
     /// Levels below and including this node.
     height: usize,
-    /// Nodes below and including this node.
+    /// Nodes below and including this node; a long scalar counts as several.
     size: usize,
 }
 
@@ -105,6 +107,7 @@ impl Builder {
             Event::DocumentStart(..) => self.documents += 1,
             Event::Scalar(text, style, anchor, tag) => {
                 let style = scalar_style(style, tag.as_deref(), mark)?;
+                let size = 1 + text.len() / SCALAR_BYTES_PER_NODE;
                 let node = Node::new(
                     mark,
                     Value::Scalar(Scalar {
@@ -116,7 +119,7 @@ impl Builder {
                     Built {
                         node,
                         height: 1,
-                        size: 1,
+                        size,
                     },
                     anchor,
                     false,

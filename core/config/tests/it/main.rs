@@ -1,5 +1,6 @@
 //! What the configuration promises, tested from outside. Fixtures and expected texts are in `../layouts` and `../errors`.
 
+mod adaptive_traces;
 mod common;
 mod effects;
 mod errors;
