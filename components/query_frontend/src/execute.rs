@@ -133,6 +133,7 @@ impl Api {
         for (caller, limits) in callers.iter().zip(limits).filter(|_| !call.empty) {
             let question = MetricsQuestion {
                 allow_unsafe_hints: limits.unsafe_query_hints,
+                query: call.text(limits.is_sampled),
                 ..call.question.clone()
             };
             jobs.push(queries.source.metrics(caller, question).await?);

@@ -46,13 +46,18 @@ impl MetricsLeaf {
                 distinct.push(field);
             }
         }
+        // Extremes are not weighted: a span of weight 0 did happen.
+        let is_extreme = matches!(
+            query.function,
+            MetricsFunction::MinOverTime(_) | MetricsFunction::MaxOverTime(_)
+        );
         Self {
             names: query.by.iter().map(field_name).collect(),
             are_dedicated: vec![false; query.by.len()],
             is_trivially_false: query.pipeline.is_trivially_false(),
             fields: distinct,
             query,
-            extrapolates,
+            extrapolates: extrapolates && !is_extreme,
             has_exemplars,
         }
     }

@@ -88,6 +88,9 @@ impl MetricsPlan {
             let Some(seen) = walk.visit(span) else {
                 continue;
             };
+            let Some(weight) = weights.of(span) else {
+                continue;
+            };
             let read = match &mut values {
                 None => (Reading::Span, f64::NAN),
                 Some(values) => {
@@ -103,7 +106,7 @@ impl MetricsPlan {
                         None if kind == CellKind::Several => {
                             let all = values.each(seen.place, selection);
                             let all: Vec<_> = all.filter_map(|one| reading_of(leaf, one)).collect();
-                            adding.add_each(&mut grouper, seen, &all, weights.of(span));
+                            adding.add_each(&mut grouper, seen, &all, weight);
                             continue;
                         }
                         None => continue,
@@ -112,9 +115,9 @@ impl MetricsPlan {
             };
             let group = grouper.group(seen.place, selection, &mut adding.part.groups);
             if group < SEVERAL {
-                adding.add(group, seen, read, weights.of(span));
+                adding.add(group, seen, read, weight);
             } else if group == SEVERAL {
-                adding.add_each(&mut grouper, seen, &[read], weights.of(span));
+                adding.add_each(&mut grouper, seen, &[read], weight);
             }
         }
         Ok(())

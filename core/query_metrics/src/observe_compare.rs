@@ -118,7 +118,9 @@ impl MetricsPlan {
             if number % PAUSE_EVERY == PAUSE_EVERY - 1 {
                 pause().await;
             }
-            if let Some(seen) = walk.visit(span) {
+            if let Some(seen) = walk.visit(span)
+                && let Some(weight) = weights.of(span)
+            {
                 let side = usize::from(selected.contains(span) && is_in_window(seen.unix_nano));
                 if examples.is_on {
                     let of = (side as u32, Reading::Span, f64::NAN);
@@ -128,7 +130,7 @@ impl MetricsPlan {
                     place: seen.place,
                     interval: seen.interval,
                     side,
-                    weight: weights.of(span),
+                    weight,
                 });
             }
         }

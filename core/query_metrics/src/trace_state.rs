@@ -8,10 +8,21 @@ const THRESHOLD_DIGITS: usize = 14;
 
 /// The adjusted count of a span with this W3C trace state: `ot=th:c` is 4. None without a valid threshold. With `rv` it is a
 /// whole number, whose mean over all sampled spans is the exact count.
+///
+/// `vivace=w:0` is 0 whatever the threshold: the sampler stored the span to make its trace whole, and other spans stand for it.
 pub fn adjusted_count(trace_state: &[u8]) -> Option<f64> {
     let text = trace_state.get(..MAX_TRACE_STATE_BYTES);
-    let mut members = text.unwrap_or(trace_state).split(|&byte| byte == b',');
-    let value = members.find_map(|member| member.trim_ascii().strip_prefix(b"ot="))?;
+    let mut value = None;
+    for member in text.unwrap_or(trace_state).split(|&byte| byte == b',') {
+        let member = member.trim_ascii();
+        value = value.or(member.strip_prefix(b"ot="));
+        if let Some(own) = member.strip_prefix(b"vivace=")
+            && own.split(|&byte| byte == b';').any(|field| field == b"w:0")
+        {
+            return Some(0.0);
+        }
+    }
+    let value = value?;
     let field = |name: &[u8; 3]| {
         let mut fields = value.split(|&byte| byte == b';');
         fields.find_map(|field| field.strip_prefix(name))
@@ -67,6 +78,20 @@ mod tests {
         }
         let hundred = adjusted_count(b"ot=th:fd70a4").unwrap();
         assert!((hundred - 100.0).abs() < 0.001, "{hundred}");
+    }
+
+    #[test]
+    fn weight_zero_overrides_the_threshold() {
+        for (state, count) in [
+            ("vivace=w:0", Some(0.0)),
+            ("ot=th:8,vivace=w:0", Some(0.0)),
+            ("a=b, vivace=x:1;w:0 ,ot=th:8", Some(0.0)),
+            ("ot=th:8,vivace=w:01", Some(2.0)),
+            ("ot=th:8;w:0", Some(2.0)),
+            ("notvivace=w:0", None),
+        ] {
+            assert_eq!(adjusted_count(state.as_bytes()), count, "{state}");
+        }
     }
 
     #[test]

@@ -45,11 +45,12 @@ impl<'c> Weights<'c> {
         })
     }
 
+    /// None for a span of weight 0, which must make neither a series nor an exemplar.
     #[inline]
-    pub(crate) fn of(&mut self, span: u32) -> f64 {
+    pub(crate) fn of(&mut self, span: u32) -> Option<f64> {
         match self.states {
-            None => self.factor,
-            Some(cells) => self.extrapolated(cells, span),
+            None => Some(self.factor),
+            Some(cells) => Some(self.extrapolated(cells, span)).filter(|weight| *weight != 0.0),
         }
     }
 

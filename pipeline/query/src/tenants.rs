@@ -16,6 +16,8 @@ pub struct QueryTenants {
     pub several: bool,
     /// Limits.
     pub limits: Rc<ShardLimits>,
+    /// Whether a tenant has or had sampling policies.
+    pub is_sampled: Box<dyn Fn(&str) -> bool>,
 }
 
 impl Tenants for QueryTenants {
@@ -44,6 +46,7 @@ impl Tenants for QueryTenants {
             max_condition_groups_per_tag_query: read.max_condition_groups_per_tag_query,
             left_pad_trace_ids: read.left_pad_trace_ids,
             unsafe_query_hints: read.unsafe_query_hints,
+            is_sampled: (self.is_sampled)(tenant),
         }
     }
 }

@@ -31,7 +31,8 @@ impl MultiplierRun {
             let state = batch.view.trace_states().get(row.row);
             if state != 0
                 && let Some(count) = adjusted_count(batch.view.string(StringId(state)).as_bytes())
-                && let Some(amount) = Amount::multiplier(count)
+                && let Some(amount) =
+                    Amount::multiplier(count).or((count == 0.0).then_some(Amount::ZERO))
             {
                 return amount;
             }

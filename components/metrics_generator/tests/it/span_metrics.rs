@@ -188,6 +188,8 @@ fn sampled_spans_count_for_those_that_were_not() {
     let spans = [
         // 4, by the threshold.
         ("ot=th:c", ratio(Value::Double(0.1))),
+        // 0: stored only to make its trace whole.
+        ("ot=th:c,vivace=w:0", ratio(Value::Double(0.1))),
         // 10, by the attribute.
         ("ot=th:x", ratio(Value::Double(0.1))),
         // An integer, or nothing above 0: 1.
@@ -211,7 +213,7 @@ fn sampled_spans_count_for_those_that_were_not() {
     assert_eq!(value("traces_spanmetrics_latency_count"), 17.25);
     assert_eq!(value("traces_spanmetrics_latency_sum"), 17.25);
     // Bytes are what came.
-    assert!(value("traces_spanmetrics_size_total") < 5.0 * 90.0);
+    assert!(value("traces_spanmetrics_size_total") < 6.0 * 90.0);
 }
 
 fn policy(kind: MatchType, attributes: &[(&str, Node)]) -> PolicyMatch {

@@ -1,9 +1,11 @@
 //! Metrics queries (http-api.md §8, traceql.md §7).
 
+use std::sync::Arc;
+
 use vivace_config::types::PromDuration;
 use vivace_protocol::internal::MetricsQuestion;
 use vivace_query_metrics::{MetricsRequest, align_range, default_step};
-use vivace_traceql::{Exemplars, Query, parse, validate};
+use vivace_traceql::{Exemplars, Hint, Query, Static, parse, validate};
 
 use super::moment::SECOND;
 use super::numbers::{go_duration, uint_param};
@@ -35,6 +37,22 @@ pub struct MetricsCall {
     pub question: MetricsQuestion,
     /// Nothing can match, so nothing is read.
     pub empty: bool,
+}
+
+impl MetricsCall {
+    /// The query as a tenant's jobs get it. For a sampled tenant it has `extrapolate=true`, unless it sets that hint itself.
+    pub fn text(&self, is_sampled: bool) -> Arc<str> {
+        let text = &self.question.query;
+        let hints = &self.query.hints;
+        let is_set =
+            |hint: &Hint| &*hint.name == "extrapolate" && matches!(hint.value, Static::Bool(_));
+        if !is_sampled || hints.iter().any(is_set) {
+            return Arc::clone(text);
+        }
+        // Only the last `with` counts, and the text may end in a line comment.
+        let own: String = hints.iter().map(|hint| format!("{hint}, ")).collect();
+        format!("{text}\nwith({own}extrapolate=true)").into()
+    }
 }
 
 /// Why a metrics query can't run. Both are 400; streams tell them apart.

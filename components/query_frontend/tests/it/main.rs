@@ -5,3 +5,4 @@ mod pages;
 mod schedule;
 mod stream;
 mod support;
+mod weights;

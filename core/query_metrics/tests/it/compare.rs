@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use vivace_query_metrics::MetricsRequest;
+use vivace_query_metrics::{MetricsPlan, MetricsRequest};
 use vivace_traceql::{Expr, MetricsFunction, Static, Status};
 
 use crate::support::chunk::TestChunk;
 use crate::support::oracle::{Found, close, found, label_text};
-use crate::support::query::{SECOND, answer, job, job_over, leaf, plan, request};
+use crate::support::query::{SECOND, answer, job, job_over, leaf, plan, request, whole};
 use crate::support::{Row, pair, text};
 
 fn compare(top: i64, start: u64, end: u64) -> MetricsFunction {
@@ -251,4 +251,34 @@ fn exemplars_are_beside_totals() {
 fn nothing_selected_gives_no_series() {
     let plan = plan(leaf(compare(10, 0, 0), &[]), request());
     assert!(answer(&plan, &[]).series.is_empty());
+}
+
+#[test]
+fn spans_of_weight_zero_give_neither_values_nor_exemplars() {
+    let row = |value: i64, state: &str| Row {
+        trace: value as u8,
+        start: 105 * SECOND,
+        attributes: vec![pair("a", Static::Int(value))],
+        trace_state: state.into(),
+        ..Row::default()
+    };
+    let query = whole(
+        leaf(compare(10, 0, 0), &[]),
+        &[("extrapolate", Static::Bool(true))],
+    );
+    let request = MetricsRequest {
+        exemplars: 10,
+        ..request()
+    };
+    let plan = MetricsPlan::new(&query, request, false).unwrap();
+    let (kept, rescued) = (row(1, "ot=th:c"), row(2, "vivace=w:0"));
+    assert!(
+        answer(&plan, std::slice::from_ref(&rescued))
+            .series
+            .is_empty()
+    );
+    let of_a = found(&answer(&plan, &[kept, rescued]).series).into_iter();
+    let of_a = of_a.filter(|(labels, _)| labels.contains("span.a"));
+    let counts: Vec<_> = of_a.map(|(_, samples)| samples[&110_000]).collect();
+    assert_eq!(counts, [4.0, 4.0]);
 }

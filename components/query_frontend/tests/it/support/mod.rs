@@ -31,7 +31,7 @@ use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::{sleep, unix_nanos};
 use vivace_shards::{BoxError, Class, shutdown, spawn};
 use vivace_testkit::span_row;
-use vivace_traceql::{Query, parse};
+use vivace_traceql::{Hint, Query, parse};
 
 pub const ADDRESS: &str = "10.0.0.1:3200";
 pub const SECOND: u64 = 1_000_000_000;
@@ -66,6 +66,8 @@ pub struct State {
     pub completed: RefCell<Vec<TraceId>>,
     pub matching: RefCell<Vec<[u8; 8]>>,
     pub specs: RefCell<Vec<String>>,
+    /// Of each metrics query.
+    pub hints: RefCell<Vec<Vec<Hint>>>,
     pub fragments: RefCell<Vec<Fragment>>,
     /// What lookups by id lack in blocks.
     pub block_gaps: RefCell<Gaps>,
@@ -223,7 +225,9 @@ impl QuerySource for Script {
             .specs
             .borrow_mut()
             .push(format!("{:?}", question.request));
-        let plan = MetricsPlan::new(&parse(&question.query).unwrap(), question.request, false);
+        let query = parse(&question.query).unwrap();
+        self.0.hints.borrow_mut().push(query.hints.clone());
+        let plan = MetricsPlan::new(&query, question.request, false);
         let plan = Rc::new(plan.map_err(|error| error.to_string()).unwrap());
         let make = async move |step: Step| count(&plan, &step.spans).await;
         let jobs = self.jobs(&caller.tenant, make);

@@ -122,12 +122,13 @@ struct Part {
 }
 
 /// Weights of the trace states that tests use.
-pub const STATES: [(&str, f64); 5] = [
+pub const STATES: [(&str, f64); 6] = [
     ("", 1.0),
     ("ot=th:8", 2.0),
     ("x=y,ot=th:c;a:b", 4.0),
     ("ot=rv:abc", 1.0),
     ("ot=th:55555555555555", 1.5),
+    ("ot=th:8,vivace=w:0", 0.0),
 ];
 
 fn seconds(nanos: i64) -> f64 {
@@ -203,6 +204,13 @@ pub fn run(
             value: asked.map_or(Static::Nil, |field| value(row, field, longest(row.trace))),
             weight: if extrapolates { state.unwrap().1 } else { 1.0 },
         };
+        let is_extreme = matches!(
+            function,
+            MetricsFunction::MinOverTime(_) | MetricsFunction::MaxOverTime(_)
+        );
+        if part.weight == 0.0 && !is_extreme {
+            continue;
+        }
         let group = groups.entry(labels).or_default();
         group.entry(stamp).or_default().push(part);
     }
