@@ -5,4 +5,4 @@ mod header;
 mod limits;
 
 pub use header::of_headers;
-pub use limits::{LimitsError, ShardLimits, SharedLimits, check};
+pub use limits::{ExtraCheck, LimitsError, ShardLimits, SharedLimits, check};

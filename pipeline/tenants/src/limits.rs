@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use vivace_config::text::{self, TextError};
 use vivace_config::{
-    Config, Error as ConfigError, Resolver, Source, TenantFile, TenantLimits, Warning,
+    Config, Error as ConfigError, Problems, Resolver, Source, TenantFile, TenantLimits, Warning,
 };
 use vivace_shards::metrics::{float_gauge_vec, gauge_vec};
 use vivace_shards::shutdown::Signal;
@@ -19,10 +19,14 @@ const FILE_METRIC: &str = "overrides";
 
 type Hash = [u8; 32];
 
+/// Checks what another crate interprets in the overrides file with this name. Returns advice, which is logged.
+pub type ExtraCheck = fn(&Config, &TenantFile, &str) -> Result<Vec<Warning>, Problems>;
+
 /// Shared by all shards.
 pub struct SharedLimits {
     config: Arc<Config>,
     expand_env: bool,
+    extra: ExtraCheck,
     /// The SHA-256 of the file at start.
     first: Hash,
     current: Mutex<Arc<Resolver>>,
@@ -68,11 +72,21 @@ impl LimitsError {
 impl SharedLimits {
     /// Reads the file of tenants, if there is one; it must be right at start.
     pub fn start(config: Arc<Config>, expand_env: bool) -> Result<Self, LimitsError> {
+        Self::start_with(config, expand_env, |_, _, _| Ok(Vec::new()))
+    }
+
+    /// As [`SharedLimits::start`]. The file must also pass `extra`, at the start and at each reload.
+    pub fn start_with(
+        config: Arc<Config>,
+        expand_env: bool,
+        extra: ExtraCheck,
+    ) -> Result<Self, LimitsError> {
         let (first, file) = match path(&config) {
             Some(path) => {
                 let bytes = read(&path)?;
-                let file = parse(&path, &bytes, &config, expand_env)?;
+                let (file, advice) = parse(&path, &bytes, &config, expand_env, extra)?;
                 tell(&file.warnings);
+                tell(&advice);
                 (digest(&bytes), Some(file))
             }
             None => (Hash::default(), None),
@@ -82,10 +96,16 @@ impl SharedLimits {
         Ok(Self {
             config,
             expand_env,
+            extra,
             first,
             current: Mutex::new(resolver),
             generation: AtomicU64::new(1),
         })
+    }
+
+    /// The configuration that the overrides apply to.
+    pub fn config(&self) -> &Arc<Config> {
+        &self.config
     }
 
     /// Everybody's limits now.
@@ -120,15 +140,18 @@ impl SharedLimits {
         // A file that is as it was has nothing new to say.
         let mut seen = Some(self.first);
         while time::timeout(period, stop.wait()).await.is_err() {
-            let (from, config, expand_env) =
-                (path.clone(), Arc::clone(&self.config), self.expand_env);
+            let (from, config) = (path.clone(), Arc::clone(&self.config));
+            let (expand_env, extra) = (self.expand_env, self.extra);
             let outcome = side::blocking(move || {
                 let bytes = read(&from)?;
                 let now = digest(&bytes);
                 if seen == Some(now) {
                     return Ok(None);
                 }
-                Ok(Some((now, parse(&from, &bytes, &config, expand_env)?)))
+                Ok(Some((
+                    now,
+                    parse(&from, &bytes, &config, expand_env, extra)?,
+                )))
             });
             match outcome
                 .await
@@ -136,10 +159,11 @@ impl SharedLimits {
                 .and_then(|file| file)
             {
                 Ok(None) => {}
-                Ok(Some((now, file))) => {
+                Ok(Some((now, (file, advice)))) => {
                     seen = Some(now);
                     export_hash(&now);
                     tell(&file.warnings);
+                    tell(&advice);
                     let resolver = Arc::new(Resolver::new(&self.config, Some(&file)));
                     announce(&resolver);
                     *self.current.lock().unwrap_or_else(PoisonError::into_inner) = resolver;
@@ -159,12 +183,18 @@ impl SharedLimits {
     }
 }
 
-/// The file of tenants, if there is one, for what is to be said of it.
-pub fn check(config: &Config, expand_env: bool) -> Result<TenantFile, LimitsError> {
+/// The file of tenants, if there is one, for what is to be said of it. The advice of `extra` is among its notes.
+pub fn check(
+    config: &Config,
+    expand_env: bool,
+    extra: ExtraCheck,
+) -> Result<TenantFile, LimitsError> {
     let Some(path) = path(config) else {
         return Ok(TenantFile::default());
     };
-    parse(&path, &read(&path)?, config, expand_env)
+    let (mut file, advice) = parse(&path, &read(&path)?, config, expand_env, extra)?;
+    file.notes.extend(advice);
+    Ok(file)
 }
 
 fn tell(warnings: &[Warning]) {
@@ -216,7 +246,8 @@ fn parse(
     bytes: &[u8],
     config: &Config,
     expand_env: bool,
-) -> Result<TenantFile, LimitsError> {
+    extra: ExtraCheck,
+) -> Result<(TenantFile, Vec<Warning>), LimitsError> {
     let text = text::decode(bytes).map_err(|source| LimitsError::Text {
         path: path.to_owned(),
         source,
@@ -226,9 +257,9 @@ fn parse(
         name: &name,
         text: &text,
     };
-    Ok(TenantFile::parse(source, config, expand_env, &|name| {
-        std::env::var(name).ok()
-    })?)
+    let file = TenantFile::parse(source, config, expand_env, &|name| std::env::var(name).ok())?;
+    let advice = extra(config, &file, &name).map_err(ConfigError::Invalid)?;
+    Ok((file, advice))
 }
 
 /// `tempo_limits_defaults` and `tempo_limits_overrides` (configuration.md §8.3).

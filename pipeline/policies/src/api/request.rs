@@ -1,0 +1,196 @@
+//! What a request says: tenant, `If-Match`, `dry_run`, and the body as JSON or YAML.
+
+use std::borrow::Cow;
+
+use http::{StatusCode, header};
+use serde_json::Value;
+use vivace_config::blocks::adaptive_traces::policy_json;
+use vivace_config::tenant::{SINGLE_TENANT, TenantError};
+use vivace_config::{Config, text, yaml};
+use vivace_sampling::Code;
+use vivace_shards::http::{BodyError, RequestContext};
+use vivace_shards::memory::Kind;
+use vivace_shards::side;
+
+use crate::limits::SET_BYTES;
+use crate::refusal::Refusal;
+
+fn bad_request(message: impl Into<String>) -> Refusal {
+    Refusal::new(StatusCode::BAD_REQUEST, "bad_request", message)
+}
+
+pub fn tenant(config: &Config, request: &RequestContext) -> Result<String, Refusal> {
+    if !config.is_multitenant() {
+        return Ok(SINGLE_TENANT.to_owned());
+    }
+    let tenants = vivace_tenants::of_headers(&request.headers, false);
+    let mut tenants = tenants
+        .map_err(|error| bad_request(error.to_string()))?
+        .unwrap_or_default();
+    match (tenants.pop(), tenants.is_empty()) {
+        (Some(tenant), true) => Ok(tenant),
+        (Some(_), false) => Err(bad_request(TenantError::Multiple.to_string())),
+        (None, _) => Err(Refusal::new(
+            StatusCode::UNAUTHORIZED,
+            "unauthorized",
+            TenantError::NoOrgId.to_string(),
+        )),
+    }
+}
+
+/// Weak tags count too: proxies that compress make them weak.
+pub fn if_match(request: &RequestContext) -> Option<Vec<String>> {
+    let headers = request.headers.get_all(header::IF_MATCH);
+    let lists = headers.iter().map(|list| list.to_str().unwrap_or_default());
+    let tags = lists.flat_map(|list| list.split(','));
+    let tags: Vec<_> = tags
+        .map(|tag| {
+            tag.trim()
+                .trim_start_matches("W/")
+                .trim_matches('"')
+                .to_owned()
+        })
+        .collect();
+    (!tags.is_empty()).then_some(tags)
+}
+
+/// Any other parameter is refused: a mistyped `dry_run` must not write.
+pub fn is_dry_run(request: &RequestContext) -> Result<bool, Refusal> {
+    let mut is_dry_run = false;
+    for pair in request.query().split('&').filter(|pair| !pair.is_empty()) {
+        match pair.to_ascii_lowercase().as_str() {
+            "dry_run" | "dry_run=true" | "dry_run=1" => is_dry_run = true,
+            "dry_run=false" | "dry_run=0" => {}
+            _ => {
+                let pair = yaml::shorten(pair);
+                return Err(bad_request(format!(
+                    "invalid parameter {pair:?}: expected dry_run=true or dry_run=false"
+                )));
+            }
+        }
+    }
+    Ok(is_dry_run)
+}
+
+/// The body, which is an object.
+pub async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
+    let content_type = request
+        .header("content-type")
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    let bytes = request
+        .body
+        .collect_as(SET_BYTES, Kind::Query)
+        .await
+        .map_err(|error| match error {
+            BodyError::TooLarge { limit } => Refusal::new(
+                error.status(),
+                "too_large",
+                format!("the request body exceeds the limit of {limit} bytes"),
+            ),
+            BodyError::OverBudget => Refusal::unavailable(error.to_string()),
+            _ => Refusal::new(error.status(), "bad_request", error.to_string()),
+        })?;
+    match side::blocking(move || parse(&bytes, &content_type)).await?? {
+        object @ Value::Object(_) => Ok(object),
+        _ => Err(bad_request(
+            "the request body must be a JSON object or a YAML mapping",
+        )),
+    }
+}
+
+/// Without a content type that says which it is, as from `curl --data-binary`, a body that starts with `{` is JSON.
+fn parse(bytes: &[u8], content_type: &str) -> Result<Value, Refusal> {
+    let text: Cow<'_, str> = text::decode(bytes).map_err(|error| bad_request(error.to_string()))?;
+    if content_type.contains("json")
+        || (!content_type.contains("yaml") && text.trim_start().starts_with('{'))
+    {
+        return serde_json::from_str(&text)
+            .map_err(|error| bad_request(format!("invalid JSON: {error}")));
+    }
+    let invalid = |problem: &vivace_config::Problem| {
+        let yaml::Mark { line, column } = problem.mark;
+        bad_request(format!("line {line}, column {column}: {}", problem.message))
+    };
+    let parsed = yaml::parse(&text).map_err(|problem| invalid(&problem))?;
+    match parsed.problems.first() {
+        Some(problem) => Err(invalid(problem)),
+        None => Ok(policy_json(&parsed.root)),
+    }
+}
+
+fn remove(object: &mut Value, keys: &[&str]) {
+    if let Value::Object(object) = object {
+        object.retain(|key, _| !keys.contains(&key.as_str()));
+    }
+}
+
+/// Removes what responses add, and the zero values that Go clients send for fields that are not set.
+fn clean_policy(policy: &mut Value) {
+    remove(
+        policy,
+        &[
+            "etag",
+            "warnings",
+            "version_created_at",
+            "version_created_by",
+        ],
+    );
+    for key in ["id", "expires_at", "version_recommendation_id"] {
+        if matches!(
+            policy.get(key).and_then(Value::as_str),
+            Some("" | "0001-01-01T00:00:00Z")
+        ) {
+            remove(policy, &[key]);
+        }
+    }
+}
+
+pub fn policy(mut body: Value) -> Value {
+    clean_policy(&mut body);
+    body
+}
+
+/// A set, also one that `GET` returned, or the part of a configuration file that has one.
+pub fn policy_set(mut body: Value) -> Value {
+    if body.as_object().is_some_and(|keys| keys.len() == 1)
+        && let Some(inner @ Value::Object(_)) = body.get_mut("adaptive_traces")
+    {
+        body = inner.take();
+    }
+    remove(&mut body, &["version", "source", "warnings"]);
+    if let Some(Value::Array(policies)) = body.get_mut("policies") {
+        policies.iter_mut().for_each(clean_policy);
+    }
+    body
+}
+
+/// Features of Grafana's API that have a switch in `/config`, and that this version does not have.
+pub const MISSING_FEATURES: [&str; 2] = ["anomaly", "recommendations"];
+
+pub fn settings(mut body: Value) -> Result<Value, Refusal> {
+    for key in ["policies", "tail_sampling"] {
+        if body.get(key).is_some() {
+            return Err(Refusal::at(
+                key,
+                Code::UnknownField,
+                "policies are changed at /policies or /policy-set",
+            ));
+        }
+    }
+    for key in MISSING_FEATURES {
+        if body
+            .get(key)
+            .is_some_and(|switch| switch["enabled"] != false)
+        {
+            return Err(Refusal::at(
+                &format!("{key}.enabled"),
+                Code::NotAvailable,
+                "must be false in this version",
+            ));
+        }
+    }
+    remove(&mut body, &MISSING_FEATURES);
+    remove(&mut body, &["version", "source", "warnings"]);
+    Ok(body)
+}

@@ -1,0 +1,27 @@
+//! The policy store: each tenant's sampling policies, from the bucket, the overrides or the configuration, and their HTTP API.
+//! See README.md.
+//!
+//! ```text
+//! check_config, SharedLimits::start_with(…, check_overrides) ─▶ Policies::new ─▶ run (one shard), routes (each shard of a frontend)
+//! ```
+
+mod api;
+mod configured;
+mod current;
+mod edit;
+mod effective;
+mod history;
+mod limits;
+mod metrics;
+mod object;
+mod policies;
+mod poll;
+mod refusal;
+mod snapshot;
+mod write;
+
+pub use api::routes;
+pub use configured::{check_config, check_overrides};
+pub use effective::{Effective, Source};
+pub use object::StoreError;
+pub use policies::Policies;

@@ -1,0 +1,246 @@
+//! Changes of the object in the bucket: read, edit, archive the old version, write if unchanged, else start over.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::StatusCode;
+use serde_json::json;
+use vivace_sampling::PolicySet;
+use vivace_shards::time::sleep;
+use vivace_shards::{rand, side};
+use vivace_storage::Storage;
+
+use crate::current::Current;
+use crate::edit::{Change, Edited, timestamp};
+use crate::effective::{Source, unix_seconds};
+use crate::history;
+use crate::limits::{ATTEMPTS, OBJECT_BYTES, RETRY_PAUSE, TENANTS, WRITE_IDS};
+use crate::object::{self, Entry, KEY, Object, Revision, StoreError, Unreadable};
+use crate::policies::Policies;
+use crate::refusal::Refusal;
+use crate::snapshot::Stored;
+
+/// A random pause that grows with the attempts, and is no shorter than the store wants between two writes.
+pub async fn pause(storage: &Storage, attempt: u32) {
+    let most = RETRY_PAUSE * (attempt + 1) / ATTEMPTS;
+    sleep(storage.write_interval() + most.mul_f64(rand::below(1000) as f64 / 1000.0)).await;
+}
+
+fn write_id(change: &Change) -> String {
+    format!("{:016x}", change.id.as_u64_pair().1)
+}
+
+impl Stored {
+    /// The object that reads show and writes change. In place of a damaged one it is the last good one.
+    pub fn usable(&self) -> Result<Arc<Object>, StoreError> {
+        match (&self.object, &self.unreadable) {
+            (Some(object), None | Some(Unreadable::Damaged(_))) => Ok(Arc::clone(object)),
+            (_, Some(why)) => Err(StoreError::Unreadable {
+                key: KEY.to_owned(),
+                why: why.clone(),
+            }),
+            (None, None) => Ok(Arc::default()),
+        }
+    }
+}
+
+/// An edit that is valid, and what has to be written for it.
+struct Prepared {
+    edited: Edited,
+    replaced: Option<Entry>,
+    /// None for a dry run, and for an edit that changes nothing.
+    write: Option<(Object, Bytes)>,
+}
+
+impl Policies {
+    /// Applies a change to a tenant's set, durably. It is in force in this process when this returns.
+    pub(crate) async fn change(
+        &self,
+        storage: &Storage,
+        change: Change,
+    ) -> Result<Edited, Refusal> {
+        let _turn = self.0.writing.lock().await;
+        let change = Arc::new(change);
+        // The last attempt may have been written although the store did not say so.
+        let mut attempted: Option<(Edited, Option<StoreError>)> = None;
+        for attempt in 0..=ATTEMPTS {
+            let stored = self.read(storage).await?;
+            let object = stored.usable()?;
+            if let Some((edited, error)) = attempted.take() {
+                let entry = object.entry(&change.tenant);
+                if entry.is_some_and(|entry| entry.writes.contains(&write_id(&change))) {
+                    return Ok(edited);
+                }
+                if let Some(error) = error {
+                    return Err(error.into());
+                }
+            }
+            if attempt == ATTEMPTS {
+                break;
+            }
+            let (this, wanted) = (self.clone(), Arc::clone(&change));
+            let prepared = side::blocking(move || this.prepare(&object, &wanted)).await??;
+            let Some((object, bytes)) = prepared.write else {
+                return Ok(prepared.edited);
+            };
+            if let Some(replaced) = &prepared.replaced {
+                let archived = history::archive(storage, &change.tenant, replaced).await;
+                archived.inspect_err(|_| self.0.metrics.failed_writes.inc())?;
+            }
+            match self.write(storage, &stored, object, bytes).await {
+                Ok(true) => return Ok(prepared.edited),
+                Ok(false) => pause(storage, attempt).await,
+                Err(error) => {
+                    attempted = Some((prepared.edited, Some(error)));
+                    continue;
+                }
+            }
+            attempted = Some((prepared.edited, None));
+        }
+        self.0.metrics.failed_writes.inc();
+        Err(StoreError::Contended(KEY.to_owned()).into())
+    }
+
+    fn prepare(&self, object: &Object, change: &Change) -> Result<Prepared, Refusal> {
+        let now = unix_seconds();
+        let (tenant, id) = (&change.tenant, write_id(change));
+        let current = Current::of(self, object, tenant, now);
+        let edited = change.apply(self, &current, now)?;
+        let replaced = object.entry(tenant);
+        if edited.after.version == current.version {
+            return Ok(Prepared {
+                edited,
+                replaced,
+                write: None,
+            });
+        }
+        if !object.tenants.contains_key(tenant) && object.tenants.len() >= TENANTS {
+            let message = format!(
+                "{TENANTS} tenants have stored policies, which is the limit; use the overrides file"
+            );
+            return Err(Refusal::new(
+                StatusCode::INSUFFICIENT_STORAGE,
+                "too_many",
+                message,
+            ));
+        }
+        let mut entry = replaced.clone().unwrap_or_else(|| Entry {
+            lineage: id.clone(),
+            ..Entry::default()
+        });
+        let set = edited.after.set.as_ref().ok();
+        entry.revision = Revision {
+            version: edited.after.version,
+            created_at: timestamp(now),
+            set: set
+                .filter(|_| edited.after.source == Source::Stored)
+                .map(PolicySet::to_value),
+        };
+        entry.writes.push(id);
+        entry
+            .writes
+            .drain(..entry.writes.len().saturating_sub(WRITE_IDS));
+        let mut next = self.successor(object);
+        if set.is_some_and(|set| set.is_active(now)) {
+            next.sampled.tenants.insert(tenant.clone());
+        }
+        let size = |object: &Object| {
+            let set = object
+                .tenants
+                .get(tenant)
+                .and_then(|entry| entry.get("set"));
+            set.map_or(0, |set| set.to_string().len())
+        };
+        next.tenants.insert(tenant.clone(), json!(entry));
+        let bytes = object::print(&next);
+        if bytes.len() > OBJECT_BYTES && size(&next) > size(object) {
+            let message = format!(
+                "the policies of all tenants would take {} bytes; the limit is {OBJECT_BYTES}",
+                bytes.len()
+            );
+            return Err(Refusal::new(
+                StatusCode::INSUFFICIENT_STORAGE,
+                "too_large",
+                message,
+            ));
+        }
+        let write = (!change.is_dry_run).then_some((next, bytes));
+        Ok(Prepared {
+            edited,
+            replaced,
+            write,
+        })
+    }
+
+    /// The next object, with the tenants that this process knows to be sampled.
+    fn successor(&self, object: &Object) -> Object {
+        let mut next = object.clone();
+        next.serial = next.serial.saturating_add(1);
+        next.sampled.extend(&self.snapshot().sampled);
+        next
+    }
+
+    /// False if the object has changed since `stored` was read, or if the store's response was lost.
+    async fn write(
+        &self,
+        storage: &Storage,
+        stored: &Stored,
+        object: Object,
+        bytes: Bytes,
+    ) -> Result<bool, StoreError> {
+        let (since, size) = (self.snapshot().stored.epoch, bytes.len());
+        let written = async {
+            if stored.unreadable.is_some() {
+                let aside = format!("{KEY}.unreadable");
+                storage.copy(KEY, &aside).await?;
+                tracing::warn!(
+                    kept_as = aside,
+                    "replacing the damaged sampling policies with the last good ones"
+                );
+            }
+            storage.put_if(KEY, bytes, stored.version.as_ref()).await
+        };
+        let Some(version) = written
+            .await
+            .inspect_err(|_| self.0.metrics.failed_writes.inc())?
+        else {
+            return Ok(false);
+        };
+        let written = Stored {
+            epoch: since,
+            object: Some(Arc::new(object)),
+            version: Some(version),
+            bytes: size,
+            unreadable: None,
+        };
+        self.install(since, written).await?;
+        Ok(true)
+    }
+
+    /// Writes the object if it lacks tenants that are sampled. A lost race changes the policies, so the caller comes again.
+    pub(crate) async fn record_sampled(&self, storage: &Storage) -> Result<(), StoreError> {
+        let is_recorded = |stored: &Stored| {
+            let object = stored
+                .object
+                .as_ref()
+                .filter(|_| stored.unreadable.is_none());
+            object.is_none_or(|object| object.sampled == self.snapshot().sampled)
+        };
+        if is_recorded(&self.snapshot().stored) {
+            return Ok(());
+        }
+        let _turn = self.0.writing.lock().await;
+        let stored = self.read(storage).await?;
+        if is_recorded(&stored) {
+            return Ok(());
+        }
+        let (this, object) = (self.clone(), stored.usable()?);
+        let (next, bytes) = side::blocking(move || {
+            let next = this.successor(&object);
+            let bytes = object::print(&next);
+            (next, bytes)
+        })
+        .await?;
+        self.write(storage, &stored, next, bytes).await.map(drop)
+    }
+}

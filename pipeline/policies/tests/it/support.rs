@@ -1,0 +1,198 @@
+//! Query frontends that share a store.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, Request};
+use serde_json::{Value, json};
+use vivace_config::{Config, Invocation, Source, load};
+use vivace_policies::{Policies, check_overrides, routes};
+use vivace_shards::http::client::{Client, Version};
+use vivace_shards::http::{Router, ServerOptions, serve};
+use vivace_shards::net::{ListenOptions, TcpListener};
+use vivace_shards::sim::{self, Ended, Sim};
+use vivace_shards::{Class, Task, shutdown, spawn};
+use vivace_storage::Storage;
+use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
+use vivace_tenants::SharedLimits;
+
+pub const KEY: &str = "vivace_policies.json";
+pub const SECOND: Duration = Duration::from_secs(1);
+/// Longer than `poll_interval`.
+pub const POLL: Duration = Duration::from_secs(6);
+
+pub fn simulate(seed: u64, test: impl AsyncFn(Rc<SimStore>) + Copy + 'static) {
+    let ended = Sim::new(seed)
+        .time_budget(Duration::from_secs(25 * 3600))
+        .run(move || async move {
+            test(sim::durable(SimStore::new).ok_or("not simulated")?).await;
+            Ok(())
+        });
+    assert_eq!(ended.unwrap(), Ended::Finished, "seed {seed}");
+}
+
+pub fn inject(store: &SimStore, operation: Operation, key: &str, effect: Effect, times: u64) {
+    let key = key.into();
+    store.inject(Fault {
+        operation,
+        key,
+        effect,
+        times,
+    });
+}
+
+/// A multi-tenant configuration that starts with these lines.
+pub fn config(lines: &str) -> Config {
+    let text = format!(
+        "{lines}\nmultitenancy_enabled: true\nstorage: {{trace: {{backend: local, local: {{path: /x}}}}}}\n"
+    );
+    let source = Source {
+        name: "a.yaml",
+        text: &text,
+    };
+    load(&Invocation::default(), Some(source), &|_| None)
+        .unwrap_or_else(|error| panic!("{error}"))
+        .config
+}
+
+pub fn floor(name: &str, percentage: u32) -> Value {
+    json!({"name": name, "type": "probabilistic", "body": {"sampling_percentage": percentage}})
+}
+
+/// A process. Dropping it stops it.
+pub struct Frontend {
+    pub policies: Policies,
+    pub storage: Storage,
+    address: SocketAddr,
+    _tasks: Vec<Task<()>>,
+}
+
+pub struct Answer {
+    pub status: u16,
+    pub headers: HeaderMap,
+    pub body: Value,
+}
+
+impl Answer {
+    pub fn etag(&self) -> &str {
+        self.headers["etag"].to_str().unwrap()
+    }
+
+    /// The status, with the error code if there is one.
+    pub fn outcome(&self) -> (u16, &str) {
+        (self.status, self.body["code"].as_str().unwrap_or_default())
+    }
+
+    pub fn policy_path(&self) -> String {
+        format!("/policies/{}", self.body["id"].as_str().unwrap())
+    }
+}
+
+impl Frontend {
+    pub fn start(lines: &str) -> Self {
+        Self::with(config(lines))
+    }
+
+    pub fn with(config: Config) -> Self {
+        let storage = Storage::open(&config.storage.trace).unwrap();
+        let limits =
+            Arc::new(SharedLimits::start_with(Arc::new(config), false, check_overrides).unwrap());
+        let policies = Policies::new(Arc::clone(&limits)).unwrap();
+        let listener =
+            TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
+        let address = listener.local_addr().unwrap();
+        let routes = routes(&policies, &storage).unwrap().into_iter();
+        let router = Rc::new(routes.fold(Router::new().same_origin(), Router::add_route));
+        let (polled, store) = (policies.clone(), storage.clone());
+        let tasks = vec![
+            spawn(Class::Query, async move {
+                serve(
+                    listener,
+                    router,
+                    ServerOptions::default(),
+                    shutdown::signal(),
+                )
+                .await
+                .unwrap();
+            }),
+            spawn(Class::Background, async move { polled.run(&store).await }),
+            spawn(Class::Background, async move {
+                limits.reload(shutdown::signal()).await
+            }),
+        ];
+        Self {
+            policies,
+            storage,
+            address,
+            _tasks: tasks,
+        }
+    }
+
+    pub async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Bytes>,
+    ) -> Answer {
+        let client = Client::connect(self.address, Version::Http1).await.unwrap();
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/adaptive-traces/api/v1{path}"));
+        let request = headers.iter().fold(request, |request, (name, value)| {
+            request.header(*name, *value)
+        });
+        let (head, body) = client
+            .send(request.body(body.into()).unwrap())
+            .await
+            .unwrap()
+            .into_parts();
+        Answer {
+            status: head.status.as_u16(),
+            headers: head.headers,
+            body: serde_json::from_slice(&body).unwrap_or_default(),
+        }
+    }
+
+    /// As tenant `a`.
+    pub async fn call(&self, method: &str, path: &str, body: Value) -> Answer {
+        self.send(method, path, &[("x-scope-orgid", "a")], body.to_string())
+            .await
+    }
+
+    pub async fn call_if(&self, method: &str, path: &str, etag: &str, body: Value) -> Answer {
+        let headers = [("x-scope-orgid", "a"), ("if-match", etag)];
+        self.send(method, path, &headers, body.to_string()).await
+    }
+
+    pub async fn get(&self, path: &str) -> Answer {
+        self.send("GET", path, &[("x-scope-orgid", "a")], "").await
+    }
+
+    pub async fn delete(&self, path: &str) -> Answer {
+        self.send("DELETE", path, &[("x-scope-orgid", "a")], "")
+            .await
+    }
+
+    pub async fn post(&self, tenant: &str, policy: Value) -> Answer {
+        self.send(
+            "POST",
+            "/policies",
+            &[("x-scope-orgid", tenant)],
+            policy.to_string(),
+        )
+        .await
+    }
+
+    /// The names of the policies in force.
+    pub fn names(&self, tenant: &str) -> Vec<String> {
+        let effective = self.policies.of(tenant);
+        let policies = effective
+            .iter()
+            .flat_map(|effective| &effective.set.policies);
+        policies.map(|policy| policy.name.clone()).collect()
+    }
+}
