@@ -143,13 +143,13 @@ install_go() {
   has_go && return
   if have micromamba; then conda_install "$target/go" go-nocgo; else apt_install golang-go; fi
   hash -r
-  has_go || fail "Go 1.21 or newer is needed to build Prometheus: https://go.dev/dl/"
+  has_go || fail "Go 1.21 or newer is needed to build Prometheus and the collector: https://go.dev/dl/"
 }
 
 # Tells the tests where their servers are. The file serves those who run single tests later.
 export_servers() {
-  printf 'export VIVACE_TEST_%s=%q\n' CACHES "$target/caches" CLIENTS "$target/clients" ETCD "$target/etcd" KAFKA "$target/kafka" \
-    PROMETHEUS "$target/prometheus" PYARROW "$target/pyarrow/bin/python" STORES "$target/stores" >"$target/test.env"
+  printf 'export VIVACE_TEST_%s=%q\n' CACHES "$target/caches" CLIENTS "$target/clients" COLLECTOR "$target/collector" ETCD "$target/etcd" \
+    KAFKA "$target/kafka" PROMETHEUS "$target/prometheus" PYARROW "$target/pyarrow/bin/python" STORES "$target/stores" >"$target/test.env"
   # shellcheck source=/dev/null
   source "$target/test.env"
 }
@@ -254,6 +254,7 @@ run_soak() {
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
   ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
   ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS" --with-module
+  ./core/sampling/tests/servers/install.sh "$VIVACE_TEST_COLLECTOR"
 
   step "glommio, newer Prometheus" 10
   nextest -p vivace-shards --features glommio --lib disk::
@@ -273,7 +274,10 @@ run_soak() {
 
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
-    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol
+    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling
+
+  step "sampling: collector, weights" 15
+  nextest -p vivace-sampling --run-ignored only --no-capture
 
   step "measurements" 30
   nextest "${sim[@]}" --run-ignored only --no-capture month::

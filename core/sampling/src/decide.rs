@@ -22,10 +22,12 @@ pub struct Candidate {
     pub summary: Summary,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Verdict {
     /// The probability after all limits, rounded as it is written. None: probability 0.
     pub threshold: Option<Threshold>,
+    /// The probability of `kept`, given that the trace has passed the samplers before this one.
+    pub chance: f64,
     /// The coin: the trace's randomness is at least the threshold.
     pub kept: bool,
     /// The position in the set of the policy with the highest vote, or of the one that dropped the trace; else `NO_POLICY`.
@@ -118,8 +120,10 @@ impl Rules {
                 .map(|(vote, &randomness)| {
                     vote.limit(factor);
                     let threshold = Threshold::from_probability(vote.probability);
+                    vote.probability = threshold.map_or(0.0, Threshold::probability);
                     Verdict {
                         threshold,
+                        chance: vote.chance(),
                         kept: threshold.is_some_and(|threshold| threshold.keeps(randomness)),
                         policy: vote.policy,
                         charge: Charge(vote.gates),

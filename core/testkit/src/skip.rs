@@ -48,6 +48,8 @@ pub enum Tool {
     Caches,
     /// The OpenTelemetry SDKs of Python and Node.
     Clients,
+    /// The OpenTelemetry Collector's tail sampling processor. Only the soak installs it.
+    Collector,
     /// etcd and etcdctl.
     Etcd,
     /// Apache Kafka.
@@ -66,6 +68,7 @@ pub fn installed(tool: Tool) -> Option<PathBuf> {
     let variable = match tool {
         Tool::Caches => "VIVACE_TEST_CACHES",
         Tool::Clients => "VIVACE_TEST_CLIENTS",
+        Tool::Collector => "VIVACE_TEST_COLLECTOR",
         Tool::Etcd => "VIVACE_TEST_ETCD",
         Tool::Kafka => "VIVACE_TEST_KAFKA",
         Tool::Prometheus => "VIVACE_TEST_PROMETHEUS",

@@ -136,7 +136,7 @@ fn string_attribute(body: &Node<'_>) -> Option<Expr> {
         "invert_match",
     ])?;
     body.get("cache_max_size").count();
-    // As in the collector, an empty value matches on a resource only. A missing service name reads as empty, and must not.
+    // As in the collector, an empty value matches only a regex, and only on a resource. A missing service name reads as empty.
     let takes_empty = |field: &Field| match field {
         Field::Attribute(one) => one.scope == Scope::Resource && &*one.key != "service.name",
         Field::Intrinsic(_) => false,
@@ -153,7 +153,7 @@ fn string_attribute(body: &Node<'_>) -> Option<Expr> {
     let values = values(body, MAX_TEXT_BYTES);
     on_either(body, |field| {
         let values = values.iter().map(|(_, text)| text.as_str());
-        let values = values.filter(|text| !text.is_empty() || takes_empty(field));
+        let values = values.filter(|text| !text.is_empty());
         let is = |text: &str| compare(field, Compare::Equal, Static::String(text.into()));
         any_of(values.map(is).collect())
     })

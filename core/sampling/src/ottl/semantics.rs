@@ -130,16 +130,7 @@ pub(super) fn comparison(left: Operand, op: Compare, right: Operand) -> Option<C
             let takes_empty = holds(&Static::String("".into()), op, &value);
             present(&field, takes_empty, compare(&field, op, value))
         }
-        (Operand::Field(left), Operand::Field(right)) => {
-            let [a, b] = [&left, &right].map(|field| Expr::Field(field.clone()));
-            let mut all = vec![Condition::Leaf(binary(a, BinaryOp::Compare(op), b))];
-            let named = [&left, &right]
-                .into_iter()
-                .filter(|field| is_service_name(field));
-            all.extend(named.map(|field| is_nil(field).negated()));
-            let both_nil = Condition::All(vec![always(takes_equal), is_nil(&left), is_nil(&right)]);
-            Condition::Any(vec![Condition::All(all), both_nil])
-        }
+        (Operand::Field(left), Operand::Field(right)) => of_fields(&left, op, &right),
         (Enumerated(field, values), Literal(value)) => {
             one_of(field, values, |one| holds(one, op, &value))
         }
@@ -168,6 +159,28 @@ pub(super) fn comparison(left: Operand, op: Compare, right: Operand) -> Option<C
         },
         _ => return None,
     })
+}
+
+fn of_fields(left: &Field, op: Compare, right: &Field) -> Condition {
+    let [a, b] = [left, right].map(|field| Expr::Field(field.clone()));
+    let mut compared = vec![Condition::Leaf(binary(a, BinaryOp::Compare(op), b))];
+    let named = [left, right]
+        .into_iter()
+        .filter(|field| is_service_name(field));
+    compared.extend(named.map(|field| is_nil(field).negated()));
+    let mut any = vec![Condition::All(compared)];
+    // What TraceQL does not compare: nil, and booleans by their order.
+    if holds(&Static::Nil, op, &Static::Nil) {
+        any.push(Condition::All(vec![is_nil(left), is_nil(right)]));
+    }
+    for pair in [[false, false], [false, true], [true, false], [true, true]] {
+        let [a, b] = pair.map(Static::Bool);
+        if op != Compare::Equal && holds(&a, op, &b) {
+            let is = |field, value| Condition::Leaf(compare(field, Compare::Equal, value));
+            any.push(Condition::All(vec![is(left, a), is(right, b)]));
+        }
+    }
+    Condition::Any(any)
 }
 
 /// None if the subset does not match such an operand.
