@@ -8,4 +8,5 @@ mod write;
 pub use json::{JsonError, json_to_protobuf};
 pub use scan::{Rejected, ScanError, ScanOptions, Scanned, Scanner, Truncated};
 pub use size::Sizes;
+pub use write::write_request;
 pub(crate) use write::write_trace;

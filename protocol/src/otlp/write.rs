@@ -4,19 +4,22 @@ use std::ops::Range;
 
 use prost::encoding::encode_varint;
 use vivace_model::{
-    AttributesView, EventView, LinkView, ResourceView, ScopeView, SpanView, TraceId, ValueView,
-    View,
+    AttributesView, EventView, LinkView, ResourceView, ScopeView, SpanView, ValueView, View,
 };
 
 use crate::pause::Pause;
 
-/// Rows of one trace as a `Trace`, which is an `ExportTraceServiceRequest` as well. The bytes are those that prost would write.
+/// Rows of any traces as an `ExportTraceServiceRequest`, grouped by resource and scope. `pause` is awaited every few spans.
+pub async fn write_request(view: &View<'_>, rows: Range<usize>, pause: impl AsyncFn()) -> Vec<u8> {
+    write_trace(view, rows, &mut Pause::new(pause)).await
+}
+
+/// Rows as a `Trace`, which is an `ExportTraceServiceRequest` as well. The bytes are those that prost would write.
 pub(crate) async fn write_trace(
     view: &View<'_>,
     rows: Range<usize>,
     pause: &mut Pause<impl AsyncFn()>,
 ) -> Vec<u8> {
-    let id = view.trace_id(rows.start);
     let (resources, scopes) = (view.resource_indexes(), view.scope_indexes());
     let groups = rows.map(|row| (resources.get(row), scopes.get(row), row));
     let mut groups: Vec<(u32, u32, usize)> = groups.collect();
@@ -31,7 +34,7 @@ pub(crate) async fn write_trace(
             let scope_spans = open(&mut out, 0x12);
             message(&mut out, 0x0a, |out| scope(out, &group));
             for (_, _, row) in of_scope {
-                message(&mut out, 0x12, |out| span(out, id, &view.span(*row)));
+                message(&mut out, 0x12, |out| span(out, &view.span(*row)));
                 pause.step().await;
             }
             text(&mut out, 0x1a, group.schema_url());
@@ -57,8 +60,8 @@ fn scope(out: &mut Vec<u8>, view: &ScopeView<'_>) {
     number(out, 0x20, view.dropped_attributes_count().into());
 }
 
-fn span(out: &mut Vec<u8>, trace: TraceId, view: &SpanView<'_>) {
-    bytes(out, 0x0a, &trace.0);
+fn span(out: &mut Vec<u8>, view: &SpanView<'_>) {
+    bytes(out, 0x0a, &view.trace_id().0);
     bytes(out, 0x12, &view.span_id().0);
     text(out, 0x1a, view.trace_state());
     if let Some(parent) = view.parent_span_id() {

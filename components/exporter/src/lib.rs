@@ -1,0 +1,14 @@
+//! The OTLP client of `adaptive_traces.forward`, over gRPC or HTTP. See README.md.
+
+mod exporter;
+mod limits;
+mod metrics;
+mod outcome;
+mod parts;
+mod pool;
+mod settings;
+mod transport;
+
+pub use exporter::Exporter;
+pub use outcome::{ExportError, Exported};
+pub use settings::{Settings, SettingsError};

@@ -1,0 +1,5 @@
+mod connections;
+mod exports;
+mod proxying;
+mod settings;
+mod support;
