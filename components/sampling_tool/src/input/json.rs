@@ -1,0 +1,241 @@
+//! OTLP JSON of any size: documents in a row, arrays of them, and Tempo's `batches` and `trace` around spans.
+//!
+//! Only the outer structure is parsed here. Each element of `resourceSpans` is cut out and given to the receiver's parser.
+
+use std::fmt::Display;
+use std::io::BufRead;
+
+use vivace_protocol::otlp::json_to_protobuf;
+
+use super::{InputError, Sink};
+use crate::limits::{JSON_WRAPPERS, RECORD_BYTES};
+
+/// What makes a request of one element.
+const PREFIX: &[u8] = br#"{"resourceSpans":["#;
+const SUFFIX: &[u8] = b"]}";
+
+type Result<T = ()> = std::result::Result<T, InputError>;
+
+pub fn read(input: &mut dyn BufRead, sink: &mut Sink<'_>) -> Result {
+    let mut parser = Parser {
+        input,
+        sink,
+        position: Position { line: 1, column: 1 },
+        value: Vec::new(),
+    };
+    while parser.peek()?.is_some() {
+        parser.document(0)?;
+    }
+    Ok(())
+}
+
+/// From 1. Columns count bytes.
+#[derive(Clone, Copy)]
+struct Position {
+    line: usize,
+    column: usize,
+}
+
+impl Position {
+    fn advance(&mut self, byte: u8) {
+        match byte {
+            b'\n' => (self.line, self.column) = (self.line + 1, 1),
+            _ => self.column += 1,
+        }
+    }
+
+    fn error(self, what: impl Display) -> InputError {
+        InputError(format!(
+            "line {}, column {}: {what}",
+            self.line, self.column
+        ))
+    }
+}
+
+struct Parser<'a, 's> {
+    input: &'a mut dyn BufRead,
+    sink: &'a mut Sink<'s>,
+    position: Position,
+    /// The text of the last value that was cut out.
+    value: Vec<u8>,
+}
+
+impl Parser<'_, '_> {
+    /// The next byte that is no whitespace. It is not consumed.
+    fn peek(&mut self) -> Result<Option<u8>> {
+        loop {
+            match self.input.fill_buf()?.first().copied() {
+                Some(byte) if byte.is_ascii_whitespace() => self.consume(byte),
+                other => return Ok(other),
+            }
+        }
+    }
+
+    fn consume(&mut self, byte: u8) {
+        self.position.advance(byte);
+        self.input.consume(1);
+    }
+
+    fn take(&mut self, byte: u8) -> Result<bool> {
+        let is_next = self.peek()? == Some(byte);
+        if is_next {
+            self.consume(byte);
+        }
+        Ok(is_next)
+    }
+
+    fn expected<T>(&mut self, what: &str) -> Result<T> {
+        let found = match self.peek()? {
+            Some(byte) => format!("`{}`", byte.escape_ascii()),
+            None => "the end of the file".to_owned(),
+        };
+        Err(self
+            .position
+            .error(format!("expected {what}, found {found}")))
+    }
+
+    /// Items with commas between them, after the opening bracket and up to `close`.
+    fn items(&mut self, close: u8, mut item: impl FnMut(&mut Self) -> Result) -> Result {
+        if self.take(close)? {
+            return Ok(());
+        }
+        loop {
+            item(self)?;
+            if self.take(close)? {
+                return Ok(());
+            }
+            if !self.take(b',')? {
+                return self.expected(&format!("`,` or `{}`", char::from(close)));
+            }
+        }
+    }
+
+    fn document(&mut self, depth: usize) -> Result {
+        if depth > JSON_WRAPPERS {
+            Err(self.position.error("nested too deeply for OTLP JSON"))
+        } else if self.take(b'[')? {
+            self.items(b']', |parser| parser.document(depth + 1))
+        } else if self.take(b'{')? {
+            self.items(b'}', |parser| parser.member(depth))
+        } else {
+            self.expected("an OTLP JSON object")
+        }
+    }
+
+    fn member(&mut self, depth: usize) -> Result {
+        if self.peek()? != Some(b'"') {
+            return self.expected("the name of a member");
+        }
+        self.cut(b"")?;
+        if !self.take(b':')? {
+            return self.expected("`:`");
+        }
+        let next = self.peek()?;
+        match &self.value[..] {
+            b"\"resourceSpans\"" | b"\"resource_spans\"" | b"\"batches\"" if next != Some(b'n') => {
+                if !self.take(b'[')? {
+                    return self.expected("an array");
+                }
+                let mut index = 0;
+                self.items(b']', |parser| {
+                    index += 1;
+                    parser.resource_spans(index - 1)
+                })
+            }
+            b"\"trace\"" | b"\"result\"" if next == Some(b'{') => self.document(depth + 1),
+            _ => self.cut(b""),
+        }
+    }
+
+    fn resource_spans(&mut self, index: usize) -> Result {
+        self.peek()?;
+        let start = self.position;
+        self.cut(PREFIX)?;
+        self.value.extend_from_slice(SUFFIX);
+        let request = json_to_protobuf(&self.value).map_err(|error| {
+            let position = match error.line {
+                0 | 1 => Position {
+                    column: start.column + error.column.saturating_sub(PREFIX.len() + 1),
+                    ..start
+                },
+                line => Position {
+                    line: start.line + line - 1,
+                    column: error.column,
+                },
+            };
+            let path = error.path.replacen("[0]", &format!("[{index}]"), 1);
+            position.error(format!("{path}: {}", error.message))
+        })?;
+        (self.sink)(&request).map_err(|error| start.error(error))
+    }
+
+    /// Sets `value` to `prefix` and the text of the next value. Only its brackets and quotes are looked at.
+    fn cut(&mut self, prefix: &[u8]) -> Result {
+        if matches!(self.peek()?, None | Some(b',' | b']' | b'}')) {
+            return self.expected("a value");
+        }
+        self.value.clear();
+        self.value.extend_from_slice(prefix);
+        let (start, mut extent) = (self.position, Extent::default());
+        while !extent.is_complete {
+            let chunk = self.input.fill_buf()?;
+            if chunk.is_empty() {
+                return Err(start.error("the file ends inside this value; it may be truncated"));
+            }
+            let used = extent.scan(chunk, &mut self.position)?;
+            self.value.extend_from_slice(&chunk[..used]);
+            self.input.consume(used);
+            if self.value.len() > RECORD_BYTES {
+                return Err(start.error(format!(
+                    "this value exceeds the limit of {RECORD_BYTES} bytes"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Finds the end of one value.
+#[derive(Default)]
+struct Extent {
+    depth: usize,
+    in_string: bool,
+    is_escaped: bool,
+    is_complete: bool,
+}
+
+impl Extent {
+    /// How many bytes of the chunk belong to the value.
+    fn scan(&mut self, chunk: &[u8], position: &mut Position) -> Result<usize> {
+        for (index, &byte) in chunk.iter().enumerate() {
+            match (self.in_string, byte) {
+                (true, b'\n') => {
+                    return Err(
+                        position.error("the line ends inside a string; it may be truncated")
+                    );
+                }
+                (true, _) if self.is_escaped => self.is_escaped = false,
+                (true, b'\\') => self.is_escaped = true,
+                (true, b'"') => (self.in_string, self.is_complete) = (false, self.depth == 0),
+                (true, _) => {}
+                (false, b'"') => self.in_string = true,
+                (false, b'{' | b'[') => self.depth += 1,
+                // After a number or a literal.
+                (false, b'}' | b']' | b',') if self.depth == 0 => {
+                    self.is_complete = true;
+                    return Ok(index);
+                }
+                (false, b'}' | b']') => {
+                    self.depth -= 1;
+                    self.is_complete = self.depth == 0;
+                }
+                (false, _) => {}
+            }
+            position.advance(byte);
+            if self.is_complete {
+                return Ok(index + 1);
+            }
+        }
+        Ok(chunk.len())
+    }
+}

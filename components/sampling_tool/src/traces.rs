@@ -1,0 +1,100 @@
+//! One summary for each trace of all files. Spans are not kept.
+
+use std::io::Read;
+
+use foldhash::HashMap;
+use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
+use vivace_sampling::{HeadSampler, PolicySet, Rules, Stamper, Summary};
+
+use crate::input::{self, InputError};
+
+#[derive(Clone, Copy, Default)]
+pub struct Trace {
+    pub spans: u64,
+    /// Of its last span, in Unix nanoseconds.
+    pub end: u64,
+    /// `None` if head sampling dropped it.
+    pub summary: Option<Summary>,
+}
+
+/// What one file had.
+#[derive(Default)]
+pub struct Contents {
+    pub spans: u64,
+    /// Spans that a server would reject, and why the first one.
+    pub rejected: u64,
+    pub first_rejection: String,
+}
+
+pub struct Traces {
+    pub rules: Rules,
+    pub by_id: HashMap<TraceId, Trace>,
+    head: Option<(HeadSampler, Stamper, SpanBatchBuilder)>,
+    scanner: Scanner,
+    summaries: Vec<Summary>,
+}
+
+impl Traces {
+    pub fn new(set: &PolicySet, rules: Rules) -> Self {
+        let with_scratch = |head| (head, Stamper::default(), SpanBatchBuilder::new());
+        Self {
+            rules,
+            by_id: HashMap::default(),
+            head: HeadSampler::new(set).map(with_scratch),
+            scanner: Scanner::new(),
+            summaries: Vec::new(),
+        }
+    }
+
+    pub fn read(&mut self, file: &mut dyn Read) -> Result<Contents, InputError> {
+        let options = ScanOptions {
+            max_attribute_bytes: 0,
+            partitions: Partitions::new(1),
+        };
+        let mut contents = Contents::default();
+        input::read(file, &mut |request| {
+            let scanned = self.scanner.scan("", request, &options)?;
+            contents.spans += scanned.spans;
+            contents.rejected += scanned.rejected.total();
+            if contents.first_rejection.is_empty() {
+                contents.first_rejection = scanned.rejected.first_message;
+            }
+            scanned
+                .batches
+                .iter()
+                .try_for_each(|(_, batch)| self.add(batch))
+        })?;
+        Ok(contents)
+    }
+
+    fn add(&mut self, batch: &SpanBatch) -> Result<(), ScanError> {
+        let view = batch.view();
+        for (id, rows) in view.trace_runs() {
+            let trace = self.by_id.entry(id).or_default();
+            trace.spans += rows.len() as u64;
+            let ends = rows.map(|row| view.span(row).end_unix_nano());
+            trace.end = ends.fold(trace.end, u64::max);
+        }
+        let Some((head, stamper, builder)) = &mut self.head else {
+            self.observe(batch);
+            return Ok(());
+        };
+        let bytes = batch.as_bytes().len();
+        let passed = head.sample(batch, stamper, builder);
+        if let Some(passed) = passed.map_err(|_| ScanError::TooLarge { bytes })? {
+            self.observe(&passed);
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, batch: &SpanBatch) {
+        self.rules.observe(batch, &mut self.summaries);
+        for ((id, _), part) in batch.view().trace_runs().zip(&self.summaries) {
+            match &mut self.by_id.entry(id).or_default().summary {
+                Some(summary) => _ = self.rules.merge(summary, part),
+                unset => *unset = Some(*part),
+            }
+        }
+    }
+}

@@ -1,0 +1,4 @@
+mod counts;
+mod files;
+mod policies;
+mod support;

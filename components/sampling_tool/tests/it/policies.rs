@@ -1,0 +1,110 @@
+//! Files that policies come in.
+
+use crate::support::{ERRORS, Output, count, request, run, span};
+
+/// On one failed trace and two healthy ones.
+fn test(policies: impl AsRef<[u8]>, flags: &[&str]) -> Output {
+    let file = request([
+        span(1, 0, "a", true),
+        span(2, 0, "a", false),
+        span(3, 0, "a", false),
+    ]);
+    run(
+        policies,
+        &[file.to_string().as_bytes()],
+        &[flags, &["--json"]].concat(),
+        b"",
+    )
+}
+
+fn kept(policies: impl AsRef<[u8]>, flags: &[&str]) -> u64 {
+    count(&test(policies, flags).json()["kept"]).0
+}
+
+const ALL: &str = "[{name: all, type: always_sample}]";
+
+#[test]
+fn the_set_is_found_in_whatever_surrounds_it() {
+    for form in [
+        "@",
+        "policies: @",
+        "decision: {wait: 5s}\npolicies: @",
+        "decision_wait: 5s\nnum_traces: 10\npolicies: @",
+        "tail_sampling: {policies: @}",
+        "batch: {}\ntail_sampling: {policies: @}",
+        "tail_sampling/errors: {policies: @}",
+        "receivers: {otlp: }\nprocessors:\n  batch:\n  tail_sampling/1: {policies: @}\nservice: {pipelines: {traces: {processors: [tail_sampling/1]}}}",
+        "kind: OpenTelemetryCollector\nspec: {config: {processors: {tail_sampling: {policies: @}}}}",
+        "server: {http_listen_port: 1}\nadaptive_traces: {recent: 1m, forward: {vivace: true}, policies: @}",
+        "adaptive_traces: {tail_sampling: {policies: @}}\noverrides: {defaults: {ingestion: {}}}",
+        "adaptive_traces: {decision: {wait: 1s}, policies: ALL}\noverrides: {defaults: {adaptive_traces: {tail_sampling: {decision_wait: 2s, policies: @}}}}",
+        "overrides: {team: {adaptive_traces: {policies: @}}, other: {ingestion: {}}}",
+        "name: failed\ntype: status_code\nstatus_code: {status_codes: [ERROR]}",
+        "{\n\t\"policies\": [{\"name\": \"failed\", \"type\": \"status_code\", \"body\": {\"status_codes\": [\"ERROR\"]}}]\n}",
+    ] {
+        let text = form.replace('@', ERRORS).replace("ALL", ALL);
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(
+            [kept(&text, &[]), kept(windows, &[]), kept(utf16, &[])],
+            [1; 3],
+            "{form}"
+        );
+    }
+}
+
+#[test]
+fn one_of_several_sets_is_selected() {
+    let two = format!(
+        "processors: {{tail_sampling: {{policies: {ERRORS}}}, tail_sampling/all: {{policies: {ALL}}}}}"
+    );
+    let output = test(&two, &[]);
+    assert!(
+        output
+            .err
+            .ends_with("--select: tail_sampling, tail_sampling/all\n"),
+        "{}",
+        output.err
+    );
+    assert_eq!(kept(&two, &["--select", "tail_sampling"]), 1);
+    assert_eq!(kept(&two, &["--select", "tail_sampling/all"]), 3);
+    assert_eq!(test(&two, &["--select", "other"]).code, 1);
+}
+
+#[test]
+fn flags_supply_what_a_collectors_file_cannot_say() {
+    let inverted = "processors: {tail_sampling: {policies: [
+        {name: not-free, type: string_attribute, string_attribute: {key: tier, values: [free], invert_match: true}},
+        {name: failed, type: status_code, status_code: {status_codes: ['${env:VIVACE_UNSET_VARIABLE:-ERROR}']}}]}}";
+    assert!(test(inverted, &["--expand-env"]).err.contains("inverted"));
+    assert_eq!(kept(inverted, &["--expand-env", "--inverted", "veto"]), 1);
+    assert_eq!(kept(inverted, &["--expand-env", "--inverted", "vote"]), 3);
+}
+
+#[test]
+fn errors_and_warnings_name_file_and_line() {
+    for (text, expected) in [
+        (
+            "policies:\n  - name: a\n    type: latancy\n",
+            "policies:3:11: policies[0].type: ",
+        ),
+        (
+            "adaptive_traces:\n  polices: []\n",
+            "policies:2:12: polices: ",
+        ),
+        ("policies: [\n", "policies:"),
+        ("policies: []", "policies: the policy set has no policies"),
+        ("server: {}", "policies: no policies found"),
+        ("", "policies: no policies found"),
+    ] {
+        let output = test(text, &[]);
+        assert!(output.err.starts_with(expected), "{}", output.err);
+        assert_eq!(output.code, 1);
+    }
+    let report = test("policies:\n  - {name: all, type: always_sample}", &[]).json();
+    let warning = report["warnings"][0].as_str().unwrap();
+    assert!(
+        warning.starts_with("policies:2:") && warning.contains("keeps every trace"),
+        "{warning}"
+    );
+}
