@@ -96,11 +96,30 @@ pub struct Request {
 /// Different requests before the values of attributes repeat.
 const TEMPLATES: u64 = 8;
 
+/// What tail sampling should keep a trace for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Incident {
+    /// Its last span has the status error.
+    Failed,
+    /// Its root lasts more than 3 s. Other traces last less than 1 s.
+    Slow,
+}
+
+/// The incident of a trace of a pair, where incidents are rare: each kind has one trace in a hundred.
+fn incident(shape: Shape, pair: u64, trace: usize) -> Option<Incident> {
+    match ((pair % TEMPLATES) as usize * shape.traces_per_pair() + trace) % 100 {
+        7 => Some(Incident::Failed),
+        63 => Some(Incident::Slow),
+        _ => None,
+    }
+}
+
 /// Makes requests two by two: together they hold whole traces.
 #[derive(Debug, Clone)]
 pub struct Generator {
     random: Random,
     shape: Shape,
+    has_rare_incidents: bool,
     pairs: Vec<[Template; 2]>,
     waiting: Option<Request>,
     trace_ids: Vec<[u8; 16]>,
@@ -109,15 +128,25 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Builds the templates; takes some milliseconds.
+    /// Builds the templates; takes some milliseconds. 2 % of spans fail, and no trace is slow.
     pub fn new(seed: u64, shape: Shape) -> Self {
+        Self::build(seed, shape, false)
+    }
+
+    /// The same, but 1 % of traces fail and 1 % are slow.
+    pub fn with_rare_incidents(seed: u64, shape: Shape) -> Self {
+        Self::build(seed, shape, true)
+    }
+
+    fn build(seed: u64, shape: Shape, has_rare_incidents: bool) -> Self {
         let mut random = Random::new(seed);
         let pairs = (0..TEMPLATES)
-            .map(|_| build_pair(&mut random, shape))
+            .map(|pair| build_pair(&mut random, shape, has_rare_incidents.then_some(pair)))
             .collect();
         Self {
             random,
             shape,
+            has_rare_incidents,
             pairs,
             waiting: None,
             trace_ids: Vec::new(),
@@ -161,6 +190,12 @@ impl Generator {
     /// All trace ids of the newest pair.
     pub fn trace_ids(&self) -> &[[u8; 16]] {
         &self.trace_ids
+    }
+
+    /// The incident of one trace of the newest pair, if incidents are rare.
+    pub fn incident(&self, trace: usize) -> Option<Incident> {
+        let pair = self.next_pair.checked_sub(1)?;
+        incident(self.shape, pair, trace).filter(|_| self.has_rare_incidents)
     }
 
     /// Span ids of one trace of the newest pair: those of its first request, then those of its second.
@@ -216,6 +251,34 @@ mod tests {
         }
         assert_eq!(spans_by_trace.len(), 30);
         assert!(spans_by_trace.values().all(|count| *count == 20));
+        Ok(())
+    }
+
+    #[test]
+    fn rare_incidents_are_where_the_generator_says() -> Result<(), prost::DecodeError> {
+        let mut generator = Generator::with_rare_incidents(5, Shape::default());
+        let mut incidents = Vec::new();
+        for _ in 0..10 {
+            let bodies = [0, 1].map(|_| generator.next_request(1_800_000_000_000_000_000).body);
+            let decoded = ExportTraceServiceRequest::decode(&bodies.concat()[..])?;
+            let scopes = decoded.resource_spans.iter().flat_map(|r| &r.scope_spans);
+            let spans: Vec<_> = scopes.flat_map(|s| &s.spans).collect();
+            for (trace, id) in generator.trace_ids().iter().enumerate() {
+                let own = || spans.iter().filter(|span| span.trace_id == id);
+                let is_failed = own().any(|span| span.status.as_ref().is_some_and(|s| s.code == 2));
+                let start = own().map(|span| span.start_time_unix_nano).min();
+                let end = own().map(|span| span.end_time_unix_nano).max();
+                let seconds = (end.unwrap_or(0) - start.unwrap_or(0)) / 1_000_000_000;
+                let expected = match generator.incident(trace) {
+                    None => (false, 0),
+                    Some(Incident::Failed) => (true, 0),
+                    Some(Incident::Slow) => (false, 3),
+                };
+                assert_eq!((is_failed, seconds), expected);
+                incidents.extend(generator.incident(trace));
+            }
+        }
+        assert_eq!(incidents, [Incident::Failed, Incident::Slow].repeat(5));
         Ok(())
     }
 

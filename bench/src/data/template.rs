@@ -8,7 +8,10 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, span::Event};
 use prost::Message;
 
-use super::{Random, Shape};
+use super::{Incident, Random, Shape, incident};
+
+/// How much earlier the root of a slow trace starts.
+const SLOW_NANOS: u32 = 3_000_000_000;
 
 const SERVICES: [&str; 12] = [
     "frontend", "cart", "checkout", "catalog", "payment", "shipping", "currency", "ads", "orders",
@@ -89,13 +92,13 @@ fn time_placeholder(nanos_ago: u32) -> u64 {
     u64::from(TIME_MARK) << 32 | u64::from(nanos_ago)
 }
 
-/// Two requests that together hold whole traces.
-pub(super) fn build_pair(random: &mut Random, shape: Shape) -> [Template; 2] {
+/// Two requests that together hold whole traces. `rare` is the number of the pair if incidents are rare.
+pub(super) fn build_pair(random: &mut Random, shape: Shape, rare: Option<u64>) -> [Template; 2] {
     let traces = shape.traces_per_pair();
     let mut halves: [Vec<(usize, Span)>; 2] = [Vec::new(), Vec::new()];
     for trace in 0..traces {
         for index in 0..shape.spans_per_trace {
-            let span = build_span(random, shape, trace, index);
+            let span = build_span(random, shape, rare, trace, index);
             let service = (trace + index / 2) % SERVICES.len();
             halves[shape.half_of(index)].push((service, span));
         }
@@ -151,7 +154,13 @@ fn build_resource(service: usize) -> Resource {
     }
 }
 
-fn build_span(random: &mut Random, shape: Shape, trace: usize, index: usize) -> Span {
+fn build_span(
+    random: &mut Random,
+    shape: Shape,
+    rare: Option<u64>,
+    trace: usize,
+    index: usize,
+) -> Span {
     let slot = (trace * shape.spans_per_trace + index) as u32;
     let parent = (index > 0).then(|| (trace * shape.spans_per_trace + (index - 1) / 2) as u32);
     let ago = 900_000_000
@@ -160,7 +169,12 @@ fn build_span(random: &mut Random, shape: Shape, trace: usize, index: usize) -> 
     let length = 1_000_000 + random.below(40_000_000) as u32;
     let method = random.pick(&METHODS);
     let route = random.pick(&ROUTES);
-    let failed = random.below(50) == 0;
+    let (failed, earlier) = match rare.map(|pair| incident(shape, pair, trace)) {
+        None => (random.below(50) == 0, 0),
+        Some(Some(Incident::Failed)) => (index + 1 == shape.spans_per_trace, 0),
+        Some(Some(Incident::Slow)) if index == 0 => (false, SLOW_NANOS),
+        Some(_) => (false, 0),
+    };
     let mut attributes = vec![
         text("http.request.method", method),
         text("http.route", route),
@@ -237,7 +251,7 @@ fn build_span(random: &mut Random, shape: Shape, trace: usize, index: usize) -> 
         } else {
             1 + (index % 5) as i32
         },
-        start_time_unix_nano: time_placeholder(ago),
+        start_time_unix_nano: time_placeholder(ago + earlier),
         end_time_unix_nano: time_placeholder(ago - length),
         attributes,
         events,

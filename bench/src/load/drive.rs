@@ -48,12 +48,11 @@ enum After {
 /// If the server cannot be reached at the start, or the tenant cannot stand in a header. What fails later is counted.
 pub async fn drive(options: Options, shared: Arc<Shared>) -> Result<(), BoxError> {
     let (shard, shards) = (shard_id(), shard_count());
-    let seed = options.seed.unwrap_or_else(time::unix_nanos);
-    let seed = seed.wrapping_mul(0x9e37_79b9).wrapping_add(shard as u64);
+    let seed = options.seed_of(shard);
     let style = Style::new(&options)?;
     let connections = share(options.connections, shard, shards);
     let part = Rc::new(Part {
-        generator: RefCell::new(Generator::new(seed, options.shape())),
+        generator: RefCell::new(options.generator(seed)),
         sample: RefCell::new(Sample::new(share(options.sample(), shard, shards), seed)),
         outcome: RefCell::default(),
         origin: Cell::new(Instant::now()),

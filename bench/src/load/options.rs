@@ -11,7 +11,7 @@ use thiserror::Error;
 use vivace_shards::http::compression::Encoding;
 
 use super::limits;
-use crate::data::Shape;
+use crate::data::{Generator, Shape};
 
 /// What the requests travel on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -132,6 +132,9 @@ pub struct Options {
     /// Attributes of one span.
     #[arg(long, default_value_t = 15)]
     pub attributes: usize,
+    /// 1 % of traces fail and 1 % are slow, for tail sampling. Otherwise 2 % of spans fail, and no trace is slow.
+    #[arg(long)]
+    pub rare_incidents: bool,
     /// Seed of the data; the same seed gives the same ids [default: another one each time].
     #[arg(long)]
     pub seed: Option<u64>,
@@ -195,6 +198,20 @@ impl Options {
             spans_per_request: self.spans_per_request,
             spans_per_trace: self.spans_per_trace,
             attributes_per_span: self.attributes,
+        }
+    }
+
+    /// The seed of one shard's data.
+    pub fn seed_of(&self, shard: usize) -> u64 {
+        let seed = self.seed.unwrap_or_else(vivace_shards::time::unix_nanos);
+        seed.wrapping_mul(0x9e37_79b9).wrapping_add(shard as u64)
+    }
+
+    /// The data of a shard with this seed.
+    pub fn generator(&self, seed: u64) -> Generator {
+        match self.rare_incidents {
+            true => Generator::with_rare_incidents(seed, self.shape()),
+            false => Generator::new(seed, self.shape()),
         }
     }
 

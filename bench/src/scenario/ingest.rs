@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use super::Error;
 use super::options::{Options, Scenario};
-use super::server::{Server, sibling};
+use super::server::{External, Server, sibling};
 use super::stages::so_far;
 use super::summary::{Measured, Target};
 use crate::load::{Protocol, ReadReport, Report};
@@ -25,7 +25,16 @@ pub fn load(
     options: &Options,
     arguments: &[String],
 ) -> Result<Report, Error> {
-    let at = server.at();
+    load_at(server.at(), protocol, options, arguments)
+}
+
+/// The same for any OTLP receiver.
+pub fn load_at(
+    at: &External,
+    protocol: Protocol,
+    options: &Options,
+    arguments: &[String],
+) -> Result<Report, Error> {
     let (name, target) = match protocol {
         Protocol::Http => ("http", at.otlp_http),
         Protocol::Grpc => ("grpc", at.otlp_grpc),

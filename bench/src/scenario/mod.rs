@@ -20,6 +20,7 @@ mod moto;
 mod options;
 mod queries;
 mod results;
+mod sampling;
 mod server;
 mod shards;
 mod stages;
@@ -113,6 +114,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
         Scenario::Fair => times(repeat, &fair::fair),
         Scenario::Cluster => times(repeat, &cluster::cluster),
+        Scenario::Sampling => times(repeat, &sampling::sampling),
         // Two hours are long, and the data of storage is the same each time.
         Scenario::TwoHours => times(1, &two_hours::two_hours),
         Scenario::Storage => Ok(vec![storage::storage(options)?]),

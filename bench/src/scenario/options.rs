@@ -8,6 +8,7 @@ use clap::{Parser, ValueEnum};
 use super::cluster::kafka_home;
 use super::moto::python;
 use super::server::External;
+use crate::load::Protocol;
 
 /// One scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -55,6 +56,8 @@ pub enum Scenario {
     Fair,
     /// The processes of a cluster around Kafka, at the fixed rate. Without --only it runs where there is a Kafka.
     Cluster,
+    /// One stream into a server without sampling, one with it, and an OpenTelemetry Collector. Runs only when it is named.
+    Sampling,
     /// Queries of all kinds over blocks and live data, warm and cold.
     Queries,
     /// Filters, queries over whole traces and lookups, where most traces lie in several blocks.
@@ -166,6 +169,18 @@ pub struct Options {
     /// A folder with Apache Kafka, for the cluster [default: that of VIVACE_TEST_KAFKA].
     #[arg(long)]
     pub kafka_home: Option<PathBuf>,
+    /// Spans per second of the sampling scenario.
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub sampling_rate: u64,
+    /// Seconds of its stream.
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    pub sampling_seconds: u64,
+    /// Protocol of its stream.
+    #[arg(long, value_enum, default_value = "http")]
+    pub sampling_protocol: Protocol,
+    /// An OpenTelemetry Collector with the tail_sampling processor [default: otelcol in the folder VIVACE_TEST_COLLECTOR].
+    #[arg(long)]
+    pub collector: Option<PathBuf>,
     /// Connections of the load generator.
     #[arg(long, default_value_t = 16)]
     pub connections: usize,
@@ -213,7 +228,7 @@ impl Options {
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::TwoHours | Scenario::Explorer => false,
+            Scenario::TwoHours | Scenario::Explorer | Scenario::Sampling => false,
             Scenario::ColdS3 => python(self.moto_python.as_deref()).is_some(),
             Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
@@ -239,6 +254,7 @@ impl Options {
             Scenario::DiskLanes,
             Scenario::ManyBlocks,
             Scenario::Explorer,
+            Scenario::Sampling,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);
         asked.into_iter().filter(possible).collect()

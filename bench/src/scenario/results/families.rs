@@ -219,6 +219,19 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
+        title: "Sampling",
+        scenarios: &[Scenario::Sampling],
+        figures: &[
+            "CPU, us/span",
+            "peak RSS, MiB",
+            "traces kept, %",
+            "CPU with sampling to without",
+            "CPU with sampling to the collector's",
+            "peak RSS with sampling to the collector's",
+            "traces decided unlike the collector",
+        ],
+    },
+    Family {
         title: "Queries",
         scenarios: &[Scenario::Queries],
         figures: &[

@@ -15,7 +15,7 @@ use super::summary::{Row, Summary, Table, Target, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 7] = [
+const ASIDE: [&str; 8] = [
     "--only",
     "--repeat",
     "--results",
@@ -23,6 +23,7 @@ const ASIDE: [&str; 7] = [
     "--data",
     "--moto-python",
     "--kafka-home",
+    "--collector",
 ];
 
 /// Puts these runs in the place of earlier ones of the same scenarios. Everything else on the page stays.
