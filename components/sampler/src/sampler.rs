@@ -1,0 +1,501 @@
+//! The sampler of one partition: records are observed as they come, wait, and are decided in steps.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
+
+use vivace_model::{SpanBatch, TraceId};
+use vivace_sampling::{Charge, Summary};
+
+use crate::explain::Decision;
+use crate::limits::{
+    EXPIRED_AT_ONCE, STEP_BYTES, STEP_INTERVAL, STEP_INTERVAL_BEHIND, STEP_TENANTS, STEP_TRACES,
+    STEPS_PER_LAG,
+};
+use crate::metrics::{self, Gauges, Tally};
+use crate::recent::Recent;
+use crate::step::{Part, Step};
+use crate::tenant::{ActiveSet, Tenant, Waiting};
+
+const SECOND: u64 = 1_000_000_000;
+/// Summaries of one record that scratch space is kept for.
+const SCRATCH_SUMMARIES: usize = 4096;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// How long records that are done stay in the recent store, and how many bytes of them. 0 bytes: no limit.
+    pub recent: Duration,
+    pub recent_bytes: u64,
+    /// Memory for summaries, keeps and the recent store's index. Half of it may be for undecided traces.
+    pub memory_bytes: u64,
+    /// This partition's part of each rate limit.
+    pub share: f64,
+    /// Any secret number.
+    pub seed: u64,
+}
+
+/// A record of the adaptive log.
+#[derive(Clone, Debug)]
+pub struct Record {
+    pub offset: u64,
+    pub tenant: String,
+    pub batch: SpanBatch,
+}
+
+/// The records of the next step.
+#[derive(Debug, Default)]
+pub struct Due {
+    /// Ascending.
+    pub offsets: Vec<u64>,
+    /// By tenant: how many of its waiting records.
+    counts: BTreeMap<String, usize>,
+}
+
+pub struct Sampler {
+    settings: Settings,
+    tenants: BTreeMap<String, Tenant>,
+    recent: Recent,
+    /// Unix nanoseconds.
+    clock: u64,
+    /// The next offset to observe.
+    lead: u64,
+    /// An earlier process has done everything below this offset.
+    resumed: u64,
+    /// Of the last step.
+    number: u64,
+    /// The clock when the last step took all that was due.
+    stepped: u64,
+    /// When the first waiting record is due.
+    next_due: Option<u64>,
+    /// Memory is short: the oldest waiting records are due at once.
+    is_crowded: bool,
+    /// Memory is short: keeps from before this Unix second go, whatever their retention.
+    keeps_since: u32,
+    scratch: Vec<Summary>,
+}
+
+/// Rounded up.
+fn seconds(nanos: u64) -> u32 {
+    u32::try_from(nanos.div_ceil(SECOND)).unwrap_or(u32::MAX)
+}
+
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
+impl Sampler {
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            tenants: BTreeMap::new(),
+            recent: Recent::default(),
+            clock: 0,
+            lead: 0,
+            resumed: 0,
+            number: 0,
+            stepped: 0,
+            next_due: None,
+            is_crowded: false,
+            keeps_since: 0,
+            scratch: Vec::new(),
+        }
+    }
+
+    fn tenant(&mut self, name: &str) -> &mut Tenant {
+        let seed = self.settings.seed;
+        self.tenants
+            .entry(name.to_owned())
+            .or_insert_with(|| Tenant::new(seed))
+    }
+
+    /// At a start: takes in the keeps of a step of the decision log. Steps come oldest first.
+    pub fn restore(&mut self, step: &Step) {
+        for part in &step.parts {
+            let Some(sampled) = &part.sampled else {
+                continue;
+            };
+            let keeps = &mut self.tenant(&part.tenant).keeps;
+            for keep in &sampled.keeps {
+                let reason = (sampled.policy_of(keep).unwrap_or_default(), sampled.version);
+                keeps.insert(
+                    keep.id,
+                    keep.threshold,
+                    Charge::default(),
+                    reason,
+                    seconds(step.time),
+                );
+            }
+        }
+        if self.sum(|tenant| tenant.keeps.bytes()) > self.settings.memory_bytes {
+            self.shorten_retention(seconds(step.time));
+            let mut unbounded = usize::MAX;
+            for tenant in self.tenants.values_mut() {
+                tenant.keeps.expire(self.keeps_since, &mut unbounded);
+            }
+        }
+    }
+
+    /// At a start: goes on behind the last step, which the caller forwards again. Records are observed from its floor on.
+    pub fn resume(&mut self, last: &Step) {
+        (self.number, self.resumed, self.lead) = (last.number, last.done, last.floor);
+        self.recent.raise_floor(last.floor);
+        for part in &last.parts {
+            self.tenant(&part.tenant).border = part.to;
+        }
+    }
+
+    /// Whether [`Sampler::set_policies`] was called for a tenant. It must be before the tenant's records are observed.
+    pub fn knows(&self, tenant: &str) -> bool {
+        self.tenants
+            .get(tenant)
+            .is_some_and(|own| own.fingerprint.is_some())
+    }
+
+    pub fn tenants(&self) -> Vec<String> {
+        self.tenants.keys().cloned().collect()
+    }
+
+    /// None: the tenant's records are forwarded whole, without waiting. If the policies are new, this returns the offsets of the
+    /// records to give to [`Sampler::observe_again`] before the next step, and earlier decisions become final.
+    pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>) -> Vec<u64> {
+        let share = self.settings.share;
+        let tenant = self.tenant(name);
+        if !tenant.set_policies(name, active, share) || tenant.waiting.is_empty() {
+            return Vec::new();
+        }
+        let waiting = tenant.waiting.iter().filter(|_| tenant.compiled.is_some());
+        let offsets = waiting.map(|record| record.offset).collect();
+        self.find_next_due();
+        offsets
+    }
+
+    pub fn observe_again(&mut self, record: &Record) {
+        if let Some(tenant) = self.tenants.get_mut(&record.tenant) {
+            tenant.observe(
+                record.offset,
+                &record.batch,
+                false,
+                self.recent.floor,
+                &mut self.scratch,
+            );
+        }
+    }
+
+    /// Moves the clock: to the time of a record before it is observed, or to a time at which the log had no more records.
+    pub fn advance(&mut self, time: u64) {
+        self.clock = self.clock.max(time);
+    }
+
+    pub fn clock(&self) -> u64 {
+        self.clock
+    }
+
+    /// The next offset to observe.
+    pub fn lead(&self) -> u64 {
+        self.lead
+    }
+
+    /// There is no record from the lead up to this offset.
+    pub fn skip_to(&mut self, offset: u64) {
+        self.lead = self.lead.max(offset);
+    }
+
+    /// Takes in the next record, at the time of the clock.
+    pub fn observe(&mut self, record: &Record) {
+        let Some(tenant) = self.tenants.get_mut(&record.tenant) else {
+            debug_assert!(false, "the tenant's policies were not set");
+            return;
+        };
+        let (offset, batch) = (record.offset, &record.batch);
+        // A batch is smaller than 2 GiB.
+        let (bytes, traces) = (
+            batch.as_bytes().len() as u32,
+            batch.view().trace_count() as u32,
+        );
+        let is_done = offset < self.resumed.max(tenant.border);
+        tenant.observe(offset, batch, is_done, self.recent.floor, &mut self.scratch);
+        self.scratch.clear();
+        self.scratch.shrink_to(SCRATCH_SUMMARIES);
+        self.recent
+            .push(offset, self.clock, bytes.into(), traces.into());
+        self.lead = offset + 1;
+        if !is_done {
+            let time = self.clock;
+            let waiting = Waiting {
+                offset,
+                time,
+                bytes,
+                traces,
+            };
+            let due = tenant.due_at(&waiting);
+            self.next_due = Some(self.next_due.map_or(due, |next| next.min(due)));
+            tenant.waiting.push_back(waiting);
+            tenant.waiting_traces += u64::from(traces);
+        }
+    }
+
+    /// All records below this offset are done, once the last step is forwarded.
+    pub fn done(&self) -> u64 {
+        let waiting = self
+            .tenants
+            .values()
+            .filter_map(|tenant| tenant.waiting.front());
+        waiting
+            .map(|record| record.offset)
+            .min()
+            .unwrap_or(self.lead)
+            .max(self.resumed)
+    }
+
+    /// Records below this offset are forgotten.
+    pub fn floor(&self) -> u64 {
+        self.recent.floor
+    }
+
+    /// What the clock must have reached for the next step. `now` is the wall clock. None: no record waits.
+    pub fn next_step(&self, now: u64) -> Option<u64> {
+        let due = self.next_due?;
+        if self.is_crowded {
+            return Some(self.clock);
+        }
+        let lag = Duration::from_nanos(now.saturating_sub(self.clock));
+        let interval = (lag / STEPS_PER_LAG).clamp(STEP_INTERVAL, STEP_INTERVAL_BEHIND);
+        Some(due.max(self.stepped.saturating_add(nanos(interval))))
+    }
+
+    /// The oldest records that are due, as many as a step takes.
+    pub fn due(&self) -> Due {
+        let all: Vec<(&String, &Tenant)> = self.tenants.iter().collect();
+        let is_due = |tenant: &Tenant, record: &Waiting| {
+            self.is_crowded || tenant.due_at(record) <= self.clock
+        };
+        let candidate = |number: usize, at: usize| {
+            let tenant = all[number].1;
+            let record = tenant
+                .waiting
+                .get(at)
+                .filter(|record| is_due(tenant, record))?;
+            Some(Reverse((record.offset, number, at)))
+        };
+        let mut heap: BinaryHeap<_> = (0..all.len())
+            .filter_map(|number| candidate(number, 0))
+            .collect();
+        // Early decisions are the worse ones: no more of them than an eighth of the waiting traces.
+        let most_traces = match self.is_crowded {
+            true => STEP_TRACES.min(self.sum(|tenant| tenant.waiting_traces) / 8 + 1),
+            false => STEP_TRACES,
+        };
+        let (mut due, mut bytes, mut traces) = (Due::default(), 0, 0);
+        while bytes < STEP_BYTES
+            && traces < most_traces
+            && due.counts.len() < STEP_TENANTS
+            && let Some(Reverse((offset, number, at))) = heap.pop()
+        {
+            let (name, tenant) = all[number];
+            bytes += u64::from(tenant.waiting[at].bytes);
+            traces += u64::from(tenant.waiting[at].traces);
+            due.offsets.push(offset);
+            match due.counts.get_mut(name) {
+                Some(count) => *count += 1,
+                None => drop(due.counts.insert(name.clone(), 1)),
+            }
+            heap.extend(candidate(number, at + 1));
+        }
+        due
+    }
+
+    /// Decides the due records, given those of them that could be read. The caller makes the step durable and forwards it before
+    /// it calls anything else; if another writer's step counts instead, this sampler is of no use any more.
+    ///
+    /// With nothing due the step only says that the one before is forwarded, and where the floor is.
+    pub fn decide(&mut self, due: &Due, records: &[Record]) -> Step {
+        let mut of_tenants: BTreeMap<&str, Vec<&SpanBatch>> = BTreeMap::new();
+        for record in records {
+            of_tenants
+                .entry(&record.tenant)
+                .or_default()
+                .push(&record.batch);
+        }
+        let mut parts = Vec::new();
+        for (name, &count) in &due.counts {
+            let Some(tenant) = self.tenants.get_mut(name) else {
+                continue;
+            };
+            let taken: Vec<Waiting> = tenant.waiting.drain(..count).collect();
+            let (first, last) = (taken[0], taken[count - 1]);
+            tenant.waiting_traces -= taken
+                .iter()
+                .map(|record| u64::from(record.traces))
+                .sum::<u64>();
+            tenant.border = last.offset + 1;
+            let batches = of_tenants.remove(name.as_str()).unwrap_or_default();
+            let mut tally = Tally::default();
+            tally.input = batches
+                .iter()
+                .map(|batch| batch.view().span_count() as u64)
+                .sum();
+            tally.is_early = tenant.due_at(&last) > self.clock;
+            let times = (first.time, last.time);
+            let sampled =
+                tenant.decide(batches.into_iter(), times, seconds(self.clock), &mut tally);
+            metrics::report(name, &tally, sampled.as_ref().zip(tenant.compiled.as_ref()));
+            parts.push(Part {
+                tenant: name.clone(),
+                from: first.offset,
+                to: tenant.border,
+                sampled,
+            });
+        }
+        let done = self.done();
+        let ahead = self
+            .tenants
+            .iter()
+            .filter(|(name, tenant)| tenant.border > done && !due.counts.contains_key(*name));
+        parts.extend(ahead.map(|(name, tenant)| Part {
+            tenant: name.clone(),
+            from: tenant.border,
+            to: tenant.border,
+            sampled: None,
+        }));
+        self.find_next_due();
+        if !due.offsets.is_empty() && self.next_due.is_none_or(|next| next > self.clock) {
+            self.stepped = self.clock;
+        }
+        self.is_crowded = false;
+        self.number += 1;
+        Step {
+            number: self.number,
+            time: self.clock,
+            floor: self.recent.floor,
+            done,
+            parts,
+            ..Step::default()
+        }
+    }
+
+    fn find_next_due(&mut self) {
+        self.next_due = self.tenants.values().filter_map(Tenant::next_due).min();
+    }
+
+    fn sum(&self, of: impl Fn(&Tenant) -> u64) -> u64 {
+        self.tenants.values().map(of).sum()
+    }
+
+    /// Memory of summaries, keeps and the recent store's index.
+    pub fn bytes(&self) -> u64 {
+        self.recent.index_bytes + self.own_bytes()
+    }
+
+    /// Without the recent store's index.
+    pub fn own_bytes(&self) -> u64 {
+        self.sum(|tenant| tenant.bytes() + tenant.keeps.bytes())
+    }
+
+    /// Forgets the records below an offset, as far as they are done.
+    pub fn forget_before(&mut self, offset: u64) {
+        self.recent
+            .raise_floor(offset.min(self.done()).min(self.lead));
+    }
+
+    /// Forgets what is too old or too much. Call it between steps, until it returns false: each call does a bounded part.
+    pub fn expire(&mut self) -> bool {
+        let Settings {
+            recent,
+            recent_bytes,
+            memory_bytes,
+            ..
+        } = self.settings;
+        let (done, since) = (self.done(), self.clock.saturating_sub(nanos(recent)));
+        let is_too_large = |left: &Recent| recent_bytes > 0 && left.bytes > recent_bytes;
+        self.recent
+            .forget_while(done, |left, time| time < since || is_too_large(left));
+        // A trace with a summary and no keep counts as dropped, so no keep goes before the records of its trace.
+        let needed = seconds(self.recent.oldest().unwrap_or(self.clock)).saturating_sub(1);
+        let mut budget = EXPIRED_AT_ONCE;
+        self.tenants.retain(|_, tenant| {
+            tenant.expire_traces(self.recent.floor, &mut budget);
+            let retained = seconds(self.clock.saturating_sub(nanos(tenant.late_retention)));
+            tenant
+                .keeps
+                .expire(retained.max(self.keeps_since).min(needed), &mut budget);
+            !tenant.is_unused(done)
+        });
+        if budget == 0 {
+            return true;
+        }
+        let ahead = self
+            .tenants
+            .values()
+            .filter(|tenant| tenant.border > done)
+            .count();
+        self.is_crowded =
+            ahead > STEP_TENANTS || self.sum(Tenant::undecided_bytes) > memory_bytes / 2;
+        if self.bytes() <= memory_bytes {
+            return false;
+        }
+        let keeps_yield = self.sum(|tenant| tenant.keeps.bytes()) > memory_bytes / 4;
+        if keeps_yield && self.shorten_retention(needed) {
+            return true;
+        }
+        let (floor, target) = (
+            self.recent.floor,
+            self.recent.index_bytes - self.recent.index_bytes / 16,
+        );
+        self.recent
+            .forget_while(done, |left, _| left.index_bytes >= target);
+        if self.recent.floor > floor {
+            return true;
+        }
+        // Whatever is left is behind a record that waits.
+        self.is_crowded = true;
+        false
+    }
+
+    /// Gives up the oldest part of the keeps before a Unix second. False: there are none.
+    fn shorten_retention(&mut self, needed: u32) -> bool {
+        let oldest = self
+            .tenants
+            .values()
+            .filter_map(|tenant| tenant.keeps.oldest())
+            .min();
+        let oldest = oldest.unwrap_or(needed).max(self.keeps_since);
+        if oldest < needed {
+            self.keeps_since = oldest + (needed - oldest).div_ceil(8);
+        }
+        oldest < needed
+    }
+
+    /// Steps before this time, in Unix nanoseconds, have no keep that a start needs.
+    pub fn index_since(&self) -> u64 {
+        let used = self
+            .tenants
+            .values()
+            .filter(|tenant| !tenant.keeps.is_empty());
+        let since = used.map(|tenant| u64::from(tenant.keeps.since.saturating_sub(1)) * SECOND);
+        since.min().unwrap_or(self.clock)
+    }
+
+    /// None: nothing is known of the trace.
+    pub fn explain(&self, tenant: &str, id: TraceId) -> Option<Decision> {
+        self.tenants.get(tenant)?.explain(id, self.recent.floor)
+    }
+
+    pub(crate) fn gauges(&self) -> Gauges {
+        let age = |time: u64| Duration::from_nanos(self.clock.saturating_sub(time));
+        let oldest_keep = self
+            .tenants
+            .values()
+            .filter_map(|tenant| tenant.keeps.oldest())
+            .min();
+        Gauges {
+            state_bytes: self.bytes(),
+            undecided: self.sum(|tenant| tenant.undecided),
+            keeps: self.sum(|tenant| tenant.keeps.len() as u64),
+            recent_bytes: self.recent.bytes,
+            recent: self.recent.oldest().map(age).unwrap_or_default(),
+            retention: oldest_keep
+                .map(|at| age(u64::from(at) * SECOND))
+                .unwrap_or_default(),
+        }
+    }
+}

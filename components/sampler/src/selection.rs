@@ -1,0 +1,128 @@
+//! Copies the spans that a step forwards into batches for the partitions of the ingest log. Dropped spans are never copied.
+
+use std::ops::Range;
+
+use foldhash::HashMap;
+use vivace_model::{BatchFull, Partitions, SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_sampling::{Kept, PolicySet, Randomness, Stamp, Stamper};
+
+use crate::limits::BATCH_BYTES;
+use crate::step::{Keep, Part};
+
+/// Scratch space of [`Selection::next`].
+#[derive(Default)]
+pub struct Copier {
+    stamper: Stamper,
+    builder: SpanBatchBuilder,
+}
+
+/// Which records of a tenant are given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rows {
+    /// Those of the step: kept traces get their threshold.
+    Due,
+    /// Some from before it: revised traces get weight 0.
+    Earlier,
+}
+
+struct Run<'s> {
+    partition: u32,
+    batch: &'s SpanBatch,
+    rows: Range<usize>,
+    /// None: the tenant has no policies.
+    keep: Option<&'s Keep>,
+}
+
+/// The rows to forward out of some records of one tenant.
+pub struct Selection<'s> {
+    part: &'s Part,
+    rows: Rows,
+    /// Only what stamping reads.
+    set: PolicySet,
+    /// By partition, then in the order of the log.
+    runs: Vec<Run<'s>>,
+    copied: usize,
+}
+
+impl<'s> Selection<'s> {
+    /// `is_hidden`: the trace is being redacted.
+    pub fn new(
+        part: &'s Part,
+        rows: Rows,
+        batches: impl Iterator<Item = &'s SpanBatch>,
+        partitions: &Partitions,
+        is_hidden: impl Fn(&TraceId) -> bool,
+    ) -> Self {
+        let keeps = part.sampled.iter().flat_map(|sampled| &sampled.keeps);
+        let keeps = keeps.filter(|keep| rows == Rows::Due || keep.is_revised);
+        let keeps: HashMap<TraceId, &Keep> = keeps.map(|keep| (keep.id, keep)).collect();
+        let mut runs = Vec::new();
+        for batch in batches {
+            for (id, rows) in batch.view().trace_runs() {
+                let keep = keeps.get(&id).copied();
+                if (keep.is_some() || part.sampled.is_none()) && !is_hidden(&id) {
+                    let partition = partitions.of_trace(&part.tenant, id);
+                    runs.push(Run {
+                        partition,
+                        batch,
+                        rows,
+                        keep,
+                    });
+                }
+            }
+        }
+        runs.sort_by_key(|run| run.partition);
+        let mut set = PolicySet::default();
+        if let Some(sampled) = &part.sampled {
+            set.annotate = sampled.annotate;
+            if sampled.writes_randomness {
+                set.randomness = Randomness::Hash;
+            }
+        }
+        Self {
+            part,
+            rows,
+            set,
+            runs,
+            copied: 0,
+        }
+    }
+
+    /// The next batch. All of its traces belong to one partition. One with a large trace may be larger than a log's records.
+    pub fn next(&mut self, copier: &mut Copier) -> Result<Option<SpanBatch>, BatchFull> {
+        let Copier { stamper, builder } = copier;
+        let left = &self.runs[self.copied..];
+        let Some(partition) = left.first().map(|run| run.partition) else {
+            return Ok(None);
+        };
+        builder.clear();
+        let is_same_record =
+            |a: &Run<'_>, b: &Run<'_>| a.partition == b.partition && std::ptr::eq(a.batch, b.batch);
+        for runs in left.chunk_by(is_same_record) {
+            if runs[0].partition != partition || builder.estimated_bytes() >= BATCH_BYTES {
+                break;
+            }
+            let batch = runs[0].batch;
+            match &self.part.sampled {
+                None => builder
+                    .append_row_ranges(&batch.view(), runs.iter().map(|run| run.rows.clone()))?,
+                Some(sampled) => {
+                    let kept = runs.iter().filter_map(|run| {
+                        let keep = run.keep?;
+                        Some(Kept {
+                            rows: run.rows.clone(),
+                            stamp: match self.rows {
+                                Rows::Due => Stamp::Threshold(keep.threshold),
+                                Rows::Earlier => Stamp::Weightless,
+                            },
+                            policy: sampled.policy_of(keep),
+                        })
+                    });
+                    stamper.copy(&self.set, batch, kept, builder)?;
+                }
+            }
+            self.copied += runs.len();
+        }
+        Ok(builder.finish())
+    }
+}
