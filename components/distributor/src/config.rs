@@ -24,6 +24,8 @@ pub struct SpanMetric {
 #[derive(Clone, Debug)]
 pub struct Config {
     pub multitenancy: bool,
+    /// Believe requests that say that a sampler has kept their spans.
+    pub trust_sampler_header: bool,
     pub max_attribute_bytes: u64,
     /// What refused clients are told to wait; zero tells them nothing.
     pub retry_after_on_resource_exhausted: Duration,
@@ -43,6 +45,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             multitenancy: false,
+            trust_sampler_header: false,
             max_attribute_bytes: 2048,
             retry_after_on_resource_exhausted: Duration::from_secs(5),
             artificial_delay: None,

@@ -1,6 +1,6 @@
 //! OTLP/gRPC: `opentelemetry.proto.collector.trace.v1.TraceService/Export`.
 
-use crate::http::skips_metrics;
+use crate::http::{is_sampled, skips_metrics};
 use crate::metrics::Transport;
 use crate::service::{Arrival, Service};
 use crate::tenant;
@@ -32,6 +32,7 @@ async fn export(service: &Service, call: Call) -> Result<Bytes, Status> {
         transport: Transport::Grpc,
         at,
         skip_metrics_generation: skips_metrics(&call.metadata),
+        is_sampled: is_sampled(service, &call.metadata),
     };
     match service.export(&tenant, call.message, arrival).await {
         Ok(accepted) => Ok(accepted.to_protobuf().into()),

@@ -21,6 +21,8 @@ const JSON_ON_SHARD: usize = 32 << 10;
 
 /// Keeps spans away from the metrics generator, whatever its value.
 const NO_METRICS: &str = "no-generate-metrics";
+/// Says that a sampler has kept the spans, whatever its value.
+const SAMPLED: &str = "x-vivace-sampled";
 
 /// The two forms of OTLP/HTTP bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +55,10 @@ impl Form {
 
 pub(crate) fn skips_metrics(headers: &HeaderMap) -> bool {
     headers.contains_key(NO_METRICS)
+}
+
+pub(crate) fn is_sampled(service: &Service, headers: &HeaderMap) -> bool {
+    service.inner.config.trust_sampler_header && headers.contains_key(SAMPLED)
 }
 
 /// The routes of the OTLP/HTTP listener.
@@ -160,6 +166,7 @@ async fn export(
         transport: Transport::Http,
         at,
         skip_metrics_generation: skips_metrics(&context.headers),
+        is_sampled: is_sampled(service, &context.headers),
     };
     service.export(&tenant, request, arrival).await
 }

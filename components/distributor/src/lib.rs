@@ -23,7 +23,8 @@ pub use http::{add_routes, router};
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
 pub use service::Service;
-pub use sink::{PartitionSink, Push, PushError, Pushed};
+pub use sink::{PartitionSink, Proxy, Push, PushError, Pushed, Route};
+pub use split::split;
 pub use tenants::Shared;
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::config::{Config, TenantLimits};
 use crate::limits::{FAILURE_LINES_PER_SECOND, IDLE_SCANNERS, TRUNCATION_LINES_PER_SECOND};
 use crate::metrics::{self, Metrics, Transport};
 use crate::refusal::Refusal;
-use crate::sink::{PartitionSink, Push, PushError};
+use crate::sink::{PartitionSink, Proxy, Push, PushError, Route};
 use crate::spans::SpanWatch;
 use crate::split::split;
 use crate::tenants::{Distance, Distances, Known, RATE_LIMITED, Shared, Tenants};
@@ -36,7 +36,7 @@ pub struct Service {
 pub(crate) struct Inner {
     pub config: Config,
     limits: Box<dyn Fn(&str) -> TenantLimits>,
-    sink: Rc<dyn PartitionSink>,
+    route: Box<dyn Fn(&str) -> Route>,
     tenants: Tenants,
     metrics: Metrics,
     /// Idle ones, with the memory of their builders.
@@ -52,22 +52,23 @@ pub(crate) struct Arrival {
     pub transport: Transport,
     pub at: Instant,
     pub skip_metrics_generation: bool,
+    pub is_sampled: bool,
 }
 
 impl Service {
-    /// `limits` gives a tenant's limits now; it is asked for each request. Call on a shard.
+    /// `limits` gives a tenant's limits now, and `route` where its spans go; both are asked for each request. Call on a shard.
     pub fn new(
         config: Config,
         shared: Arc<Shared>,
         limits: impl Fn(&str) -> TenantLimits + 'static,
-        sink: Rc<dyn PartitionSink>,
+        route: impl Fn(&str) -> Route + 'static,
     ) -> Self {
         let watch = SpanWatch::new(&config);
         Self {
             inner: Rc::new(Inner {
                 config,
                 limits: Box::new(limits),
-                sink,
+                route: Box::new(route),
                 tenants: Tenants::new(shared),
                 metrics: Metrics::register(),
                 scanners: RefCell::default(),
@@ -157,18 +158,23 @@ impl Service {
             }
             return Err(Refusal::new(Code::ResourceExhausted, message).with_retry(hint));
         }
-        let scanned = self.scan(tenant, limits, &request).await;
-        let (scanned, _charge) = scanned.inspect_err(|refusal| {
-            // No active partition, or no memory. A malformed request has no spans to count.
-            if refusal.is_retryable() {
-                inner
-                    .metrics
-                    .refused(arrival.transport, count_spans(&request));
+        let (spans, result) = match (inner.route)(tenant) {
+            Route::Proxy(proxy) => Self::proxy(&*proxy, &known, request, arrival).await,
+            Route::Partitions(sink) => {
+                let scanned = self.scan(&*sink, tenant, limits, &request).await;
+                let (scanned, _charge) = scanned.inspect_err(|refusal| {
+                    // No active partition, or no memory. A malformed request has no spans to count.
+                    if refusal.is_retryable() {
+                        inner
+                            .metrics
+                            .refused(arrival.transport, count_spans(&request));
+                    }
+                })?;
+                // The batches have copies of everything: no need to hold the body while they become durable.
+                drop(request);
+                self.store(&*sink, &known, scanned, size, arrival).await
             }
-        })?;
-        // The batches have copies of everything: no need to hold the body while they become durable.
-        drop(request);
-        let (spans, result) = self.store(&known, scanned, size, arrival).await;
+        };
         match &result {
             Ok(accepted) => {
                 inner.metrics.accepted(
@@ -184,14 +190,29 @@ impl Service {
         result
     }
 
+    /// Returns the spans of the request besides the result.
+    async fn proxy(
+        proxy: &dyn Proxy,
+        known: &Known,
+        request: Bytes,
+        arrival: Arrival,
+    ) -> (u64, Result<Accepted, Refusal>) {
+        let (spans, size) = (count_spans(&request), request.len() as u64);
+        known.shared.bytes_received.fetch_add(size, Relaxed);
+        known.shared.spans_received.fetch_add(spans, Relaxed);
+        let sent = proxy.send(&known.name, request, arrival.skip_metrics_generation);
+        (spans, sent.await)
+    }
+
     async fn scan(
         &self,
+        sink: &dyn PartitionSink,
         tenant: &str,
         limits: &TenantLimits,
         request: &Bytes,
     ) -> Result<(Scanned, Charge), Refusal> {
         let inner = &*self.inner;
-        let partitions = inner.sink.partitions(tenant);
+        let partitions = sink.partitions(tenant);
         let options = ScanOptions {
             max_attribute_bytes: inner.config.attribute_limit(limits),
             partitions: partitions.map_err(|error| self.push_failed(tenant, error))?,
@@ -220,6 +241,7 @@ impl Service {
     /// Returns the spans of the request besides the result.
     async fn store(
         &self,
+        sink: &dyn PartitionSink,
         known: &Known,
         scanned: Scanned,
         size: u64,
@@ -267,7 +289,7 @@ impl Service {
             accepted.reject(rejected, &scanned.rejected.first_message);
         }
         let mut batches = scanned.batches;
-        if let Some(max_bytes) = inner.sink.max_batch_bytes() {
+        if let Some(max_bytes) = sink.max_batch_bytes() {
             for (partition, batch) in std::mem::take(&mut batches) {
                 let parts = split(batch, max_bytes).await;
                 batches.extend(parts.into_iter().map(|part| (partition, part)));
@@ -284,8 +306,9 @@ impl Service {
                 batch,
                 received_unix_nano,
                 skip_metrics_generation: arrival.skip_metrics_generation,
+                is_sampled: arrival.is_sampled,
             };
-            self.push(push)
+            self.push(sink, push)
         });
         let mut failure = None;
         for pushed in join_all(pushes).await {
@@ -314,12 +337,16 @@ impl Service {
         (spans, result)
     }
 
-    async fn push(&self, push: Push) -> Result<Vec<(&'static str, u64)>, PushError> {
+    async fn push(
+        &self,
+        sink: &dyn PartitionSink,
+        push: Push,
+    ) -> Result<Vec<(&'static str, u64)>, PushError> {
         let metrics = &self.inner.metrics;
         let partition = push.partition;
         let began = Instant::now();
         metrics.produce_batches.inc();
-        match self.inner.sink.push(push).await {
+        match sink.push(push).await {
             Ok(pushed) => {
                 if pushed.record_bytes > 0 {
                     metrics.produce_records.inc();

@@ -1,5 +1,8 @@
 //! Where batches go: the owner of their partition, which stores them durably.
 
+use crate::answer::Accepted;
+use crate::refusal::Refusal;
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use std::rc::Rc;
 use vivace_model::{Partitions, SpanBatch};
@@ -14,6 +17,8 @@ pub struct Push {
     pub received_unix_nano: u64,
     /// The client asked that no metrics be generated from these spans.
     pub skip_metrics_generation: bool,
+    /// A sampler has kept these spans: the limits of traces do not apply.
+    pub is_sampled: bool,
 }
 
 /// What became of a push that did not fail.
@@ -77,4 +82,22 @@ pub trait PartitionSink {
 
     /// Resolves once the batch is durable and can be found.
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>>;
+}
+
+/// Another OTLP receiver, which gets requests as they came.
+pub trait Proxy {
+    /// Resolves to what that receiver has answered.
+    fn send<'a>(
+        &'a self,
+        tenant: &'a str,
+        request: Bytes,
+        skip_metrics_generation: bool,
+    ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>>;
+}
+
+/// Where a request goes. It is chosen once for each request.
+#[derive(Clone)]
+pub enum Route {
+    Partitions(Rc<dyn PartitionSink>),
+    Proxy(Rc<dyn Proxy>),
 }

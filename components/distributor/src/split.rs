@@ -14,7 +14,7 @@ const MAX_GROWTH: usize = 8;
 /// The spans in their order, in batches of at most `max_bytes`. A span that is larger makes a batch of its own.
 ///
 /// Returns the batch as it is if the parts would grow too much, as with a resource that fills a record alone.
-pub(crate) async fn split(batch: SpanBatch, max_bytes: usize) -> Vec<SpanBatch> {
+pub async fn split(batch: SpanBatch, max_bytes: usize) -> Vec<SpanBatch> {
     if batch.as_bytes().len() <= max_bytes {
         return vec![batch];
     }

@@ -10,6 +10,8 @@ use crate::limits::{MAX_COMMIT_DELAY, MAX_PARTITIONS, MAX_PAYLOAD_BYTES};
 pub struct Config {
     /// The log's directory; made when it is missing.
     pub path: PathBuf,
+    /// Put before the partition's number in metrics, to tell the logs of a process apart.
+    pub label_prefix: &'static str,
     /// Partitions of a new log; 0 = one for each shard. A log that exists keeps its count.
     pub partitions: u32,
     /// Bytes of a segment, reserved on the disk beforehand. A partition holds at least two: the
@@ -53,6 +55,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             path: PathBuf::from("./data/log"),
+            label_prefix: "",
             partitions: 0,
             segment_bytes: 64 << 20,
             max_record_bytes: 32 << 20,

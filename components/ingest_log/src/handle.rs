@@ -243,6 +243,17 @@ impl Handle {
         Ok(())
     }
 
+    /// Whether the partition's next segment could not be reserved. Appends fail once the current one is full.
+    pub fn lacks_room(&self, partition: u32) -> bool {
+        self.partition(partition).is_ok_and(|log| log.lacks_room())
+    }
+
+    /// [`Handle::erase`] for one partition.
+    pub fn erase_partition(&self, partition: u32) -> Result<(), Error> {
+        self.partition(partition)?.erase();
+        Ok(())
+    }
+
     /// Damage found so far in this shard's partitions.
     pub fn corruption_report(&self) -> CorruptionReport {
         let mut all = CorruptionReport::default();

@@ -26,7 +26,7 @@ enum State {
     New,
     /// At most one waiter for each shard.
     Opening(Vec<Reply<Result<Opened, Error>>>),
-    Done(Result<Opened, Error>),
+    Done(Opened),
 }
 
 #[derive(Clone)]
@@ -49,7 +49,7 @@ impl Shared {
     /// Opens the log, or waits until another shard has.
     pub(crate) async fn open(&self, config: &Config) -> Result<Meta, Error> {
         let promise = match &mut *self.state() {
-            State::Done(result) => return result.as_ref().map(|o| o.meta).map_err(Error::clone),
+            State::Done(opened) => return Ok(opened.meta),
             State::Opening(waiters) => {
                 let (reply, promise) = oneshot();
                 waiters.push(reply);
@@ -64,7 +64,9 @@ impl Shared {
             Some(promise) => promise.await.unwrap_or(Err(Error::Closed)),
             None => {
                 let opened = open(config).await;
-                let before = std::mem::replace(&mut *self.state(), State::Done(opened.clone()));
+                // After a failure the next caller tries again.
+                let after = opened.clone().map_or(State::New, State::Done);
+                let before = std::mem::replace(&mut *self.state(), after);
                 if let State::Opening(waiters) = before {
                     for waiter in waiters {
                         // A shard that is gone needs no answer.

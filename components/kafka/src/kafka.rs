@@ -13,7 +13,7 @@ use crate::limits::{FRAMING_BYTES, RECORD_BYTES};
 use crate::member::{Commit, Kind as MemberKind, Member, Membership};
 use crate::reader::{Kind, Reader};
 use crate::record::{Record, Topic};
-use crate::sim::{SimClient, SimMember, SimTopic};
+use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 
 /// The topic of spans, for all shards of a process. Clones share everything.
 ///
@@ -38,7 +38,8 @@ macro_rules! either {
 }
 
 impl Kafka {
-    /// Checks the settings. Connects when it is used first. In the simulator it is a client of the process's [`SimTopic`].
+    /// Checks the settings. Connects when it is used first. In the simulator it is a client of the topic of that name in the process's
+    /// [`SimTopics`], or else of its [`SimTopic`].
     ///
     /// To be called before there are real shards: the threads of the client run where the caller may.
     ///
@@ -46,6 +47,10 @@ impl Kafka {
     /// [`Error::Config`] names the setting that is wrong or not supported.
     pub fn new(config: &ingest::Kafka) -> Result<Self, Error> {
         let partitions = config.auto_create_topic_default_partitions;
+        let named = sim::durable(SimTopics::default);
+        if let Some(topic) = named.and_then(|all| all.0.get(&config.topic).cloned()) {
+            return Ok(Self::simulated(topic));
+        }
         if let Some(topic) = sim::durable(|| SimTopic::new(partitions)) {
             return Ok(Self::simulated(SimTopic::clone(&topic)));
         }

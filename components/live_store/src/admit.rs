@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::shared::Reason;
 use crate::store::Store;
-use crate::tracker::{Piece, Rules, Verdict};
+use crate::tracker::{Piece, Rules, TraceLimits, Verdict};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use vivace_model::{SpanBatch, TraceId, View};
@@ -98,7 +98,7 @@ impl Store {
     /// An error refuses the whole batch, and a retry may help.
     pub fn admit(&self, tenant: &str, batch: &SpanBatch, now: Instant) -> Result<Admission, Error> {
         let now_ms = tracker_millis(now);
-        self.inner.busy.call(|| self.judge(tenant, batch, now_ms))
+        self.judge(tenant, batch, now_ms, (self.inner.limits)(tenant))
     }
 
     /// The same for a batch that was acknowledged already and is read from a log. It is judged by the time when it was received, so that a
@@ -109,13 +109,32 @@ impl Store {
         batch: &SpanBatch,
         received_unix_nano: u64,
     ) -> Result<Admission, Error> {
+        let now_ms = self.advance_record_clock(received_unix_nano);
+        self.judge(tenant, batch, now_ms, (self.inner.limits)(tenant))
+    }
+
+    /// For spans that a sampler has kept. They were judged in front of it, and come in bursts: only a full index refuses them.
+    /// `received_unix_nano` is for a store that uses [`Store::admit_received`].
+    pub fn admit_sampled(
+        &self,
+        tenant: &str,
+        batch: &SpanBatch,
+        received_unix_nano: Option<u64>,
+    ) -> Result<Admission, Error> {
+        let now_ms = match received_unix_nano {
+            Some(received) => self.advance_record_clock(received),
+            None => tracker_millis(Instant::now()),
+        };
+        self.judge(tenant, batch, now_ms, TraceLimits::default())
+    }
+
+    fn advance_record_clock(&self, received_unix_nano: u64) -> u32 {
         let clock = &self.inner.record_clock;
         // It never goes back, so a distributor whose clock is ahead must not move it.
         let received = received_unix_nano.min(unix_nanos());
         let newest = clock.get().map_or(received, |(at, _)| at.max(received));
         clock.set(Some((newest, Instant::now())));
-        let now_ms = (newest / 1_000_000) as u32;
-        self.inner.busy.call(|| self.judge(tenant, batch, now_ms))
+        (newest / 1_000_000) as u32
     }
 
     /// The time by which traces end. Where batches come from a log, it runs on from the newest of them.
@@ -129,9 +148,25 @@ impl Store {
         }
     }
 
-    fn judge(&self, tenant: &str, batch: &SpanBatch, now_ms: u32) -> Result<Admission, Error> {
+    fn judge(
+        &self,
+        tenant: &str,
+        batch: &SpanBatch,
+        now_ms: u32,
+        limits: TraceLimits,
+    ) -> Result<Admission, Error> {
+        let busy = &self.inner.busy;
+        busy.call(|| self.judge_traces(tenant, batch, now_ms, limits))
+    }
+
+    fn judge_traces(
+        &self,
+        tenant: &str,
+        batch: &SpanBatch,
+        now_ms: u32,
+        limits: TraceLimits,
+    ) -> Result<Admission, Error> {
         let inner = &*self.inner;
-        let limits = (inner.limits)(tenant);
         let view = batch.view();
         let mut state = inner.state.borrow_mut();
         let state = &mut *state;

@@ -59,6 +59,23 @@ impl Store {
         Ok(fragments)
     }
 
+    /// The offsets of a partition's records that may have spans of a trace, in no particular order.
+    pub fn offsets_of(&self, tenant: &str, partition: u32, trace: TraceId) -> Vec<u64> {
+        let state = self.inner.state.borrow();
+        let found = || {
+            let hash = self.inner.hash(state.find_tenant(tenant)?, trace);
+            let partition = state.partitions.get(&partition)?;
+            let places = partition
+                .index
+                .find(hash, partition.batches.next().checked_sub(1)?);
+            let batches = places
+                .into_iter()
+                .filter_map(|at| partition.batches.get(at));
+            Some(batches.map(|batch| batch.offset).collect())
+        };
+        found().unwrap_or_default()
+    }
+
     /// Oldest first.
     fn places(&self, tenant: &str, trace: TraceId) -> Vec<Place> {
         let state = self.inner.state.borrow();

@@ -1,6 +1,9 @@
 //! Traces by id: finding, putting together, leaving out what was not asked for.
 
+use std::collections::HashSet;
+
 use http::StatusCode;
+use vivace_model::View;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps};
 use vivace_protocol::tempopb::TraceByIdMetrics;
 use vivace_protocol::trace::{CombineOptions, Combined, Fragment, combine_pausing};
@@ -149,6 +152,7 @@ impl Api {
         has_status: bool,
     ) -> Result<Found, QueryError> {
         let mut fragments: Vec<Fragment> = Vec::new();
+        let mut unsampled = Vec::new();
         let (mut reads, mut read_bytes) = (0, 0);
         let (mut gaps, mut outage) = (Gaps::default(), None);
         let mut max_bytes = 0;
@@ -169,6 +173,7 @@ impl Api {
                 let recent = self.deps.traces.find_recent(caller, params.trace_id);
                 let recent = recent.await?;
                 fragments.extend(recent.fragments);
+                unsampled.extend(recent.unsampled);
                 gaps.merge(&recent.gaps);
                 outage = outage.or(recent.outage);
             }
@@ -180,6 +185,7 @@ impl Api {
                 read_bytes += found.read_bytes;
             }
         }
+        add_missing(&mut fragments, unsampled).await;
         if let Some(error) = outage
             && self.needs_live_data(params, &fragments, has_status)
         {
@@ -209,6 +215,33 @@ impl Api {
             reads,
             read_bytes,
         })
+    }
+}
+
+/// Adds the spans of `more` that are not in `fragments`.
+async fn add_missing(fragments: &mut Vec<Fragment>, more: Vec<Fragment>) {
+    if more.is_empty() {
+        return;
+    }
+    let key = |view: &View<'_>, row| (view.span(row).span_id(), view.span(row).kind());
+    let mut stored = HashSet::new();
+    for fragment in fragments.iter() {
+        let view = fragment.batch.view();
+        stored.extend(fragment.rows.clone().map(|row| key(&view, row)));
+        vivace_shards::breathe().await;
+    }
+    for fragment in more {
+        let view = fragment.batch.view();
+        let rows = fragment.rows.clone();
+        let missing: Vec<usize> = rows
+            .filter(|row| !stored.contains(&key(&view, *row)))
+            .collect();
+        let runs = missing.chunk_by(|row, next| row + 1 == *next);
+        fragments.extend(runs.map(|run| Fragment {
+            batch: fragment.batch.clone(),
+            rows: run[0]..run[0] + run.len(),
+        }));
+        vivace_shards::breathe().await;
     }
 }
 

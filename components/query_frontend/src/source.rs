@@ -57,6 +57,8 @@ impl SourceError {
 #[derive(Debug, Default)]
 pub struct Recent {
     pub fragments: Vec<Fragment>,
+    /// Recent spans as they came, before sampling. A stored copy of a span goes before these.
+    pub unsampled: Vec<Fragment>,
     /// Partitions that could not be read.
     pub gaps: Gaps,
     /// Set if one of the gaps is an outage of live stores or Kafka: the error of a lookup that can't do without live data.
@@ -136,4 +138,6 @@ pub struct QueryLimits {
     pub left_pad_trace_ids: bool,
     /// Hints that only operators should use count.
     pub unsafe_query_hints: bool,
+    /// The tenant has or had sampling policies: metrics queries weight its spans unless they say otherwise.
+    pub is_sampled: bool,
 }

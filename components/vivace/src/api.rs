@@ -25,6 +25,8 @@ pub const DESCRIPTORS: &[u8] = vivace_protocol::DESCRIPTORS;
 pub struct Served {
     /// Queries of clients.
     pub frontend: Option<Frontend>,
+    /// For the decisions of samplers.
+    pub samplers: Rc<vivace_adaptive::Client>,
     /// Questions of other processes.
     pub answers: Option<Answers>,
 }
@@ -40,6 +42,14 @@ pub fn router(process: &Arc<Process>, served: &Served) -> Result<Router, BoxErro
     }
     // Queries change nothing, whatever their method; the operators' pages do.
     router = status::add_routes(router.same_origin(), process);
+    if served.frontend.is_some() {
+        let decisions = vivace_adaptive::decisions_route(Rc::clone(&served.samplers))?;
+        let policies = vivace_policies::routes(&process.policies, &process.storage()?)?;
+        router = policies
+            .into_iter()
+            .chain([decisions])
+            .fold(router, Router::add_route);
+    }
     if served.frontend.is_some() && config.explorer.enabled {
         router = explorer::add_routes(router, process)?;
     }
@@ -75,9 +85,9 @@ pub fn internal_router(process: &Arc<Process>) -> Router {
 /// The gRPC server of the process.
 pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Server, BoxError> {
     // What other processes are asked may be larger than what clients should send.
-    let least = match served.answers {
-        Some(_) => PEER_MESSAGE_BYTES,
-        None => 0,
+    let least = match served.answers.is_some() || process.target == Target::Sampler {
+        true => PEER_MESSAGE_BYTES,
+        false => 0,
     };
     let config = &process.config.server;
     let mut server = grpc::Server::new()
@@ -93,6 +103,15 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
         let metrics = Rc::new(RequestMetrics::new(&process.config.http_api_prefix));
         server = peer::add(server, versions, async move |message| {
             answers.answer(message, Rc::clone(&metrics)).await
+        });
+    }
+    if process.target == Target::Sampler {
+        let (sampling, version) = (
+            Arc::clone(&process.sampling),
+            vivace_adaptive::MESSAGE_VERSION,
+        );
+        server = peer::add(server, version..=version, async move |message| {
+            sampling.answer(message).await
         });
     }
     if let (Target::QueryFrontend, Some(cluster)) = (process.target, &process.cluster) {

@@ -18,7 +18,9 @@ use crate::logging::{self, Format};
 use crate::process::{Given, Process};
 use crate::roles::metrics_endpoints;
 use crate::target::Target;
-use crate::{backend_command, block_command, metrics, roles, settings, tls, version};
+use crate::{
+    backend_command, block_command, metrics, roles, sampling_command, settings, tls, version,
+};
 
 /// Patience of `-health`.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,6 +34,9 @@ pub fn main(arguments: &[String]) -> ExitCode {
     }
     if let Some(("backend", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
         return backend_command::run(rest);
+    }
+    if let Some(("sampling", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
+        return sampling_command::run(rest);
     }
     match Command::parse(arguments) {
         Ok(Command::Help(text)) => print(&text),
@@ -70,7 +75,16 @@ fn run(invocation: &Invocation) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    let file = invocation.config_file.as_deref().unwrap_or_default();
+    let advice = match vivace_policies::check_config(&loaded.config, file) {
+        Ok(advice) => advice,
+        Err(problems) => return fail_config(&ConfigError::Invalid(problems)),
+    };
     if invocation.verify {
+        // Most useful sets get some advice, so it does not fail the check.
+        for note in advice {
+            complain(&format!("note: {note}"));
+        }
         return verify(loaded, invocation.expand_env);
     }
     let server = &loaded.config.server;
@@ -112,7 +126,7 @@ fn run(invocation: &Invocation) -> ExitCode {
 fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
     let (mut warnings, mut notes) = (loaded.warnings, loaded.notes);
     let mut problems = Vec::new();
-    match vivace_tenants::check(&loaded.config, expand_env) {
+    match vivace_tenants::check(&loaded.config, expand_env, vivace_policies::check_overrides) {
         Ok(tenants) => {
             warnings.extend(tenants.warnings);
             notes.extend(tenants.notes);
@@ -124,6 +138,9 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
     if let Some(target) = Target::parse(&loaded.config.target) {
         let tls = Clients::problems(&loaded.config, target).into_iter();
         problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
+        if target.samples() {
+            problems.extend(vivace_adaptive::Shared::problem(&loaded.config));
+        }
     }
     if let Err(error) = vivace_cache::Caches::check(&loaded.config.cache) {
         problems.push((error.to_string(), error.is_missing_file()));

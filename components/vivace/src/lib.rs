@@ -18,6 +18,7 @@ mod offline;
 mod process;
 mod request_log;
 mod roles;
+mod sampling_command;
 mod settings;
 mod status;
 mod target;

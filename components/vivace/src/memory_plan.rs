@@ -7,6 +7,7 @@
 //! | 3/8 of a shard; 48 MiB at most without `memory.limit` | live batches; older ones are read back from the log |
 //! | 1/8 of a shard | the index of live traces; when it is full, ingest is refused |
 //! | 1/32 of a shard, `live_store.max_block_bytes` at most; 32 MiB without both | a section that becomes blocks. Building takes three times its size |
+//! | 1/8 of a shard; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |
 //! | 1/16 of a shard | series that are made of its spans; then new labels share one series |
 //! | 1/16 of all budgets, 512 MiB at most, or `memory.block_cache` | bloom filters, footers and columns of blocks |
 //! | what is left | requests and queries; queries get 3/4 of a shard at most, and above 80 % ingest is refused (`shards::memory`) |
@@ -43,6 +44,8 @@ pub struct MemoryPlan {
     pub section: u64,
     /// Series of the metrics generator on a shard.
     pub generator: u64,
+    /// The samplers of a shard.
+    pub sampler: u64,
     /// What is kept of blocks, for all shards.
     pub block_cache: u64,
 }
@@ -85,6 +88,7 @@ impl MemoryPlan {
             index: known / 8,
             section: section(config, shard),
             generator: known / 16,
+            sampler: known / if config.target == "sampler" { 2 } else { 8 },
             block_cache: block_cache(config, budgets),
         }
     }
@@ -161,7 +165,8 @@ mod tests {
         for limit in [0, 64 * MIB, 256 * MIB, 2 << 30, 64 << 30] {
             for shards in [1, 2, 16] {
                 let plan = MemoryPlan::new(&config(limit, 0), limit, shards);
-                let shard = plan.live + plan.index + 3 * plan.section + plan.generator;
+                let shard =
+                    plan.live + plan.index + 3 * plan.section + plan.generator + plan.sampler;
                 let all = plan.block_cache + shard * shards as u64;
                 assert!(limit == 0 || all <= plan.budgets, "{limit}: {plan:?}");
                 assert_eq!(plan.budgets + plan.set_aside(), limit);

@@ -2,9 +2,11 @@
 
 use std::sync::{Arc, OnceLock};
 
+use vivace_adaptive::Topics;
 use vivace_backend::Desk;
 use vivace_config::{Config, tenant};
 use vivace_ingest::Inboxes;
+use vivace_policies::Policies;
 use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_shards::grpc::health::Health;
@@ -48,6 +50,10 @@ pub struct Process {
     pub listeners: Vec<Listener>,
     /// Limits of tenants.
     pub limits: Arc<SharedLimits>,
+    /// The sampling policies of all tenants.
+    pub policies: Policies,
+    /// The sampler's part that all shards share.
+    pub sampling: Arc<vivace_adaptive::Shared>,
     /// States of modules.
     pub modules: Modules,
     /// Mailboxes.
@@ -83,6 +89,8 @@ pub struct Process {
     pub queries_stopped: Barrier,
     /// The last samples of metrics are made.
     pub metrics_stopped: Barrier,
+    /// No shard forwards kept spans any more.
+    pub sampling_stopped: Barrier,
 }
 
 /// Queries do without a cache that can't be used as it is configured, and the log says why.
@@ -117,6 +125,26 @@ impl Process {
             true => Some(Cluster::start(&config, target, &host)?),
             false => None,
         };
+        let check = vivace_policies::check_overrides;
+        let limits = Arc::new(SharedLimits::start_with(
+            Arc::clone(&config),
+            given.expand_env,
+            check,
+        )?);
+        let (policies, redactions) = (Policies::new(Arc::clone(&limits))?, Arc::default());
+        let has_kafka = cluster
+            .as_ref()
+            .is_some_and(|cluster| target.samples() || cluster.kafka().is_ok());
+        let topics =
+            (has_kafka && target.reads_policies()).then(|| Topics::new(&config, target.samples()));
+        let known = (policies.clone(), Arc::clone(&redactions));
+        let sampling = vivace_adaptive::Shared::new(
+            Arc::clone(&config),
+            known,
+            topics.transpose()?,
+            target.samples(),
+            shards,
+        )?;
         Ok(Self {
             host,
             target,
@@ -128,12 +156,14 @@ impl Process {
             cache_servers: cache_servers(&config, target),
             blocklist: Arc::new(Blocklist::new()),
             storage: OnceLock::new(),
-            redactions: Arc::default(),
+            redactions,
             desk: Arc::default(),
             generator: vivace_metrics_generator::service::Shared::new(shards),
             has_retention: given.has_retention,
             listeners,
-            limits: Arc::new(SharedLimits::start(Arc::clone(&config), given.expand_env)?),
+            policies,
+            sampling,
+            limits,
             modules: Modules::new(target.modules(), shards),
             inboxes: Arc::new(Inboxes::new(shards)),
             health: Health::new(),
@@ -144,6 +174,7 @@ impl Process {
             ingest_stopped: Barrier::new(shards),
             queries_stopped: Barrier::new(shards),
             metrics_stopped: Barrier::new(shards),
+            sampling_stopped: Barrier::new(shards),
             config,
         })
     }
@@ -152,6 +183,17 @@ impl Process {
     pub fn cluster(&self) -> Result<&Cluster, BoxError> {
         let cluster = self.cluster.as_ref();
         cluster.ok_or_else(|| "internal error: target all is not part of a cluster".into())
+    }
+
+    /// Whether it produces records for Kafka's ingest topic.
+    pub fn writes_ingest_topic(&self) -> bool {
+        match self.target {
+            Target::Distributor => true,
+            Target::SamplerGateway | Target::Sampler => {
+                self.config.adaptive_traces.forward.endpoint.is_empty()
+            }
+            _ => false,
+        }
     }
 
     /// The store of blocks, opened by the shard that asks first.

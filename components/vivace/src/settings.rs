@@ -127,6 +127,7 @@ pub fn distributor(config: &Config) -> distributor::Config {
     };
     distributor::Config {
         multitenancy: config.is_multitenant(),
+        trust_sampler_header: block.trust_sampler_header,
         max_attribute_bytes: block.max_attribute_bytes,
         retry_after_on_resource_exhausted: span(block.retry_after_on_resource_exhausted),
         artificial_delay: block.artificial_delay.map(span),

@@ -1,6 +1,6 @@
 //! What this process is (`target`): the whole server, or one part of a cluster.
 
-/// The targets of Tempo 3.
+/// The targets of Tempo 3, and those of sampling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     All,
@@ -12,10 +12,12 @@ pub enum Target {
     QueryFrontend,
     BackendScheduler,
     BackendWorker,
+    SamplerGateway,
+    Sampler,
 }
 
 /// Modules by target, in the order in which they start.
-const MODULES: [(Target, &str, &[&str]); 9] = [
+const MODULES: [(Target, &str, &[&str]); 11] = [
     (
         Target::All,
         "all",
@@ -25,6 +27,7 @@ const MODULES: [(Target, &str, &[&str]); 9] = [
             "store",
             "ingest-log",
             "live-store",
+            "sampler",
             "metrics-generator",
             "query-frontend",
             "distributor",
@@ -90,6 +93,22 @@ const MODULES: [(Target, &str, &[&str]); 9] = [
         "backend-worker",
         &["server", "overrides", "store", "backend-worker"],
     ),
+    (
+        Target::SamplerGateway,
+        "sampler-gateway",
+        &["server", "overrides", "partition-ring", "distributor"],
+    ),
+    (
+        Target::Sampler,
+        "sampler",
+        &[
+            "server",
+            "overrides",
+            "partition-ring",
+            "sampler",
+            "metrics-generator",
+        ],
+    ),
 ];
 
 impl Target {
@@ -122,7 +141,17 @@ impl Target {
 
     /// Whether it takes spans from clients.
     pub fn receives(self) -> bool {
-        matches!(self, Self::All | Self::Distributor)
+        matches!(self, Self::All | Self::Distributor | Self::SamplerGateway)
+    }
+
+    /// Whether spans pass through it on their way to sampling, or from it.
+    pub fn samples(self) -> bool {
+        matches!(self, Self::All | Self::SamplerGateway | Self::Sampler)
+    }
+
+    /// Whether it needs the sampling policies: to sample, or to ask samplers.
+    pub fn reads_policies(self) -> bool {
+        self.samples() || matches!(self, Self::QueryFrontend | Self::BackendScheduler)
     }
 }
 

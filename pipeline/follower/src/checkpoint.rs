@@ -62,7 +62,7 @@ impl Checkpoints {
         self.0.retain(|one| one.offset < offset);
     }
 
-    pub(crate) fn as_slice(&self) -> &[Checkpoint] {
+    pub fn as_slice(&self) -> &[Checkpoint] {
         &self.0
     }
 }

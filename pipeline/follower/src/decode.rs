@@ -41,6 +41,7 @@ async fn of_tempo(
         tenant: tenant.to_owned(),
         received_unix_nano: u64::try_from(record.timestamp_millis)?.saturating_mul(1_000_000),
         skip_metrics_generation: foreign.skip_metrics_generation,
+        is_sampled: false,
     };
     Ok((header, spans_of(tenant, foreign).await?))
 }

@@ -7,7 +7,10 @@ mod mailbox;
 mod sinks;
 
 pub use blocks::BlockDeps;
-pub use live::{Embedded, LiveDeps, ReplicaDeps, Replicated, Shortfalls, check_partition};
-pub use log::{Log, remove_copies};
+pub use live::{
+    Embedded, LiveDeps, LogReader, LogRecords, ReplicaDeps, Replicated, Shortfalls, UnderWay,
+    check_partition, push_error,
+};
+pub use log::{Log, embedded_settings, remove_copies};
 pub use mailbox::{Inboxes, Message, run_job};
-pub use sinks::{KafkaPartitions, Owners};
+pub use sinks::{KafkaPartitions, Owners, Spread};

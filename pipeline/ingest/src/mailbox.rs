@@ -25,6 +25,7 @@ pub enum Message {
         batch: SpanBatch,
         received_unix_nano: u64,
         skip_metrics_generation: bool,
+        is_sampled: bool,
         reply: Reply<Result<Pushed, PushError>>,
     },
     /// Find a trace in all partitions of this shard, once it has these records.

@@ -20,8 +20,9 @@ mod refusal;
 mod snapshot;
 mod write;
 
-pub use api::routes;
+pub use api::{PREFIX, routes, tenant};
 pub use configured::{check_config, check_overrides};
 pub use effective::{Effective, Source};
 pub use object::StoreError;
 pub use policies::Policies;
+pub use refusal::Refusal;

@@ -15,6 +15,7 @@ use vivace_tenants::ShardLimits;
 
 use crate::late::{Late, Sources};
 use crate::queries::{Queries, Workers};
+use crate::samplers::Samplers;
 use crate::tenants::QueryTenants;
 use crate::traces::Traces;
 
@@ -27,6 +28,7 @@ pub struct Deps {
     /// Knows which traces this process has cut at a limit.
     pub live_store: Arc<vivace_live_store::Shared>,
     pub caches: Option<Caches>,
+    pub samplers: Option<Rc<dyn Samplers>>,
     /// Version and revision of the program. They are part of the keys of cached results.
     pub build: String,
 }
@@ -53,8 +55,13 @@ pub fn connect(late: &Late, deps: Deps) -> Queries {
     queries
 }
 
-/// The query API of a shard. Until [`connect`] is called, queries fail with 503.
-pub fn frontend(limits: &Rc<ShardLimits>, late: &Late) -> Result<Frontend, BoxError> {
+/// The query API of a shard. Until [`connect`] is called, queries fail with 503. `is_sampled` says whether a tenant has or had
+/// sampling policies.
+pub fn frontend(
+    limits: &Rc<ShardLimits>,
+    late: &Late,
+    is_sampled: impl Fn(&str) -> bool + 'static,
+) -> Result<Frontend, BoxError> {
     let config = limits.config();
     let frontend = &config.query_frontend;
     let slo = &frontend.trace_by_id.slo;
@@ -81,6 +88,7 @@ pub fn frontend(limits: &Rc<ShardLimits>, late: &Late) -> Result<Frontend, BoxEr
             multitenancy: config.is_multitenant(),
             several: frontend.multi_tenant_queries_enabled,
             limits: Rc::clone(limits),
+            is_sampled: Box::new(is_sampled),
         }),
         queries: Some(vivace_query_frontend::Queries {
             source: Rc::new(late.clone()),

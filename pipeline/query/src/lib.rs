@@ -7,6 +7,7 @@ mod errors;
 mod frontend;
 mod late;
 mod queries;
+mod samplers;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -18,3 +19,4 @@ pub use cluster::{Connections, JOIN, Joined, Joining, LiveStores, addresses_of, 
 pub use frontend::{Deps, connect, frontend};
 pub use late::Late;
 pub use queries::{Others, Queries, Workers};
+pub use samplers::Samplers;

@@ -72,6 +72,7 @@ impl World {
         redactions.replace(ByTenant::new());
         let limits = Arc::new(SharedLimits::start(config, false)?);
         let deps = Deps {
+            samplers: None,
             workers: Workers::of_process(shards),
             querier,
             limits: Rc::new(ShardLimits::new(limits)),

@@ -77,6 +77,7 @@ impl Traces {
             fragments: fragments(batches.collect()),
             gaps: coverage.gaps().get(),
             outage: coverage.take_outage(),
+            ..Recent::default()
         })
     }
 }
@@ -101,21 +102,29 @@ impl TraceSource for Traces {
             if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
                 return Ok(Recent::default());
             }
-            match self.queries.workers() {
-                Workers::Shards { shards, .. } => Ok(Recent {
+            // Spans move from samplers to live data, so samplers are asked first.
+            let (unsampled, gaps) = match self.queries.samplers_of(&caller.tenant) {
+                Some(samplers) => samplers.find(caller, trace_id).await,
+                None => Default::default(),
+            };
+            let mut recent = match self.queries.workers() {
+                Workers::Shards { shards, .. } => Recent {
                     fragments: Self::of_shards(shards, caller, trace_id).await?,
                     ..Recent::default()
-                }),
+                },
                 Workers::Others(others) => {
                     let mut lists = 1;
                     loop {
                         match self.of_live_stores(others, caller, trace_id).await {
                             Err(SourceError::Outdated(_)) if lists < BEGINNINGS_MAX => lists += 1,
-                            found => return found,
+                            found => break found?,
                         }
                     }
                 }
-            }
+            };
+            recent.unsampled = unsampled;
+            recent.gaps.merge(&gaps);
+            Ok(recent)
         }
         .boxed_local()
     }

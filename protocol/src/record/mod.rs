@@ -4,7 +4,7 @@
 //! offset  bytes
 //!      0  4    magic "VIVR": no protobuf message can begin with 'V', so upstream's records are told apart
 //!      4  2    format version, 1
-//!      6  2    flags: bit 0 = not for the metrics generator; a reader refuses flags it does not know
+//!      6  2    flags: bit 0 = not for the metrics generator, bit 1 = kept by a sampler; a reader refuses flags it does not know
 //!      8  8    when the spans were received, Unix nanoseconds
 //!     16  4    length of the tenant id
 //!     20  4    length of the batch
@@ -28,6 +28,7 @@ const MAGIC: [u8; 4] = *b"VIVR";
 const VERSION: u16 = 1;
 const FIXED: usize = 24;
 const FLAG_SKIP_METRICS_GENERATION: u16 = 1;
+const FLAG_SAMPLED: u16 = 2;
 
 /// What a record says about its spans.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct Header {
     pub received_unix_nano: u64,
     /// The metrics generator leaves these spans out.
     pub skip_metrics_generation: bool,
+    /// A sampler has kept these spans. They were admitted in front of it, so the limits of traces do not apply again.
+    pub is_sampled: bool,
 }
 
 /// A record of either format.
@@ -84,11 +87,9 @@ impl RecordError {
 /// The parts of a record, in order: the header, and the batch's own bytes.
 pub fn encode(header: &Header, batch: &SpanBatch) -> Vec<Bytes> {
     let tenant = header.tenant.as_bytes();
-    let flags = if header.skip_metrics_generation {
-        FLAG_SKIP_METRICS_GENERATION
-    } else {
-        0
-    };
+    let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
+    let flags = flag(header.skip_metrics_generation, FLAG_SKIP_METRICS_GENERATION)
+        | flag(header.is_sampled, FLAG_SAMPLED);
     let length = (FIXED + tenant.len()).next_multiple_of(8);
     let mut out = BytesMut::with_capacity(length);
     out.put_slice(&MAGIC);
@@ -158,7 +159,7 @@ pub fn decode_header(record: &[u8]) -> Result<(Header, usize, usize), RecordErro
         return Err(RecordError::UnknownVersion(u16_at(4)));
     }
     let flags = u16_at(6);
-    if flags & !FLAG_SKIP_METRICS_GENERATION != 0 {
+    if flags & !(FLAG_SKIP_METRICS_GENERATION | FLAG_SAMPLED) != 0 {
         return Err(RecordError::UnknownFlags(flags));
     }
     let tenant_end = FIXED + u32_at(16);
@@ -172,6 +173,7 @@ pub fn decode_header(record: &[u8]) -> Result<(Header, usize, usize), RecordErro
         tenant: tenant.to_owned(),
         received_unix_nano: u32_at(8) as u64 | (u32_at(12) as u64) << 32,
         skip_metrics_generation: flags & FLAG_SKIP_METRICS_GENERATION != 0,
+        is_sampled: flags & FLAG_SAMPLED != 0,
     };
     Ok((header, begin, u32_at(20)))
 }

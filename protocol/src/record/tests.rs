@@ -33,6 +33,7 @@ fn header(tenant: &str) -> Header {
         tenant: tenant.to_owned(),
         received_unix_nano: 0x0102_0304_0506_0708,
         skip_metrics_generation: true,
+        is_sampled: false,
     }
 }
 
@@ -75,7 +76,7 @@ fn records_of_newer_releases_are_told_apart() {
         bytes[at] = byte;
         decode(bytes.into()).unwrap_err()
     };
-    assert!(with(4, 2).is_newer() && with(6, 2).is_newer());
+    assert!(with(4, 2).is_newer() && with(6, 4).is_newer());
     assert!(!with(0, b'X').is_newer() && !with(32, 0xff).is_newer());
 }
 
@@ -116,7 +117,7 @@ fn errors_say_what_is_wrong() {
         decode(longer.into()).unwrap_err().to_string(),
         with(0, b'X'),
         with(4, 2),
-        with(6, 2),
+        with(6, 4),
         with(16, 0xff),
         with(24, 0xff),
         with(32, 0xff),

@@ -85,6 +85,7 @@ fn records_of_the_log_are_written_and_read_in_place() {
         tenant: "t".to_owned(),
         received_unix_nano: 1,
         skip_metrics_generation: false,
+        is_sampled: false,
     };
     let round = |traces| {
         let batch = batch(traces, 10);

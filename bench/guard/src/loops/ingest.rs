@@ -36,6 +36,7 @@ pub fn record() -> Result<Ready, Failure> {
         tenant: TENANT.to_owned(),
         received_unix_nano: 1,
         skip_metrics_generation: false,
+        is_sampled: false,
     };
     let round = move || {
         let mut found = 0;

@@ -100,7 +100,8 @@ impl Rig {
     pub fn start(config: Config, limits: impl Fn(&str) -> TenantLimits + 'static) -> Self {
         let shared = Shared::new(3, "single-tenant");
         let sink = Rc::new(Sink::default());
-        let service = Service::new(config, shared.clone(), limits, sink.clone());
+        let route = crate::Route::Partitions(sink.clone());
+        let service = Service::new(config, shared.clone(), limits, move |_| route.clone());
         let listen = |router| {
             let listener =
                 TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default()).unwrap();

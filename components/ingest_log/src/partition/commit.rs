@@ -74,7 +74,7 @@ impl Partition {
     }
 
     fn show_committed(&self) {
-        let partition = self.id.to_string();
+        let partition = self.label();
         for (group, next) in &self.groups.borrow().next_offsets {
             self.metrics
                 .committed

@@ -147,6 +147,11 @@ impl Partition {
         self.state.borrow().end_offset
     }
 
+    /// The value of the `partition` label.
+    fn label(&self) -> String {
+        format!("{}{}", self.config.label_prefix, self.id)
+    }
+
     /// Sets who is told of new records; returns the offset of the first that it will be told of.
     pub(crate) fn set_tail(&self, tail: Rc<dyn Tail>) -> u64 {
         *self.tail.borrow_mut() = Some(tail);
@@ -186,7 +191,7 @@ impl Partition {
     fn show_end_offset(&self, end_offset: u64) {
         self.metrics
             .end_offset
-            .with_label_values(&[self.id.to_string().as_str()])
+            .with_label_values(&[self.label()])
             .set(i64::try_from(end_offset).unwrap_or(i64::MAX));
     }
 }

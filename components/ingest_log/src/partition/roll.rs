@@ -104,7 +104,7 @@ impl Partition {
     }
 
     /// The last attempt to prepare the next segment failed.
-    pub(super) fn lacks_room(&self) -> bool {
+    pub(crate) fn lacks_room(&self) -> bool {
         matches!(self.state.borrow().spare, Spare::Failed(_))
     }
 

@@ -35,6 +35,14 @@ impl Durable for SimTopic {
     fn on_crash(&self, _: &mut dyn FnMut(u64) -> u64) {}
 }
 
+/// Further topics of a process, by name.
+#[derive(Clone, Default)]
+pub struct SimTopics(pub BTreeMap<String, SimTopic>);
+
+impl Durable for SimTopics {
+    fn on_crash(&self, _: &mut dyn FnMut(u64) -> u64) {}
+}
+
 impl SimTopic {
     /// An empty topic.
     pub fn new(partitions: u32) -> Self {

@@ -50,6 +50,7 @@ pub fn payload(tenant: &str, batch: &SpanBatch) -> Bytes {
         tenant: tenant.into(),
         received_unix_nano: 5,
         skip_metrics_generation: false,
+        is_sampled: false,
     };
     record::encode(&header, batch).concat().into()
 }

@@ -30,6 +30,11 @@ pub trait Log: 'static {
     /// Those of this shard.
     fn partitions(&self) -> Vec<u32>;
 
+    /// Those that were added to this shard without a new start of the collector: [`Log::partitions`] has them too. None is ever removed.
+    fn added_partitions(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
     /// The offset of the next record of each. Polled once a second; a reader has to reach it, also across a gap.
     fn ends(
         &self,

@@ -86,7 +86,12 @@ impl<L: Log> Reading<L> {
                 reply,
             } => {
                 let counted = match state {
-                    State::Running(own) => own.take(now_ms, &orders, self.most_bytes).await,
+                    State::Running(own) => {
+                        if let Err(error) = own.add_partitions().await {
+                            tracing::warn!(msg = "the metrics generator failed to start reading a new partition; retrying with each collection", %error);
+                        }
+                        own.take(now_ms, &orders, self.most_bytes).await
+                    }
                     State::Starting(..) | State::Off => Counted::default(),
                 };
                 // If nobody waits, the process stops: it is counted again after the next start.

@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use vivace_protocol::record;
 use vivace_shards::memory::{Charge, Kind};
-use vivace_shards::{breathe, memory};
+use vivace_shards::time::timeout;
+use vivace_shards::{BoxError, breathe, memory};
 
 use super::ask::{Counted, Orders};
 use super::backoff::Backoff;
 use super::ends::EndPoller;
-use super::input::{Input, Record};
+use super::input::{Input, Record, Start};
 use super::log::{Commit, Log};
 use super::metrics::ReadingMetrics;
 use super::peers::{Pace, is_ahead};
 use super::tenants::{Tenants, Use};
 use super::unix_ms;
-use crate::limits::{ARRIVALS_LATE_MS, EXPIRY_INTERVAL_MS, READ_PAUSE, WAIT_PAUSE};
+use crate::limits::{ARRIVALS_LATE_MS, ENDS_TIMEOUT, EXPIRY_INTERVAL_MS, READ_PAUSE, WAIT_PAUSE};
 use crate::service_graphs::Watermark;
 
 /// What there is while some tenant has a processor.
@@ -63,6 +64,30 @@ impl<L: Log> Running<L> {
             commit_backoff: Backoff::default(),
             charge: None,
         }
+    }
+
+    /// Begins to read the partitions that the log has added.
+    pub async fn add_partitions(&mut self) -> Result<(), BoxError> {
+        let mut added = self.log.added_partitions();
+        added.retain(|added| self.inputs.iter().all(|input| input.partition != *added));
+        if added.is_empty() {
+            return Ok(());
+        }
+        for (partition, commit) in timeout(ENDS_TIMEOUT, self.log.committed(&added)).await?? {
+            let newest = self.tenants.begin().newest(Some(self.log.id()), partition);
+            let start = Start {
+                commit,
+                end: None,
+                newest,
+            };
+            self.inputs
+                .push(Input::open(&*self.log, partition, &start)?);
+            self.tenants.add_partition(partition);
+            let partitions = self.inputs.iter().map(|input| input.partition).collect();
+            self.ends = EndPoller::start(Rc::clone(&self.log), partitions);
+            self.metrics.assigned(self.inputs.len());
+        }
+        Ok(())
     }
 
     /// Uses the record that arrived first. Returns the pause before the next call.

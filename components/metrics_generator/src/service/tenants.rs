@@ -167,6 +167,22 @@ impl Tenants {
         Some(tenant)
     }
 
+    /// The shard reads one more partition.
+    pub fn add_partition(&mut self, partition: u32) {
+        self.partitions.push(partition);
+        let names: Vec<Arc<str>> = self.known.keys().cloned().collect();
+        for name in names {
+            let position = self.sampled(&name).remove(&partition);
+            if let (Some(tenant), Some(position)) = (self.known.get_mut(&name), position) {
+                tenant.sampled.insert(partition, position);
+            }
+        }
+    }
+
+    pub fn begin(&self) -> &Begin {
+        &self.begin
+    }
+
     pub fn set_watermark(&mut self, watermark: Watermark) {
         self.watermark = watermark;
     }

@@ -50,6 +50,23 @@ pub fn marker(config: &Config) -> PathBuf {
     Path::new(&config.live_store.shutdown_marker_dir).join("shutdown-requested.txt")
 }
 
+/// Opens a topic. Kafka is waited for.
+pub async fn open(kafka: &Kafka) -> Result<Topic, BoxError> {
+    let mut attempts = 0;
+    loop {
+        match kafka.open().await {
+            Err(error) if error.is_retryable() => {
+                if attempts % TRIES_PER_LOG == 0 {
+                    tracing::warn!(%error, attempts, "failed to open the Kafka topic; retrying");
+                }
+                attempts += 1;
+                sleep(KAFKA_PAUSE).await;
+            }
+            opened => return Ok(opened?),
+        }
+    }
+}
+
 impl Cluster {
     /// Begins to follow the rings, where the target needs them.
     pub fn start(config: &Config, target: Target, host: &str) -> Result<Self, BoxError> {
@@ -81,19 +98,7 @@ impl Cluster {
 
     /// The topic. Kafka is waited for.
     pub async fn topic(&self) -> Result<Topic, BoxError> {
-        let mut attempts = 0;
-        loop {
-            match self.kafka()?.open().await {
-                Err(error) if error.is_retryable() => {
-                    if attempts % TRIES_PER_LOG == 0 {
-                        tracing::warn!(%error, attempts, "failed to open the Kafka topic; retrying");
-                    }
-                    attempts += 1;
-                    sleep(KAFKA_PAUSE).await;
-                }
-                opened => return Ok(opened?),
-            }
-        }
+        open(self.kafka()?).await
     }
 
     /// This process as a live store of the ring.

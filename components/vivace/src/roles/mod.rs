@@ -7,6 +7,7 @@ mod live_store;
 mod metrics_generator;
 mod querier;
 mod query_frontend;
+mod sampler;
 mod servers;
 mod start;
 
@@ -77,6 +78,19 @@ impl Role {
             module,
             stop: stop.boxed_local(),
             stopped: None,
+        }
+    }
+
+    /// Keeps something until the role begins to stop.
+    pub fn with(self, kept: impl Sized + 'static) -> Self {
+        let stop = self.stop;
+        let stop = async move {
+            drop(kept);
+            stop.await
+        };
+        Self {
+            stop: stop.boxed_local(),
+            ..self
         }
     }
 

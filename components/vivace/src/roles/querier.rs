@@ -114,8 +114,15 @@ fn poll_blocks(shard: &Shard, storage: &Storage) -> Task<()> {
     let once = settings::span(config.blocklist_poll).is_zero();
     let (storage, redactions) = (storage.clone(), Arc::clone(&process.redactions));
     let others_redact = process.cluster.is_some() && process.target != Target::BackendScheduler;
+    let policies = process
+        .target
+        .reads_policies()
+        .then(|| process.policies.clone());
     spawn(Class::Background, async move {
         // Until these are known nothing is answered.
+        if let Some(policies) = policies {
+            policies.until_known().await;
+        }
         let reading = redactions.load(storage, others_redact).await;
         // Without polling, what an earlier process has written must be known all the same.
         while once && poller.poll_once().await.is_err() {

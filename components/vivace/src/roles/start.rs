@@ -7,7 +7,7 @@ use vivace_shards::BoxError;
 
 use super::{
     Role, Shard, backend, block_builder, distributor, live_store, metrics_generator, querier,
-    query_frontend, servers,
+    query_frontend, sampler, servers,
 };
 use crate::api::Served;
 use crate::modules::State;
@@ -28,6 +28,9 @@ pub async fn start(shard: &Shard) -> Result<Vec<Role>, BoxError> {
         roles.extend(listeners.take());
     }
     roles.push(shard.housekeeping());
+    if shard.id == 0 && target.reads_policies() {
+        roles.push(sampler::poll_bucket(shard)?);
+    }
     if target.has("partition-ring") {
         shard.set("partition-ring", State::Starting);
         process.cluster()?.rings()?.joined().await?;
@@ -71,23 +74,38 @@ pub async fn start(shard: &Shard) -> Result<Vec<Role>, BoxError> {
     if target.has("block-builder") {
         roles.push(block_builder::start_alone(shard, process.cluster()?, querier.clone()).await?);
     }
+    if process.writes_ingest_topic() {
+        process.cluster()?.topic().await?;
+    }
+    let destination = || sampler::destination(shard, log.as_ref().zip(shards.as_ref()));
+    let samplers = match (&log, target) {
+        (Some(log), _) => Some(sampler::start(shard, log, destination()?, &querier).await?),
+        (_, Target::Sampler) => {
+            let cluster = process.cluster()?;
+            let (role, node) = sampler::start_alone(shard, cluster, destination()?, &querier)?;
+            let watching = (shard.id == 0).then(|| distributor::watch_ingest_topic(shard, cluster));
+            Some((role.with(watching.transpose()?), node))
+        }
+        _ => None,
+    };
+    let samplers = samplers.map(|started| keep(&mut roles, started));
     if target.has("metrics-generator") {
-        roles.push(match &log {
-            Some(log) => metrics_generator::start(shard, log)?,
-            None => metrics_generator::start_alone(shard, process.cluster()?).await?,
+        roles.push(match (&log, samplers) {
+            (Some(log), Some(samplers)) => metrics_generator::start(shard, log, samplers)?,
+            (_, Some(samplers)) => metrics_generator::start_in_sampler(shard, samplers).await?,
+            (_, None) => metrics_generator::start_alone(shard, process.cluster()?).await?,
         });
     }
     // A single process stops taking queries before its live store stops.
     roles.extend(listeners);
-    if let (Some(log), Some(shards)) = (&log, &shards) {
-        roles.push(distributor::start(shard, log.placement(), shards.clone())?);
+    if let Some(log) = &log {
+        roles.push(distributor::start(shard, destination()?, log.handle.partitions()).await?);
     } else if target.has("distributor") {
         let cluster = process.cluster()?;
-        cluster.topic().await?;
         if shard.id == 0 {
             roles.extend(distributor::member(cluster)?);
         }
-        roles.push(distributor::start_alone(shard, cluster)?);
+        roles.push(distributor::start_alone(shard, cluster, destination()?).await?);
     }
 
     // A query needs what every shard has committed.
@@ -121,6 +139,9 @@ fn check_ordinal(process: &Process) -> Result<(), BoxError> {
         Target::BlockBuilder => {
             block_builder::assigned(&process.config.block_builder, &process.host)?;
         }
+        Target::Sampler => {
+            vivace_adaptive::ordinal(&process.config, &process.host)?;
+        }
         _ => {}
     }
     Ok(())
@@ -130,11 +151,14 @@ fn check_ordinal(process: &Process) -> Result<(), BoxError> {
 fn listen(shard: &Shard, late: &Late, answers: &Answers) -> Result<Role, BoxError> {
     shard.set("server", State::Starting);
     let target = shard.process.target;
+    let policies = shard.process.policies.clone();
+    let is_sampled = move |tenant: &str| policies.has_or_had(tenant);
     let served = Served {
         frontend: match target.has("query-frontend") {
-            true => Some(vivace_query::frontend(&shard.limits, late)?),
+            true => Some(vivace_query::frontend(&shard.limits, late, is_sampled)?),
             false => None,
         },
+        samplers: sampler::client(shard),
         answers: matches!(target, Target::Querier | Target::LiveStore).then(|| answers.clone()),
     };
     let module = match target {

@@ -203,7 +203,8 @@ block! {
         #[effect(own())]
         #[effect(unused(why::ONE_PROCESS).monolithic())]
         instance_id: String;
-        /// Directory of the spans that wait for a decision, and of the decisions. Empty means a directory beside the ingest log.
+        /// Directory of the spans that wait for a decision, and of the decisions. Empty means `adaptive-traces` in
+        /// `ingest_log.embedded.path` if that is set, else in `storage.trace.wal.path`.
         #[effect(own())]
         path: String;
         /// How long dropped traces can be found by ID, and brought back by a late span.

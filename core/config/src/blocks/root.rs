@@ -104,12 +104,13 @@ impl Config {
         }
     }
 
-    /// Folder of the adaptive log and the decision log: its own key, or one beside the ingest log.
+    /// Folder of the adaptive log and the decision log: its own key, or one on the disk of the ingest log.
     pub fn adaptive_traces_path(&self) -> String {
         let wal = self.storage.trace.wal.path.trim_end_matches('/');
         match (&*self.adaptive_traces.path, &*self.ingest_log.embedded.path) {
             ("", "") => format!("{wal}/adaptive-traces"),
-            ("", log) => format!("{}-adaptive-traces", log.trim_end_matches('/')),
+            // It may be a mount point, with nothing durable beside it.
+            ("", log) => format!("{}/adaptive-traces", log.trim_end_matches('/')),
             (own, _) => own.to_owned(),
         }
     }

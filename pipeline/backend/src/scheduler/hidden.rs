@@ -1,6 +1,7 @@
 //! Traces that are being removed: hidden from the acknowledgement on, until they are in no block and no file of the ingest log.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -23,6 +24,8 @@ pub struct HiddenTraces {
     shards: Option<Peers<Message>>,
     /// Files of the ingest log are being overwritten.
     is_erasing: Cell<bool>,
+    /// By batch: how far the ingest log had its traces once no sampler could forward them any more.
+    forwarded: RefCell<BTreeMap<String, Redaction>>,
 }
 
 impl HiddenTraces {
@@ -32,6 +35,7 @@ impl HiddenTraces {
             queries,
             shards,
             is_erasing: Cell::new(false),
+            forwarded: RefCell::default(),
         }
     }
 
@@ -63,7 +67,33 @@ impl HiddenTraces {
         })
     }
 
-    /// Overwrites what the ingest log had. True: it is done.
+    /// Whether no sampler can bring the traces back, and what samplers have forwarded of them has left the ingest log.
+    async fn is_past_samplers(
+        &self,
+        tenant: &str,
+        redaction: &Redaction,
+    ) -> Result<bool, BoxError> {
+        let Some(samplers) = self.queries.samplers_of(tenant) else {
+            return Ok(true);
+        };
+        if !self.forwarded.borrow().contains_key(&redaction.batch) {
+            if !samplers.forget(tenant, &redaction.batch).await? {
+                return Ok(false);
+            }
+            let ids = Criteria::TraceIds(redaction.traces.iter().map(|id| id.0).collect());
+            let live = self.queries.to_redact(tenant, &ids).await?;
+            self.forwarded
+                .borrow_mut()
+                .insert(redaction.batch.clone(), live);
+        }
+        let commits = self.context.blocklist.for_queries(tenant).commits;
+        let forwarded = self.forwarded.borrow();
+        Ok(forwarded
+            .get(&redaction.batch)
+            .is_some_and(|live| live.is_in_blocks(&commits)))
+    }
+
+    /// Overwrites what the ingest log and the adaptive log had. True: it is done.
     async fn erase(&self) -> Result<bool, BoxError> {
         let Some(shards) = &self.shards else {
             return Ok(true);
@@ -71,7 +101,10 @@ impl HiddenTraces {
         let begin = !self.is_erasing.replace(true);
         let asked = (0..shards.count())
             .map(|shard| shards.ask(shard, |reply| Message::Erase { begin, reply }));
-        let erased = try_join_all(asked).await?;
+        let mut erased = try_join_all(asked).await?;
+        if let Some(samplers) = self.queries.samplers() {
+            erased.push(samplers.erase(begin).await?);
+        }
         let is_done = erased.into_iter().all(|erased| erased);
         self.is_erasing.set(!is_done);
         Ok(is_done)
@@ -86,7 +119,13 @@ impl Hidden for HiddenTraces {
         criteria: &'a Criteria,
     ) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
         async move {
-            let found = self.to_redact(tenant, criteria).await?;
+            let mut found = self.to_redact(tenant, criteria).await?;
+            // The redaction that this one replaces may still wait for samplers.
+            if self.queries.samplers_of(tenant).is_some()
+                && let Some(earlier) = self.context.redactions.all().get(tenant)
+            {
+                found.traces.extend(earlier.traces.iter().copied());
+            }
             let is_live = !found.until.is_empty();
             let redaction = Arc::new(Redaction {
                 batch: batch.to_owned(),
@@ -116,9 +155,26 @@ impl Hidden for HiddenTraces {
     fn keep<'a>(&'a self, batches: &'a [String]) -> LocalBoxFuture<'a, Result<(), BoxError>> {
         async move {
             let all = self.context.redactions.all();
-            let goes = |one: &Redaction| !batches.contains(&one.batch);
+            let is_pending = |batch: &String| all.values().any(|one| one.batch == *batch);
+            self.forwarded
+                .borrow_mut()
+                .retain(|batch, _| is_pending(batch));
+            let (mut staying, mut failure) = (batches.to_vec(), None);
+            for (tenant, one) in &all {
+                if !batches.contains(&one.batch) && !one.traces.is_empty() {
+                    match self.is_past_samplers(tenant, one).await {
+                        Ok(true) => continue,
+                        Ok(false) => {}
+                        Err(error) => failure = Some(error),
+                    }
+                    staying.push(one.batch.clone());
+                }
+            }
+            let outcome = failure.map_or(Ok(()), Err);
+            // Not one that was begun while samplers were asked.
+            let goes = |one: &Redaction| is_pending(&one.batch) && !staying.contains(&one.batch);
             if !all.values().any(|one| goes(one)) {
-                return Ok(());
+                return outcome;
             }
             if all.values().any(|one| goes(one) && !one.traces.is_empty()) {
                 // Nobody has them any more, but for the files.
@@ -141,7 +197,7 @@ impl Hidden for HiddenTraces {
                 });
                 self.context.redactions.replace(changed.await?);
             }
-            Ok(())
+            outcome
         }
         .boxed_local()
     }

@@ -155,7 +155,12 @@ impl Owner {
     ) -> Result<Option<SpanBatch>, LogError> {
         let mut backoff = Backoff::up_to(partition, ROOM_PAUSE);
         let admission = loop {
-            match (self.store).admit_received(&header.tenant, batch, header.received_unix_nano) {
+            let (tenant, received) = (&header.tenant, header.received_unix_nano);
+            let admission = match header.is_sampled {
+                true => self.store.admit_sampled(tenant, batch, Some(received)),
+                false => self.store.admit_received(tenant, batch, received),
+            };
+            match admission {
                 Ok(admission) => break admission,
                 Err(error) => {
                     // Room comes when blocks are committed. Until then Kafka keeps what follows.

@@ -24,7 +24,8 @@ use vivace_tenants::ShardLimits;
 
 pub use self::embedded::Embedded;
 use self::owner::Owner;
-use self::records::{LogReader, LogRecords};
+pub use self::owner::{UnderWay, push_error};
+pub use self::records::{LogReader, LogRecords};
 pub use self::replica::{ReplicaDeps, Replicated, check_partition};
 pub use self::shortfalls::Shortfalls;
 use crate::Log;

@@ -49,12 +49,12 @@ const BEHIND_STEP: Duration = Duration::from_millis(2);
 /// Batches that wait for the disk, by the address of their bytes: when a record has become durable, its batch and
 /// tenant are here, and need not be decoded again.
 #[derive(Default)]
-pub(super) struct UnderWay {
+pub struct UnderWay {
     batches: RefCell<HashMap<usize, (Rc<str>, SpanBatch)>>,
 }
 
 impl UnderWay {
-    pub(super) fn add(self: &Rc<Self>, tenant: Rc<str>, batch: &SpanBatch) -> Waiting {
+    pub fn add(self: &Rc<Self>, tenant: Rc<str>, batch: &SpanBatch) -> Waiting {
         let key = address(batch.as_bytes());
         self.batches
             .borrow_mut()
@@ -65,13 +65,13 @@ impl UnderWay {
         }
     }
 
-    fn take(&self, bytes: &Bytes) -> Option<(Rc<str>, SpanBatch)> {
+    pub fn take(&self, bytes: &Bytes) -> Option<(Rc<str>, SpanBatch)> {
         self.batches.borrow_mut().remove(&address(bytes))
     }
 }
 
 /// Takes the batch off the list, however the append ends.
-pub(super) struct Waiting {
+pub struct Waiting {
     list: Rc<UnderWay>,
     key: usize,
 }
@@ -252,15 +252,18 @@ impl Owner {
                 batch,
                 received_unix_nano,
                 skip_metrics_generation,
+                is_sampled,
                 reply,
             } => {
                 let header = Header {
                     tenant: tenant.to_string(),
                     received_unix_nano,
                     skip_metrics_generation,
+                    // This log is judged before it is written. Without the flag, earlier releases can read it.
+                    is_sampled: false,
                 };
                 spawn(Class::Ingest, async move {
-                    let outcome = owner.push(partition, header, batch).await;
+                    let outcome = owner.push(partition, header, batch, is_sampled).await;
                     // A client that has gone does not want to know.
                     let _ = reply.send(outcome);
                 })
@@ -333,8 +336,12 @@ impl Owner {
         partition: u32,
         header: Header,
         batch: SpanBatch,
+        is_sampled: bool,
     ) -> Result<Pushed, PushError> {
-        let admission = self.store.admit(&header.tenant, &batch, Instant::now());
+        let admission = match is_sampled {
+            true => self.store.admit_sampled(&header.tenant, &batch, None),
+            false => self.store.admit(&header.tenant, &batch, Instant::now()),
+        };
         let admission = admission.map_err(|error| match error.is_retryable() {
             true => PushError::Busy(error.to_string()),
             false => PushError::Other(error.to_string()),
@@ -374,7 +381,8 @@ impl Owner {
     }
 }
 
-fn push_error(error: &LogError) -> PushError {
+/// What a client is told of a failed append.
+pub fn push_error(error: &LogError) -> PushError {
     let text = error.to_string();
     match error {
         LogError::Busy { .. } => PushError::Busy(text),

@@ -13,6 +13,7 @@ use vivace_shards::{BoxError, shard_count, shard_id};
 
 pub use self::copy::{LIMITED_GROUP, LIMITED_REACH, Stored, open_copy, remove_copies};
 pub use self::resent::first_original;
+pub use self::settings::embedded as embedded_settings;
 use crate::blocks::COMMIT_GROUP;
 
 /// The log, and which one its offsets are of.

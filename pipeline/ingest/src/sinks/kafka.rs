@@ -23,8 +23,15 @@ pub struct KafkaPartitions {
     pub format: RecordFormat,
     /// Of the largest record.
     pub record_bytes: u64,
-    pub rings: Rings,
-    pub limits: Rc<ShardLimits>,
+    pub spread: Spread,
+}
+
+/// Which partitions of a topic take traces.
+pub enum Spread {
+    /// The active ones of the partition ring, as far as a tenant's shard size allows.
+    Ring(Rings, Rc<ShardLimits>),
+    /// The first so many.
+    Fixed(u32),
 }
 
 impl KafkaPartitions {
@@ -42,6 +49,7 @@ impl KafkaPartitions {
                     tenant: push.tenant.to_string(),
                     received_unix_nano: push.received_unix_nano,
                     skip_metrics_generation: push.skip_metrics_generation,
+                    is_sampled: push.is_sampled,
                 };
                 vec![record::encode(&header, &push.batch)]
             }
@@ -57,8 +65,12 @@ impl KafkaPartitions {
 
 impl PartitionSink for KafkaPartitions {
     fn partitions(&self, tenant: &str) -> Result<Partitions, PushError> {
-        let most = self.limits.of(tenant).limits.ingestion.tenant_shard_size;
-        let tokens = self.rings.partitions().tokens(tenant, most);
+        let (rings, limits) = match &self.spread {
+            Spread::Ring(rings, limits) => (rings, limits),
+            Spread::Fixed(count) => return Ok(Partitions::new(*count)),
+        };
+        let most = limits.of(tenant).limits.ingestion.tenant_shard_size;
+        let tokens = rings.partitions().tokens(tenant, most);
         Partitions::of_ring(tokens).ok_or_else(|| {
             PushError::Unavailable(
                 "no partition of the ingest log is active: no live store has registered one yet"

@@ -3,5 +3,5 @@
 mod kafka;
 mod shards;
 
-pub use kafka::KafkaPartitions;
+pub use kafka::{KafkaPartitions, Spread};
 pub use shards::Owners;

@@ -30,6 +30,7 @@ impl PartitionSink for Owners {
             batch: push.batch,
             received_unix_nano: push.received_unix_nano,
             skip_metrics_generation: push.skip_metrics_generation,
+            is_sampled: push.is_sampled,
             reply,
         });
         async move {

@@ -13,6 +13,7 @@ use vivace_shards::time::timeout;
 use vivace_shards::{rand, side};
 use vivace_storage::Storage;
 
+pub use self::request::tenant;
 use self::response::Reply;
 use crate::current::Current;
 use crate::edit::{Change, Edit};
@@ -23,7 +24,8 @@ use crate::object::Revision;
 use crate::policies::Policies;
 use crate::refusal::Refusal;
 
-const PREFIX: &str = "/adaptive-traces/api/v1";
+/// Of all routes, below `http_api_prefix`.
+pub const PREFIX: &str = "/adaptive-traces/api/v1";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Resource {

@@ -71,6 +71,12 @@ impl Queries {
                 ..AnswerOptions::default()
             },
         };
+        let mut all = TraceSet::default();
+        // Spans move from samplers to live data, so samplers are asked first.
+        if let Some(samplers) = self.samplers_of(&caller.tenant) {
+            let recent = samplers.matching(&caller.tenant, &question).await;
+            all.extend(recent.map_err(|error| SourceError::Unavailable(error.to_string()))?);
+        }
         let job = inner.job(caller, Question::Search(question));
         let held = inner
             .view(caller, &window, |_| true, Need::Everything)
@@ -80,15 +86,16 @@ impl Queries {
         // In their order: the last ones wait for the others.
         let found = stream::iter(jobs.iter().map(|job| (job.run)()));
         let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
-        let mut all = TraceSet::default();
-        while let Some((some, _)) = found.try_next().await? {
-            all.extend(some.into_iter().map(|trace| trace.trace_id));
+        loop {
             if all.len() > TRACES_MOST {
                 return Err(SourceError::Failed(format!(
                     "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
                 )));
             }
+            match found.try_next().await? {
+                Some((some, _)) => all.extend(some.into_iter().map(|trace| trace.trace_id)),
+                None => return Ok(all),
+            }
         }
-        Ok(all)
     }
 }

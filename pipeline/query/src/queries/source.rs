@@ -22,8 +22,8 @@ use vivace_traceql::Query;
 
 use super::jobs::no_jobs;
 use super::workers::Workers;
-use crate::Deps;
 use crate::errors::{block_error, http_status};
+use crate::{Deps, Samplers};
 
 /// Queries of one shard; cheap to clone.
 #[derive(Clone)]
@@ -35,6 +35,7 @@ pub(super) struct Inner {
     pub(super) workers: Workers,
     pub(super) querier: Querier,
     pub(super) redactions: Arc<Redactions>,
+    samplers: Option<Rc<dyn Samplers>>,
     limits: Rc<ShardLimits>,
     /// See [`Deps::build`].
     pub(super) build: String,
@@ -84,6 +85,7 @@ impl Queries {
                 workers: deps.workers,
                 querier: deps.querier,
                 redactions: deps.redactions,
+                samplers: deps.samplers,
                 limits: deps.limits,
                 build: deps.build,
                 search,
@@ -94,6 +96,15 @@ impl Queries {
                     .filter(|caches| caches.has(Role::FrontendSearch)),
             }),
         }
+    }
+
+    pub fn samplers(&self) -> Option<&dyn Samplers> {
+        self.inner.samplers.as_deref()
+    }
+
+    /// None: no sampler has spans of the tenant.
+    pub fn samplers_of(&self, tenant: &str) -> Option<&dyn Samplers> {
+        self.samplers().filter(|samplers| samplers.may_have(tenant))
     }
 
     /// When a lookup by trace ID needs live data.

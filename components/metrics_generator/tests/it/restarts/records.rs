@@ -46,6 +46,7 @@ pub fn calls(
                 tenant: tenant.name.to_owned(),
                 received_unix_nano: arrived_ms as u64 * 1_000_000,
                 skip_metrics_generation: false,
+                is_sampled: false,
             };
             partitions[partition].push(Written {
                 appended_ms: arrived_ms + sim.below(300) as i64,
@@ -109,6 +110,7 @@ pub fn empty(record: &mut Written) {
         tenant: record.tenant.to_owned(),
         received_unix_nano: record.arrived_ms as u64 * 1_000_000,
         skip_metrics_generation: true,
+        is_sampled: false,
     };
     let bytes = record::encode(&header, &batch(&record.spans));
     record.bytes = bytes.concat().into();

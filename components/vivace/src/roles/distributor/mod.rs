@@ -4,19 +4,19 @@ mod topic;
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use vivace_distributor::{self as distributor, PartitionSink, Service};
-use vivace_ingest::{KafkaPartitions, Message, Owners};
-use vivace_ring::Placement;
+use vivace_adaptive::{Destination, Gateway};
+use vivace_distributor::{self as distributor, Route, Service};
 use vivace_shards::http::Router;
-use vivace_shards::peer::Peers;
-use vivace_shards::{BoxError, Class, spawn};
+use vivace_shards::time::timeout;
+use vivace_shards::{BoxError, Class, Task, spawn};
 use vivace_tenants::ShardLimits;
 
 use super::servers::Servers;
 use super::{Role, Shard};
 use crate::api;
-use crate::cluster::Cluster;
+use crate::cluster::{self, Cluster};
 use crate::listeners::Surface;
 use crate::modules::State;
 use crate::settings;
@@ -24,44 +24,88 @@ use crate::settings;
 /// What `/ready` says when nothing listens for spans.
 const NO_RECEIVER: &str =
     "no receiver is listening; supported: otlp, with the protocols grpc and http";
+/// How long receivers wait at a start until the sampling policies are read.
+const POLICIES_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Sends spans to the shards of this process.
-pub fn start(
+/// Where the requests of a tenant go.
+type Routing = Rc<dyn Fn(&str) -> Route>;
+
+/// Sends spans to the shards of this process, or through its samplers. `partitions`: of the ingest log.
+pub async fn start(
     shard: &Shard,
-    placement: Placement,
-    shards: Peers<Message>,
+    destination: Destination,
+    partitions: u32,
 ) -> Result<Role, BoxError> {
-    receive(shard, Rc::new(Owners { placement, shards }), || 1)
+    let gateway = gateway(shard, destination, partitions).await;
+    receive(shard, gateway, || 1)
 }
 
-/// Sends spans to Kafka.
-pub fn start_alone(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> {
-    let config = &shard.process.config;
-    let sink = KafkaPartitions {
-        kafka: cluster.kafka()?.clone(),
-        format: config.ingest_log.record_format,
-        record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
-        rings: cluster.rings()?.clone(),
-        limits: Rc::clone(&shard.limits),
+async fn gateway(shard: &Shard, destination: Destination, partitions: u32) -> Routing {
+    let gateway = Gateway::new(Arc::clone(&shard.process.sampling), destination, partitions);
+    if gateway.has_adaptive_log() {
+        // Without them, all tenants' spans wait in the adaptive log.
+        let _ = timeout(POLICIES_PATIENCE, shard.process.policies.until_known()).await;
+    }
+    Rc::new(move |tenant| gateway.route(tenant))
+}
+
+/// A distributor or a sampler gateway of a cluster. Its ingest topic is open.
+pub async fn start_alone(
+    shard: &Shard,
+    cluster: &Cluster,
+    destination: Destination,
+) -> Result<Role, BoxError> {
+    let process = &shard.process;
+    let route = match (&process.sampling.topics, destination) {
+        (Some(topics), destination) => {
+            cluster::open(&topics.spans).await?;
+            gateway(shard, destination, 0).await
+        }
+        (None, Destination::Log(sink)) => {
+            Rc::new(move |_: &str| Route::Partitions(Rc::clone(&sink)))
+        }
+        (None, Destination::Otlp(_)) => {
+            return Err("internal error: a distributor does not forward".into());
+        }
     };
     let rings = cluster.rings()?.clone();
-    let mut role = receive(shard, Rc::new(sink), move || rings.limit_shares())?;
-    cluster.kafka()?.export_producer_metrics();
-    let mut listeners = shard.process.listeners.iter();
+    let mut role = receive(shard, route, move || rings.limit_shares())?;
+    let mut listeners = process.listeners.iter();
     // Without a receiver it is not ready in any case.
     if shard.id == 0 && listeners.any(|listener| listener.surface.is_ingest()) {
-        let watch = topic::watch(
-            cluster.kafka()?.clone(),
-            cluster.rings()?.clone(),
-            Arc::clone(&shard.process),
-        );
-        let (watching, stop) = (spawn(Class::Background, watch), role.stop);
-        role.stop = Box::pin(async move {
-            drop(watching);
-            stop.await
-        });
+        let mut watching = Vec::from_iter(watch_ingest_topic(shard, cluster)?);
+        if let Some(topics) = &process.sampling.topics {
+            let needed = process.config.adaptive_traces.partitions;
+            let check = move |partitions| topic::too_few_for_sampling(partitions, needed);
+            let watch = topic::watch(
+                topics.spans.clone(),
+                check,
+                "distributor",
+                Arc::clone(process),
+            );
+            watching.push(spawn(Class::Background, watch));
+        }
+        role = role.with(watching);
     }
     Ok(role)
+}
+
+/// For a process that writes to the ingest topic, unless it forwards to an endpoint instead.
+pub fn watch_ingest_topic(shard: &Shard, cluster: &Cluster) -> Result<Option<Task<()>>, BoxError> {
+    if !shard.process.writes_ingest_topic() {
+        return Ok(None);
+    }
+    let (kafka, rings) = (cluster.kafka()?.clone(), cluster.rings()?.clone());
+    kafka.export_producer_metrics();
+    let check =
+        move |partitions| topic::missing_partition(partitions, topic::highest_active(&rings));
+    let module = if shard.process.target.receives() {
+        "distributor"
+    } else {
+        "sampler"
+    };
+    let watch = topic::watch(kafka, check, module, Arc::clone(&shard.process));
+    Ok(Some(spawn(Class::Background, watch)))
 }
 
 /// Stops after the receivers: this distributor has no share of the limits of rates any more.
@@ -78,7 +122,7 @@ pub fn member(cluster: &Cluster) -> Result<Option<Role>, BoxError> {
 /// `shares`: by what the limits of rates are divided.
 fn receive(
     shard: &Shard,
-    owners: Rc<dyn PartitionSink>,
+    route: Routing,
     shares: impl Fn() -> u64 + Clone + 'static,
 ) -> Result<Role, BoxError> {
     shard.set("distributor", State::Starting);
@@ -99,12 +143,12 @@ fn receive(
             Surface::OtlpGrpc(largest) => config.grpc_max_message_bytes = *largest,
             _ => {}
         }
-        let (limits, shares) = (Rc::clone(&shard.limits), shares.clone());
+        let (limits, shares, route) = (Rc::clone(&shard.limits), shares.clone(), Rc::clone(&route));
         let service = Service::new(
             config,
             Arc::clone(&process.distributor),
             move |tenant| limits_of(&limits, tenant, shares()),
-            Rc::clone(&owners),
+            move |tenant| route(tenant),
         );
         let router = match listener.surface {
             Surface::OtlpHttp(_) => distributor::router(&service),

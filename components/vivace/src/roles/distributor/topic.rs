@@ -1,4 +1,4 @@
-//! Keeps the topic there for a running distributor.
+//! Keeps a topic there for a running process that writes to it.
 
 use std::sync::Arc;
 
@@ -9,15 +9,19 @@ use vivace_shards::time::sleep;
 
 use crate::process::Process;
 
-/// Creates the topic again if it was deleted. The distributor is not ready while the topic is missing or unusable.
-pub async fn watch(kafka: Kafka, rings: Rings, process: Arc<Process>) {
+/// Creates the topic again if it was deleted. The module is not ready while the topic is missing or unusable, or while `check`
+/// finds fault with its number of partitions.
+pub async fn watch(
+    kafka: Kafka,
+    check: impl Fn(u32) -> Option<String>,
+    module: &'static str,
+    process: Arc<Process>,
+) {
     let mut reported = None;
     loop {
         sleep(TOPIC_CHECK).await;
         let problem = match kafka.open().await {
-            Ok(topic) => {
-                missing_partition(topic.partitions, highest_active(&rings)).map(|why| (None, why))
-            }
+            Ok(topic) => check(topic.partitions).map(|why| (None, why)),
             Err(Error::Closed) => return,
             // An outage is waited out, and clients are told to retry.
             Err(Error::Unavailable { .. } | Error::Busy { .. }) => continue,
@@ -25,13 +29,13 @@ pub async fn watch(kafka: Kafka, rings: Rings, process: Arc<Process>) {
         };
         match problem {
             Some((kind, error)) => {
-                process.modules.lacks("distributor", &error);
+                process.modules.lacks(module, &error);
                 if reported.replace(kind) != Some(kind) {
-                    tracing::error!(%error, "cannot use the Kafka topic; the distributor is not ready; retrying");
+                    tracing::error!(%error, "cannot use the Kafka topic; the {module} is not ready; retrying");
                 }
             }
             None if reported.take().is_some() => {
-                tracing::info!("the Kafka topic is usable again; the distributor is ready");
+                tracing::info!("the Kafka topic is usable again; the {module} is ready");
                 process.modules.lacks_nothing();
             }
             None => {}
@@ -39,7 +43,7 @@ pub async fn watch(kafka: Kafka, rings: Rings, process: Arc<Process>) {
     }
 }
 
-fn highest_active(rings: &Rings) -> Option<u32> {
+pub fn highest_active(rings: &Rings) -> Option<u32> {
     let ring = rings.partitions();
     let all = ring.partitions().map(|(partition, _)| partition);
     all.filter(|partition| ring.state(*partition) == Some(PartitionState::Active))
@@ -47,11 +51,17 @@ fn highest_active(rings: &Rings) -> Option<u32> {
 }
 
 /// A topic that was lost and created again may be smaller than the ring.
-fn missing_partition(partitions: u32, highest_active: Option<u32>) -> Option<String> {
+pub fn missing_partition(partitions: u32, highest_active: Option<u32>) -> Option<String> {
     let highest = highest_active.filter(|highest| *highest >= partitions)?;
     Some(format!(
         "partition {highest} is active in the ring, but the Kafka topic has only {partitions} partitions: add partitions to the topic, and raise ingest.kafka.auto_create_topic_default_partitions"
     ))
+}
+
+pub fn too_few_for_sampling(partitions: u32, needed: u32) -> Option<String> {
+    (partitions < needed).then(|| {
+        format!("adaptive_traces.partitions is {needed}, but the topic of adaptive_traces.kafka.topic has only {partitions} partitions: add partitions to the topic, or lower the setting")
+    })
 }
 
 #[cfg(test)]

@@ -1,14 +1,31 @@
-//! The ingest log of the process, as the metrics generator reads it.
+//! The ingest log and the adaptive log of the process, as the metrics generator reads them.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use vivace_adaptive::Node;
 use vivace_follower::Cursor;
 use vivace_ingest::Log;
+use vivace_ingest_log::Handle;
+use vivace_ingest_log::limits::MAX_PARTITIONS;
 use vivace_metrics_generator::service::{self, Commit, GROUP};
 use vivace_shards::BoxError;
 
-pub struct OwnLog(pub Log);
+/// The generator knows the adaptive log's partitions by numbers from this one on. They are stored in its checkpoints.
+const FIRST_ADAPTIVE: u32 = 100_000;
+const _: () = assert!(FIRST_ADAPTIVE > MAX_PARTITIONS);
+
+pub struct OwnLog(pub Log, pub Node);
+
+impl OwnLog {
+    /// The log of a partition, and its number there.
+    fn find(&self, partition: u32) -> Result<(Handle, u32), BoxError> {
+        match partition.checked_sub(FIRST_ADAPTIVE) {
+            None => Ok((self.0.handle.clone(), partition)),
+            Some(number) => Ok((self.1.log().ok_or("the adaptive log is closed")?, number)),
+        }
+    }
+}
 
 /// The records of a partition, of this log or of Kafka's.
 pub struct Records(pub Cursor);
@@ -21,42 +38,59 @@ impl service::Log for OwnLog {
     }
 
     fn partitions(&self) -> Vec<u32> {
-        self.0.handle.owned()
+        [self.0.handle.owned(), self.added_partitions()].concat()
+    }
+
+    fn added_partitions(&self) -> Vec<u32> {
+        let owned = self.1.log().into_iter().flat_map(|log| log.owned());
+        owned.map(|number| FIRST_ADAPTIVE + number).collect()
     }
 
     async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, BoxError> {
-        let end = |partition: &u32| Ok((*partition, self.0.handle.end_offset(*partition)?));
+        let end = |partition: &u32| {
+            let (log, number) = self.find(*partition)?;
+            Ok((*partition, log.end_offset(number)?))
+        };
         partitions.iter().map(end).collect()
     }
 
     fn read(&self, partition: u32, from: u64) -> Result<Records, BoxError> {
-        Ok(Records(Cursor::embedded(&self.0.handle, partition, from)?))
+        let (log, number) = self.find(partition)?;
+        Ok(Records(Cursor::embedded(&log, number, from)?))
     }
 
     async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
         let mut commits = BTreeMap::new();
-        for partition in partitions {
-            if let Some(offset) = self.0.handle.committed(*partition, GROUP)? {
+        for &partition in partitions {
+            let (log, number) = self.find(partition)?;
+            // The adaptive log is opened by its first spans, before the generator can commit.
+            let first = (partition >= FIRST_ADAPTIVE).then_some(0);
+            if let Some(offset) = log.committed(number, GROUP)?.or(first) {
                 // The log has kept what is needed, and nothing else.
-                commits.insert(*partition, Commit { offset, needed: 0 });
+                commits.insert(partition, Commit { offset, needed: 0 });
             }
         }
         Ok(commits)
     }
 
     async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
-        let log = &self.0.handle;
+        self.1.set_has_generator(true);
         for (&partition, commit) in commits {
-            if log.committed(partition, GROUP)? != Some(commit.offset) {
-                log.commit(partition, GROUP, commit.offset).await?;
+            let (log, number) = self.find(partition)?;
+            if log.committed(number, GROUP)? != Some(commit.offset) {
+                log.commit(number, GROUP, commit.offset).await?;
             }
-            log.keep(partition, commit.needed)?;
+            log.keep(number, commit.needed)?;
         }
         Ok(())
     }
 
     fn let_go(&self, partitions: &[u32]) {
-        for partition in partitions {
+        self.1.set_has_generator(false);
+        for partition in partitions
+            .iter()
+            .filter(|partition| **partition < FIRST_ADAPTIVE)
+        {
             if let Err(error) = self.0.handle.keep(*partition, u64::MAX) {
                 tracing::debug!(msg = "failed to release the metrics generator's hold on ingest log records", partition, %error);
             }

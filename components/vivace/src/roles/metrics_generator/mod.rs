@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
+use vivace_adaptive::Node;
 use vivace_config::blocks::generator::MetricsGenerator;
 use vivace_ingest::Log;
 use vivace_kafka::Membership;
@@ -22,21 +23,28 @@ use vivace_tenants::ShardLimits;
 
 use self::log::OwnLog;
 use self::sinks::Queues;
-use self::topic::TopicLog;
+use self::topic::{Share, TopicLog};
 use super::{Role, STEP_MAX, Shard};
-use crate::cluster::{Assigned, Cluster};
+use crate::cluster::{self, Assigned, Cluster};
 use crate::modules::State;
 use crate::process::Process;
 use crate::settings::span;
+use crate::target::Target;
 
 const MODULE: &str = "metrics-generator";
 
 /// The limits of tenants, as the generator asks for them.
-struct Limits(Rc<ShardLimits>);
+struct Limits(Rc<ShardLimits>, vivace_policies::Policies);
+
+impl Limits {
+    fn new(shard: &Shard) -> Self {
+        Self(Rc::clone(&shard.limits), shard.process.policies.clone())
+    }
+}
 
 impl Overrides for Limits {
     fn of(&self, tenant: &str) -> Arc<vivace_config::TenantLimits> {
-        self.0.of(tenant)
+        self.1.generator_limits(tenant, self.0.of(tenant))
     }
 
     fn any(&self) -> bool {
@@ -45,12 +53,31 @@ impl Overrides for Limits {
     }
 }
 
-/// Counts the spans of the process's own ingest log.
-pub fn start(shard: &Shard, log: &Log) -> Result<Role, BoxError> {
+/// Counts the spans of the process's own ingest log, and those of its adaptive log before they are sampled.
+pub fn start(shard: &Shard, log: &Log, samplers: Node) -> Result<Role, BoxError> {
     if !has_folder(shard) {
         return Ok(Role::new(MODULE, async { Ok(()) }));
     }
-    begin(shard, OwnLog(log.clone()), None)
+    begin(shard, OwnLog(log.clone(), samplers), None)
+}
+
+/// Counts a sampler's partitions of the adaptive topic.
+pub async fn start_in_sampler(shard: &Shard, samplers: Node) -> Result<Role, BoxError> {
+    let (true, Some(topics)) = (has_folder(shard), &shard.process.sampling.topics) else {
+        return Ok(Role::new(MODULE, async { Ok(()) }));
+    };
+    let config = &shard.process.config;
+    let log = TopicLog {
+        kafka: topics.spans.clone(),
+        topic: Rc::new(Cell::new(cluster::open(&topics.spans).await?)),
+        health: shard.health(MODULE),
+        share: Share::Sampler(
+            samplers,
+            format!("{}-{GROUP}", config.adaptive_traces.kafka.consumer_group),
+        ),
+        reach: span(config.metrics_generator.metrics_ingestion_time_range_slack),
+    };
+    begin(shard, log, None)
 }
 
 /// Counts the partitions of Kafka's topic that its consumer group gives this process.
@@ -73,7 +100,7 @@ pub async fn start_alone(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxEr
         kafka: cluster.kafka()?.clone(),
         topic: Rc::new(Cell::new(topic)),
         health: shard.health(MODULE),
-        assigned: Arc::clone(&assigned),
+        share: Share::Member(Arc::clone(&assigned)),
         reach: span(config.metrics_ingestion_time_range_slack),
     };
     begin(shard, log, Some(assigned))
@@ -89,7 +116,7 @@ fn has_folder(shard: &Shard) -> bool {
         .path
         .is_empty();
     if !has_folder {
-        if shard.id == 0 && Limits(Rc::clone(&shard.limits)).any() {
+        if shard.id == 0 && Limits::new(shard).any() {
             tracing::warn!(
                 msg = "the metrics generator is disabled although a tenant has processors configured: metrics_generator.storage.path is not set",
             );
@@ -101,7 +128,12 @@ fn has_folder(shard: &Shard) -> bool {
 
 /// The name of this process in labels, and in the consumer group.
 fn instance(shard: &Shard) -> String {
-    match shard.process.config.metrics_generator.instance_id.as_str() {
+    let config = &shard.process.config;
+    let own = match (shard.process.target, &config.adaptive_traces.instance_id) {
+        (Target::Sampler, sampler) if !sampler.is_empty() => sampler,
+        _ => &config.metrics_generator.instance_id,
+    };
+    match own.as_str() {
         "" => shard.process.host.clone(),
         own => own.to_owned(),
     }
@@ -121,7 +153,7 @@ fn begin(
     assigned: Option<Arc<Assigned>>,
 ) -> Result<Role, BoxError> {
     let process = Arc::clone(&shard.process);
-    let limits = Rc::new(Limits(Rc::clone(&shard.limits)));
+    let limits = Rc::new(Limits::new(shard));
     let (id, common, bytes) = (shard.id, common(shard), process.memory.generator);
     let own = Arc::clone(&process);
     let log_id = log.id();
@@ -167,7 +199,7 @@ impl Collector {
     fn new(shard: &Shard, log: u64) -> Result<Self, BoxError> {
         Ok(Self {
             process: Arc::clone(&shard.process),
-            limits: Rc::new(Limits(Rc::clone(&shard.limits))),
+            limits: Rc::new(Limits::new(shard)),
             instance: instance(shard),
             queues: Arc::new(queues(&shard.process.config.metrics_generator)?),
             log,

@@ -1,4 +1,4 @@
-//! Kafka's topic, as the metrics generator reads it: the partitions that its consumer group has given this process.
+//! Kafka's topic, as the metrics generator reads it: the partitions that its consumer group has given this process, or those of a sampler.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_adaptive::Node;
 use vivace_follower::{Checkpoints, Cursor, Follower, Health, Partition};
 use vivace_kafka::{Kafka, Topic};
 use vivace_metrics_generator::service::{self, Commit};
@@ -16,11 +17,18 @@ use super::MODULE;
 use super::log::Records;
 use crate::cluster::Assigned;
 
+/// Which partitions are read, and where their offsets are committed.
+pub enum Share {
+    Member(Arc<Assigned>),
+    /// With a consumer group that has no members.
+    Sampler(Node, String),
+}
+
 pub struct TopicLog {
     pub kafka: Kafka,
     /// It changes when the topic is recreated.
     pub topic: Rc<Cell<Topic>>,
-    pub assigned: Arc<Assigned>,
+    pub share: Share,
     /// A partition of which nothing was ever counted is counted from so long ago on.
     pub reach: Duration,
     pub health: Health,
@@ -34,7 +42,17 @@ impl service::Log for TopicLog {
     }
 
     fn partitions(&self) -> Vec<u32> {
-        self.assigned.of_shard(shard_id(), shard_count())
+        match &self.share {
+            Share::Member(assigned) => assigned.of_shard(shard_id(), shard_count()),
+            Share::Sampler(samplers, _) => samplers.partitions(),
+        }
+    }
+
+    fn added_partitions(&self) -> Vec<u32> {
+        match &self.share {
+            Share::Member(_) => Vec::new(),
+            Share::Sampler(samplers, _) => samplers.partitions(),
+        }
     }
 
     async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, BoxError> {
@@ -57,7 +75,10 @@ impl service::Log for TopicLog {
     }
 
     async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
-        let found = self.assigned.member()?.committed(partitions).await?;
+        let found = match &self.share {
+            Share::Member(assigned) => assigned.member()?.committed(partitions).await?,
+            Share::Sampler(_, group) => self.kafka.commits(group).await?,
+        };
         let mut commits = BTreeMap::new();
         for &partition in partitions {
             let commit = match found.get(&partition) {
@@ -81,8 +102,12 @@ impl service::Log for TopicLog {
             };
             (*partition, commit)
         };
-        let commits = commits.iter().map(of_group).collect();
-        Ok(self.assigned.member()?.commit(&commits).await?)
+        let commits: BTreeMap<_, _> = commits.iter().map(of_group).collect();
+        match &self.share {
+            Share::Member(assigned) => Ok(assigned.member()?.commit(&commits).await?),
+            Share::Sampler(..) if commits.is_empty() => Ok(()),
+            Share::Sampler(_, group) => Ok(self.kafka.commit_all(group, &commits).await?),
+        }
     }
 
     fn let_go(&self, _: &[u32]) {

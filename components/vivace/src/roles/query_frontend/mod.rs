@@ -38,6 +38,7 @@ pub fn connect(
         redactions: Arc::clone(&process.redactions),
         live_store: Arc::clone(&process.live_store),
         caches: process.cache_servers.clone(),
+        samplers: Some(super::sampler::client(shard)),
         build: format!("{VIVACE_VERSION}:{REVISION}"),
     };
     let queries = vivace_query::connect(late, deps);

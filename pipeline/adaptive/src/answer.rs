@@ -1,0 +1,203 @@
+//! What a partition's sampler answers to lookups and redactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use vivace_engine::AnswerOptions;
+use vivace_model::{SpanBatchBuilder, TraceId};
+use vivace_protocol::internal::{self, Caller, Found, QueryJob, SearchQuestion, Source, TraceSet};
+use vivace_sampler::Decision;
+use vivace_shards::time::{sleep, timeout};
+use vivace_shards::{BoxError, breathe};
+
+use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES};
+use crate::message::{Question, Request, Response, Search};
+use crate::node::Context;
+use crate::session::Partition;
+
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
+
+pub async fn answer(context: &Context, request: Request) -> Result<Response, BoxError> {
+    let Request {
+        partition: number,
+        tenant,
+        question,
+    } = request;
+    let Some(partition) = context.partition(number) else {
+        return match (
+            &context.shared.topics,
+            context.assigned.borrow().contains(&number),
+        ) {
+            // No span has come for this shard's embedded log yet.
+            (None, _) => Ok(Response::default()),
+            (Some(_), true) => Err("the sampler is restoring the partition".into()),
+            (Some(_), false) => Err("this sampler does not own the partition".into()),
+        };
+    };
+    catch_up(context, &partition).await?;
+    let id = |bytes: Vec<u8>| {
+        bytes
+            .try_into()
+            .map(TraceId)
+            .map_err(|_| "a trace ID must have 16 bytes")
+    };
+    let mut response = Response::default();
+    match question.ok_or("the request is of a newer release")? {
+        Question::Find(trace) => response.batches = find(&partition, &tenant, id(trace)?).await?,
+        Question::Explain(trace) => {
+            response.decision = explain(&partition, &tenant, id(trace)?).await
+        }
+        Question::Matching(search) => {
+            response.traces = matching(context, &partition, &tenant, search).await?
+        }
+        Question::Forget(batch) => {
+            response.is_pending = !forget(context, &partition, &tenant, batch).await?
+        }
+    }
+    Ok(response)
+}
+
+/// Waits until the local copy has everything that was acknowledged before the request.
+async fn catch_up(context: &Context, partition: &Partition) -> Result<(), BoxError> {
+    let Some(topics) = &context.shared.topics else {
+        return Ok(());
+    };
+    let number = partition.recent.partition;
+    let ends = timeout(KAFKA_PATIENCE, topics.spans.ends(&[number])).await;
+    let ends = ends.map_err(|_| "Kafka has not told the end of the adaptive topic in time")??;
+    let end = ends.get(&number).copied().unwrap_or(0);
+    let behind = |_| {
+        format!(
+            "the sampler lags behind: it has consumed up to offset {} of {end}",
+            partition.recent.end()
+        )
+    };
+    Ok(wait_until(|| partition.recent.end() >= end)
+        .await
+        .map_err(behind)?)
+}
+
+async fn wait_until(is_done: impl Fn() -> bool) -> Result<(), impl std::error::Error> {
+    timeout(CATCH_UP_PATIENCE, async move {
+        while !is_done() {
+            sleep(CATCH_UP_PAUSE).await;
+        }
+    })
+    .await
+}
+
+async fn find(
+    partition: &Partition,
+    tenant: &str,
+    id: TraceId,
+) -> Result<Vec<bytes::Bytes>, BoxError> {
+    let mut batches = Vec::new();
+    for fragment in partition.recent.store.find_trace(tenant, id).await? {
+        let view = fragment.batch.view();
+        if fragment.rows.len() == view.span_count() {
+            batches.push(fragment.batch.as_bytes().clone());
+            continue;
+        }
+        let mut builder = SpanBatchBuilder::new();
+        builder.append_rows(&view, fragment.rows.clone())?;
+        batches.extend(builder.finish().map(|batch| batch.as_bytes().clone()));
+    }
+    Ok(batches)
+}
+
+async fn explain(partition: &Partition, tenant: &str, id: TraceId) -> Option<String> {
+    let Partition {
+        recent, sampler, ..
+    } = partition;
+    let last = recent
+        .store
+        .offsets_of(tenant, recent.partition, id)
+        .into_iter()
+        .max();
+    let is_read = || last.is_none_or(|last| last < sampler.borrow().lead());
+    // If it takes too long, the answer lacks the newest spans.
+    let _ = wait_until(is_read).await;
+    let decision = sampler.borrow().explain(tenant, id);
+    let decision = decision.or_else(|| (!is_read()).then_some(Decision::UNDECIDED))?;
+    Some(decision.to_json(id).to_string())
+}
+
+/// A redaction's query is a filter of single spans, so each record can be searched alone.
+async fn matching(
+    context: &Context,
+    partition: &Partition,
+    tenant: &str,
+    search: Search,
+) -> Result<Vec<u8>, BoxError> {
+    let question = SearchQuestion {
+        query: search.query.into(),
+        window: search.start..=search.end,
+        options: AnswerOptions {
+            spans_per_set: 1,
+            ..AnswerOptions::default()
+        },
+    };
+    let job = Arc::new(QueryJob {
+        caller: Caller::unrestricted(tenant),
+        question: internal::Question::Search(question),
+        dedicated: Arc::new(context.deps.limits.dedicated(tenant)),
+        apart: TraceSet::default(),
+    });
+    let (recent, floor) = (&partition.recent, partition.sampler.borrow().floor());
+    let offsets = recent.offsets_of(tenant, floor..recent.end()).await;
+    let (mut left, mut found) = (&*offsets, TraceSet::default());
+    while found.len() < MATCHING_TRACES
+        && let Some(records) = recent.read_part(&mut left).await
+    {
+        let batches = records.into_iter().map(|record| record.batch).collect();
+        if let Found::Traces(traces) = context
+            .deps
+            .querier
+            .run(&job, Source::Live(batches))
+            .await?
+            .partial
+            .found
+        {
+            found.extend(traces.iter().map(|trace| trace.trace_id));
+        }
+    }
+    Ok(found.into_iter().flat_map(|id| id.0).collect())
+}
+
+/// True: the decision log has a floor above the records of the redaction's traces.
+async fn forget(
+    context: &Context,
+    partition: &Partition,
+    tenant: &str,
+    batch: String,
+) -> Result<bool, BoxError> {
+    let redactions = &context.shared.redactions;
+    let Some(redaction) = redactions
+        .of(tenant)?
+        .filter(|redaction| redaction.batch == batch)
+    else {
+        return Ok(false);
+    };
+    let known = partition.wanted_floors.borrow().get(&batch).copied();
+    let wanted = match known {
+        Some(wanted) => wanted,
+        None => {
+            let (recent, mut wanted) = (&partition.recent, 0);
+            for id in &redaction.traces {
+                let offsets = recent.store.offsets_of(tenant, recent.partition, *id);
+                wanted = offsets
+                    .into_iter()
+                    .map(|offset| offset + 1)
+                    .fold(wanted, u64::max);
+                breathe().await;
+            }
+            // What is forgotten in memory only may have some, too.
+            wanted = wanted.max(partition.sampler.borrow().floor());
+            let (pending, mut floors) = (redactions.all(), partition.wanted_floors.borrow_mut());
+            floors.retain(|batch, _| pending.values().any(|one| one.batch == *batch));
+            floors.insert(batch, wanted);
+            wanted
+        }
+    };
+    Ok(partition.logged_floor.get() >= wanted)
+}

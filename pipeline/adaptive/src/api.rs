@@ -1,0 +1,47 @@
+//! `GET /adaptive-traces/api/v1/decisions/{id}`: why a trace was kept or dropped.
+
+use std::rc::Rc;
+
+use http::{Method, StatusCode};
+use vivace_model::TraceId;
+use vivace_policies::{PREFIX, Refusal};
+use vivace_protocol::internal::Caller;
+use vivace_query::Samplers as _;
+use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
+
+use crate::client::Client;
+use crate::message::Question;
+
+pub fn decisions_route(client: Rc<Client>) -> Result<Route, TemplateError> {
+    let prefix = client.shared.config.http_api_prefix.trim_end_matches('/');
+    let path = format!("{prefix}{PREFIX}/decisions/{{id}}");
+    let handler = async move |request| match decision(&client, request).await {
+        Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
+        Err(refusal) => Response::from(refusal),
+    };
+    Route::new(Methods::only(&[Method::GET]), &path, handler)
+}
+
+async fn decision(client: &Client, request: RequestContext) -> Result<String, Refusal> {
+    let caller = Caller::unrestricted(vivace_policies::tenant(&client.shared.config, &request)?);
+    let id = TraceId::from_hex(request.params.get("id").unwrap_or_default());
+    let id = id
+        .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, "bad_request", error.to_string()))?;
+    let unknown = || {
+        Refusal::not_found(
+            "no decision is known: the trace was not sampled, or is older than adaptive_traces.recent if dropped, or late.retention if kept",
+        )
+    };
+    let redaction = client.shared.redactions.of(&caller.tenant);
+    let redaction = redaction.map_err(|error| Refusal::unavailable(error.to_string()))?;
+    if !client.may_have(&caller.tenant) || redaction.is_some_and(|own| own.traces.contains(&id)) {
+        return Err(unknown());
+    }
+    let (partition, response) = client.ask_about(&caller, id, Question::Explain).await;
+    let failed = |error| {
+        Refusal::unavailable(format!(
+            "failed to ask the sampler of partition {partition}: {error}"
+        ))
+    };
+    response.map_err(failed)?.decision.ok_or_else(unknown)
+}

@@ -1,0 +1,263 @@
+//! The way from a query frontend or a backend scheduler to the samplers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{LocalBoxFuture, try_join_all};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use vivace_model::{Partitions, SpanBatch, TraceId};
+use vivace_protocol::internal::{Caller, Gap, Gaps, Policy, SearchQuestion};
+use vivace_protocol::trace::Fragment;
+use vivace_query::{Connections, Samplers, addresses_of, host_of};
+use vivace_shards::time::timeout;
+use vivace_shards::{BoxError, Class, tls};
+
+use crate::directory::Directory;
+use crate::limits::{ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, SEARCH_TIMEOUT};
+use crate::message::{self, Message, Question, Request, Response, Search};
+use crate::shared::Shared;
+
+/// One for each shard.
+pub struct Client {
+    pub(crate) shared: Arc<Shared>,
+    /// None: the samplers are in this process, or nowhere.
+    remote: Option<(Directory, Connections)>,
+}
+
+impl Client {
+    pub fn new(shared: Arc<Shared>, tls: Option<tls::Client>) -> Self {
+        let group = &shared.config.adaptive_traces.kafka.consumer_group;
+        let directory = shared
+            .topics
+            .as_ref()
+            .map(|topics| Directory::new(topics.spans.clone(), group.clone()));
+        Self {
+            remote: directory.map(|directory| (directory, Connections::new(Class::Query, tls))),
+            shared,
+        }
+    }
+
+    /// Those that gateways write to.
+    fn partitions(&self) -> u32 {
+        match self.remote {
+            Some(_) => self.shared.config.adaptive_traces.partitions,
+            None => self.shared.embedded_partitions().unwrap_or(0),
+        }
+    }
+
+    /// Asks the sampler of a trace. Also returns the partition.
+    pub(crate) async fn ask_about(
+        &self,
+        caller: &Caller,
+        trace: TraceId,
+        question: fn(Vec<u8>) -> Question,
+    ) -> (u32, Result<Response, BoxError>) {
+        let Caller {
+            tenant,
+            policy: Policy::Unrestricted,
+        } = caller;
+        let partition = Partitions::new(self.partitions()).of_trace(tenant, trace);
+        let question = question(trace.0.to_vec());
+        (
+            partition,
+            self.ask(partition, tenant, question, LOOKUP_TIMEOUT).await,
+        )
+    }
+
+    async fn ask_all(
+        &self,
+        tenant: &str,
+        question: Question,
+        patience: Duration,
+    ) -> Result<Vec<Response>, BoxError> {
+        let mut partitions: BTreeSet<u32> = (0..self.partitions()).collect();
+        if let Some((directory, _)) = &self.remote {
+            let samplers = directory
+                .samplers(DIRECTORY_RETRY)
+                .await?
+                .unwrap_or_default();
+            let alive = samplers
+                .iter()
+                .filter(|(_, heartbeat)| !heartbeat.is_stale());
+            partitions.extend(alive.map(|(partition, _)| *partition));
+        }
+        let ask = async |partition| {
+            let response = self
+                .ask(partition, tenant, question.clone(), patience)
+                .await;
+            response.map_err(|error| {
+                format!("failed to ask the sampler of partition {partition}: {error}").into()
+            })
+        };
+        stream::iter(partitions)
+            .map(ask)
+            .buffer_unordered(ASKS_AT_ONCE)
+            .try_collect()
+            .await
+    }
+
+    async fn ask(
+        &self,
+        partition: u32,
+        tenant: &str,
+        question: Question,
+        patience: Duration,
+    ) -> Result<Response, BoxError> {
+        let request = Request {
+            partition,
+            tenant: tenant.to_owned(),
+            question: Some(question),
+        };
+        let asked = async {
+            let Some(remote) = &self.remote else {
+                return Ok(self.shared.ask(request).await?);
+            };
+            let mut tried = None;
+            match self
+                .ask_remote(remote, &request, DIRECTORY_TTL, &mut tried)
+                .await
+            {
+                // The partition may have moved.
+                Err(_) => {
+                    self.ask_remote(remote, &request, DIRECTORY_RETRY, &mut tried)
+                        .await
+                }
+                answered => answered,
+            }
+        };
+        timeout(patience, asked)
+            .await
+            .map_err(|_| format!("no response within {patience:?}"))?
+    }
+
+    /// `tried`: an address that has just failed, and why.
+    async fn ask_remote(
+        &self,
+        (directory, connections): &(Directory, Connections),
+        request: &Request,
+        age: Duration,
+        tried: &mut Option<(String, String)>,
+    ) -> Result<Response, BoxError> {
+        let samplers = match directory.samplers(age).await? {
+            Some(samplers) => samplers,
+            None if age > DIRECTORY_RETRY => return Err("there was no adaptive topic".into()),
+            None => return Ok(Response::default()),
+        };
+        let heartbeat = samplers.get(&request.partition);
+        // Whoever has stopped sampling may have removed the samplers too.
+        if self.shared.policies.of(&request.tenant).is_none()
+            && heartbeat.is_none_or(|own| own.is_stale())
+        {
+            return Ok(Response::default());
+        }
+        let address = &heartbeat
+            .ok_or("no sampler has committed an offset for it")?
+            .address;
+        if let Some((_, why)) = tried.take_if(|(failed, _)| failed == address) {
+            return Err(why.into());
+        }
+        let asked = async {
+            let peer = addresses_of(address)
+                .await?
+                .into_iter()
+                .next()
+                .ok_or("the name has no address")?;
+            let response = connections
+                .to(peer, Some(host_of(address)))
+                .ask(message::encode(request))
+                .await?;
+            Ok::<_, BoxError>(message::decode(response)?)
+        };
+        asked
+            .await
+            .inspect_err(|error| *tried = Some((address.clone(), error.to_string())))
+    }
+}
+
+fn fragments(response: Response) -> Result<Vec<Fragment>, BoxError> {
+    let fragment = |bytes| {
+        let batch = SpanBatch::verify(bytes)?;
+        let rows = 0..batch.view().span_count();
+        Ok(Fragment { batch, rows })
+    };
+    response.batches.into_iter().map(fragment).collect()
+}
+
+impl Samplers for Client {
+    fn may_have(&self, tenant: &str) -> bool {
+        match self.remote {
+            Some(_) => self.shared.policies.has_or_had(tenant),
+            None => self.shared.embedded_partitions().is_some(),
+        }
+    }
+
+    fn find<'a>(
+        &'a self,
+        caller: &'a Caller,
+        trace: TraceId,
+    ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
+        async move {
+            let (partition, response) = self.ask_about(caller, trace, Question::Find).await;
+            let mut gaps = Gaps::default();
+            let found = response.and_then(fragments).unwrap_or_else(|error| {
+                gaps.add(
+                    Gap::Partition(partition),
+                    &format!("of the adaptive log: {error}"),
+                );
+                Vec::new()
+            });
+            (found, gaps)
+        }
+        .boxed_local()
+    }
+
+    fn matching<'a>(
+        &'a self,
+        tenant: &'a str,
+        question: &'a SearchQuestion,
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceId>, BoxError>> {
+        async move {
+            let search = Search {
+                query: question.query.to_string(),
+                start: *question.window.start(),
+                end: *question.window.end(),
+            };
+            let responses = self
+                .ask_all(tenant, Question::Matching(search), SEARCH_TIMEOUT)
+                .await?;
+            let ids = responses
+                .iter()
+                .flat_map(|response| response.traces.as_chunks().0);
+            Ok(ids.map(|id| TraceId(*id)).collect())
+        }
+        .boxed_local()
+    }
+
+    fn forget<'a>(
+        &'a self,
+        tenant: &'a str,
+        batch: &'a str,
+    ) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        async move {
+            let responses = self
+                .ask_all(tenant, Question::Forget(batch.to_owned()), LOOKUP_TIMEOUT)
+                .await?;
+            Ok(responses.iter().all(|response| !response.is_pending))
+        }
+        .boxed_local()
+    }
+
+    fn erase(&self, begin: bool) -> LocalBoxFuture<'_, Result<bool, BoxError>> {
+        async move {
+            let shards = self.shared.shards();
+            let asked = (0..shards.count())
+                .map(|shard| shards.ask(shard, |reply| Message::Erase { begin, reply }));
+            Ok(try_join_all(asked)
+                .await?
+                .into_iter()
+                .all(|is_erased| is_erased))
+        }
+        .boxed_local()
+    }
+}

@@ -1,0 +1,109 @@
+//! Where the samplers of a cluster are. Each writes its address into its commits in the consumer group, so they need no ring.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use vivace_kafka::{Commit, Error, Kafka};
+use vivace_shards::BoxError;
+use vivace_shards::time::{Instant, timeout, unix_nanos};
+
+use crate::limits::{HEARTBEAT_TIMEOUT, KAFKA_PATIENCE};
+
+/// The metadata of a commit: `<host>:<port> <Unix seconds>`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    pub address: String,
+    written: Duration,
+}
+
+impl Heartbeat {
+    pub fn commit(address: &str, offset: u64) -> Commit {
+        let metadata = format!("{address} {}", unix_nanos() / 1_000_000_000);
+        Commit { offset, metadata }
+    }
+
+    fn of(commit: &Commit) -> Option<Self> {
+        let mut fields = commit.metadata.split(' ');
+        Some(Self {
+            address: fields.next()?.to_owned(),
+            written: Duration::from_secs(fields.next()?.parse().ok()?),
+        })
+    }
+
+    pub fn is_stale(&self) -> bool {
+        Duration::from_nanos(unix_nanos()).saturating_sub(self.written) > HEARTBEAT_TIMEOUT
+    }
+}
+
+/// By partition.
+pub type Samplers = Rc<BTreeMap<u32, Heartbeat>>;
+
+pub struct Directory {
+    kafka: Kafka,
+    group: String,
+    /// None inside: there is no adaptive topic.
+    known: RefCell<Option<(Instant, Option<Samplers>)>>,
+}
+
+impl Directory {
+    pub fn new(kafka: Kafka, group: String) -> Self {
+        Self {
+            kafka,
+            group,
+            known: RefCell::default(),
+        }
+    }
+
+    /// As it was at most `age` ago; if Kafka does not answer, as it was last. None: there is no adaptive topic.
+    pub async fn samplers(&self, age: Duration) -> Result<Option<Samplers>, BoxError> {
+        let known = self.known.borrow().clone();
+        if let Some((_, samplers)) = known.as_ref().filter(|(at, _)| at.elapsed() < age) {
+            return Ok(samplers.clone());
+        }
+        let samplers = match (self.read().await, known) {
+            (Ok(samplers), _) | (Err(_), Some((_, samplers @ Some(_)))) => samplers,
+            (Err(error), _) => return Err(error),
+        };
+        self.known.replace(Some((Instant::now(), samplers.clone())));
+        Ok(samplers)
+    }
+
+    async fn read(&self) -> Result<Option<Samplers>, BoxError> {
+        let read = async {
+            self.kafka.topic().await?;
+            self.kafka.commits(&self.group).await
+        };
+        let commits = match timeout(KAFKA_PATIENCE, read).await {
+            Ok(Err(Error::NoTopic { .. })) => return Ok(None),
+            Ok(commits) => commits?,
+            Err(_) => return Err("Kafka has not told the addresses of the samplers in time".into()),
+        };
+        let all = commits
+            .iter()
+            .filter_map(|(partition, commit)| Some((*partition, Heartbeat::of(commit)?)));
+        Ok(Some(Rc::new(all.collect())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_metadata_of_a_commit_is_read_if_a_sampler_wrote_it() {
+        let of = |metadata: &str| {
+            Heartbeat::of(&Commit {
+                offset: 1,
+                metadata: metadata.to_owned(),
+            })
+        };
+        let heartbeat = of("[::1]:9095 1798000000").unwrap();
+        assert_eq!(
+            (&*heartbeat.address, heartbeat.written.as_secs()),
+            ("[::1]:9095", 1_798_000_000)
+        );
+        assert_eq!((of(""), of("17")), (None, None));
+    }
+}

@@ -1,0 +1,27 @@
+//! Adaptive sampling between the logs: the sampler gateway, the sampler's I/O, and the way to samplers; see README.md.
+
+mod answer;
+mod api;
+mod client;
+mod destination;
+mod directory;
+mod embedded;
+mod forward;
+mod gateway;
+mod index;
+mod limits;
+mod message;
+mod node;
+mod recent;
+mod session;
+mod shared;
+mod topic;
+
+pub use api::decisions_route;
+pub use client::Client;
+pub use destination::Destination;
+pub use gateway::Gateway;
+pub use message::VERSION as MESSAGE_VERSION;
+pub use node::{Deps, Node};
+pub use shared::Shared;
+pub use topic::{Member, Topics, ordinal};

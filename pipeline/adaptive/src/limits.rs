@@ -1,0 +1,65 @@
+//! Every maximum and period of this crate that is not configured.
+
+use std::time::Duration;
+
+/// Messages that may wait for one shard; beyond, senders are told to retry.
+pub const MAILBOX: usize = 4096;
+
+/// The pause of a partition's sampler while records wait, and while none does.
+pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
+pub const IDLE_PAUSE: Duration = Duration::from_millis(250);
+/// An idle sampler confirms the end of its log this often, so that its clock moves.
+pub const IDLE_CONFIRMATION: Duration = Duration::from_secs(5);
+/// A step that no other follows within this time is closed by an empty one.
+pub const CLOSE_AFTER: Duration = Duration::from_secs(2);
+/// How long a stop waits for the step that is under way. An unfinished step is forwarded again after the next start.
+pub const STOP_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Batches that wait in memory for their first reading. Others are read back from the disk.
+pub const FRESH_BYTES: u64 = 4 << 20;
+/// Records of a Kafka partition that are copied before the sampler has read them.
+pub const COPY_AHEAD_BYTES: u64 = 16 << 20;
+/// Bytes and records that a copy writes together.
+pub const COPY_GROUP_BYTES: usize = 4 << 20;
+pub const COPY_GROUP_RECORDS: usize = 4096;
+/// A gap of at most this many offsets is filled with empty records in a copy, and read over by a reader.
+pub const SMALL_GAP: u64 = 64;
+
+/// Segments of a local copy, and of the embedded decision log. A sampler has two of each for every partition.
+pub const COPY_SEGMENT_BYTES: u64 = 16 << 20;
+pub const DECISION_SEGMENT_BYTES: u64 = 4 << 20;
+
+/// Offsets are committed at most this often, and at least this often in Kafka, where a commit has the sampler's address.
+pub const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
+/// A sampler whose last commit is older counts as removed, for tenants without policies.
+pub const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a query frontend uses the addresses of samplers, and how long after a failure at least.
+pub const DIRECTORY_TTL: Duration = Duration::from_secs(30);
+pub const DIRECTORY_RETRY: Duration = Duration::from_millis(200);
+/// The newest finished step is copied to the bucket this often.
+pub const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
+/// Partitions beyond the configured ones are checked for records this often.
+pub const EXTRA_PARTITIONS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Forgotten records leave the disk with their segment. One that has not filled up after this time is ended.
+pub const LINGER: Duration = Duration::from_secs(600);
+/// Offsets of the decision log are remembered this far apart, to delete it by age.
+pub const INDEX_MARK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Batches of one partition that are on their way to the ingest log or the endpoint.
+pub const FORWARDS_AT_ONCE: usize = 16;
+
+/// One request to Kafka that a step or a lookup waits for.
+pub const KAFKA_PATIENCE: Duration = Duration::from_secs(3);
+/// One fetch from the decision log.
+pub const FETCH_PATIENCE: Duration = Duration::from_secs(30);
+/// How long a lookup waits until the local copy has what Kafka has.
+pub const CATCH_UP_PATIENCE: Duration = Duration::from_secs(2);
+/// A lookup of one trace, and a redaction's search through a partition.
+pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
+pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(300);
+/// A redaction's search stops beyond this many traces of one partition. That is more than a redaction takes.
+pub const MATCHING_TRACES: usize = 1_000_001;
+/// Partitions that a redaction asks at once.
+pub const ASKS_AT_ONCE: usize = 8;

@@ -1,0 +1,128 @@
+//! What samplers are asked. Between processes a message is its version in one byte, then protobuf.
+
+use bytes::Bytes;
+use vivace_distributor::{PushError, Pushed};
+use vivace_model::SpanBatch;
+use vivace_protocol::record::Header;
+use vivace_shards::mailbox::Reply;
+
+/// Queriers and live stores use the same gRPC method with versions from 1 on, so a reused address is told by this one.
+pub const VERSION: u8 = 0x81;
+
+/// Work for the shard that samples a partition.
+pub enum Message {
+    /// Append to the embedded adaptive log.
+    Push {
+        partition: u32,
+        header: Header,
+        batch: SpanBatch,
+        reply: Reply<Result<Pushed, PushError>>,
+    },
+    Ask {
+        request: Request,
+        reply: Reply<Result<Response, String>>,
+    },
+    /// See `Samplers::erase`.
+    Erase { begin: bool, reply: Reply<bool> },
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Request {
+    #[prost(uint32, tag = 1)]
+    pub partition: u32,
+    #[prost(string, tag = 2)]
+    pub tenant: String,
+    #[prost(oneof = "Question", tags = "3, 4, 5, 6")]
+    pub question: Option<Question>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub enum Question {
+    /// The spans of a trace.
+    #[prost(bytes = "vec", tag = 3)]
+    Find(Vec<u8>),
+    /// The decision on a trace.
+    #[prost(bytes = "vec", tag = 4)]
+    Explain(Vec<u8>),
+    #[prost(message, tag = 5)]
+    Matching(Search),
+    /// The batch of a redaction.
+    #[prost(string, tag = 6)]
+    Forget(String),
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Search {
+    #[prost(string, tag = 1)]
+    pub query: String,
+    /// Unix nanoseconds, both included.
+    #[prost(uint64, tag = 2)]
+    pub start: u64,
+    #[prost(uint64, tag = 3)]
+    pub end: u64,
+}
+
+/// Empty where there is no sampler.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Response {
+    /// Of `Find`: batches with that trace only.
+    #[prost(bytes = "bytes", repeated, tag = 1)]
+    pub batches: Vec<Bytes>,
+    /// Of `Explain`: JSON.
+    #[prost(string, optional, tag = 2)]
+    pub decision: Option<String>,
+    /// Of `Matching`: 16 bytes for each trace.
+    #[prost(bytes = "vec", tag = 3)]
+    pub traces: Vec<u8>,
+    /// Of `Forget`: not yet.
+    #[prost(bool, tag = 4)]
+    pub is_pending: bool,
+}
+
+pub fn encode(message: &impl prost::Message) -> Bytes {
+    let mut out = vec![VERSION];
+    out.extend(message.encode_to_vec());
+    out.into()
+}
+
+pub fn decode<M: prost::Message + Default>(bytes: Bytes) -> Result<M, String> {
+    match bytes.first() {
+        Some(&VERSION) => M::decode(bytes.slice(1..))
+            .map_err(|error| format!("malformed sampler message: {error}")),
+        other => Err(format!(
+            "unsupported sampler message version {other:?}; this build supports {VERSION}"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_of_version_1_stay_readable() {
+        let request = Request {
+            partition: 3,
+            tenant: "a".into(),
+            question: Some(Question::Forget("b".into())),
+        };
+        let stored = Bytes::from_static(b"\x81\x08\x03\x12\x01a\x32\x01b");
+        assert_eq!(encode(&request), stored);
+        assert_eq!(decode(stored), Ok(request));
+        let response: Response = decode(Bytes::from_static(
+            b"\x81\x0a\x01x\x12\x02{}\x1a\x01y\x20\x01",
+        ))
+        .unwrap();
+        assert_eq!(response.batches, ["x"]);
+        assert_eq!(
+            (response.decision.as_deref(), &*response.traces),
+            (Some("{}"), &b"y"[..])
+        );
+        assert!(response.is_pending);
+        assert!(
+            decode::<Request>(Bytes::from_static(b"\x01"))
+                .unwrap_err()
+                .contains("version")
+        );
+    }
+}

@@ -1,0 +1,377 @@
+//! The sampler of one partition at work: observe, decide, write the step to the decision log, forward, forget.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{Either, join, select};
+use vivace_ingest_log::Reader;
+use vivace_sampler::limits::STEP_BYTES;
+use vivace_sampler::{ActiveSet, Due, PartitionMetrics, Position, Record, Sampler, Step};
+use vivace_shards::memory::{self, Charge, Kind};
+use vivace_shards::shutdown::Signal;
+use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
+use vivace_shards::{BoxError, breathe};
+
+use crate::forward::Forwarder;
+use crate::index::{Marks, Restored};
+use crate::limits::{
+    BUSY_PAUSE, CLOSE_AFTER, COMMIT_INTERVAL, IDLE_CONFIRMATION, IDLE_PAUSE, LINGER,
+};
+use crate::node::Context;
+use crate::recent::{Next, RecentStore};
+
+/// What differs between embedded logs and Kafka's topics.
+pub trait Logs {
+    /// The end of the adaptive log, no older than the call. None: it did not tell.
+    async fn end(&self) -> Option<u64>;
+
+    /// Of the adaptive log.
+    fn position(&self) -> Position;
+
+    /// Makes a step durable, and returns its offset. Fails if another writer's step counts instead.
+    async fn append(&mut self, step: &Step) -> Result<u64, BoxError>;
+
+    /// The step is forwarded.
+    async fn finished(&mut self, step: &Step);
+}
+
+/// A partition that this shard samples, as lookups see it.
+pub struct Partition {
+    pub recent: RecentStore,
+    pub sampler: RefCell<Sampler>,
+    /// The floor of the last step that is durable and forwarded.
+    pub logged_floor: Cell<u64>,
+    /// By the batch of a pending redaction: the floor that leaves its traces behind.
+    pub wanted_floors: RefCell<BTreeMap<String, u64>>,
+    /// No record below this offset is undecided, or part of a step that is not forwarded.
+    pub forwarded: Cell<u64>,
+}
+
+impl Partition {
+    /// Also returns what [`Session::new`] takes.
+    pub fn new(
+        recent: RecentStore,
+        Restored {
+            mut sampler,
+            marks,
+            last,
+        }: Restored,
+    ) -> (Rc<Self>, Marks, Step) {
+        sampler.resume(&last);
+        let partition = Self {
+            recent,
+            sampler: RefCell::new(sampler),
+            logged_floor: Cell::new(0),
+            wanted_floors: RefCell::default(),
+            forwarded: Cell::new(last.first_needed()),
+        };
+        (Rc::new(partition), marks, last)
+    }
+
+    fn wanted_floor(&self) -> u64 {
+        self.wanted_floors
+            .borrow()
+            .values()
+            .copied()
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// What goes on while a step waits for its destination: gauges, the disk, and the limit on the size of traces.
+    async fn upkeep(&self) -> Infallible {
+        let (recent, number) = (&self.recent, self.recent.partition);
+        let (metrics, began) = (PartitionMetrics::new(number), unix_nanos());
+        let (mut committed, mut lingers) = (Instant::now(), None);
+        let work = async {
+            loop {
+                sleep(Duration::from_secs(1)).await;
+                let (clock, floor) = {
+                    let sampler = self.sampler.borrow();
+                    metrics.show(&sampler);
+                    (sampler.clock(), sampler.floor())
+                };
+                let clock = if clock == 0 { began } else { clock };
+                metrics.show_lag(Duration::from_nanos(unix_nanos().saturating_sub(clock)));
+                if recent.log.lacks_room(number) {
+                    // Recent spans yield to those that wait.
+                    recent.release(self.forwarded.get()).await;
+                } else if committed.elapsed() >= COMMIT_INTERVAL {
+                    committed = Instant::now();
+                    recent.release(floor.min(self.forwarded.get())).await;
+                }
+                let start = recent
+                    .log
+                    .start_offset(number)
+                    .ok()
+                    .filter(|start| *start < floor);
+                lingers = start.map(|start| {
+                    lingers
+                        .filter(|(was, _)| *was == start)
+                        .unwrap_or((start, Instant::now()))
+                });
+                if lingers
+                    .take_if(|(_, since)| since.elapsed() >= LINGER)
+                    .is_some()
+                {
+                    // Fails for a partition of another shard only.
+                    let _ = recent.log.erase_partition(number);
+                }
+            }
+        };
+        join(work, recent.store.clone().maintain()).await.0
+    }
+}
+
+/// The wall clock, except that it never goes back: waiting records would not become due.
+struct Wall(u64, Instant);
+
+impl Wall {
+    fn now(&mut self) -> u64 {
+        let now = Instant::now();
+        let passed = u64::try_from((now - self.1).as_nanos()).unwrap_or(0);
+        *self = Self((self.0 + passed).max(unix_nanos()), now);
+        self.0
+    }
+}
+
+pub struct Session<'s, L> {
+    context: &'s Context,
+    partition: &'s Partition,
+    logs: L,
+    marks: Marks,
+    wall: Wall,
+    reader: Option<Reader>,
+    /// Read, and waiting for a step that was due before it came.
+    next: Option<(Record, u64)>,
+    /// An end of the log, and the wall clock before it was asked for.
+    confirmation: Option<(u64, u64)>,
+    confirmed: Option<Instant>,
+    /// When a step was forwarded that no record says so of yet.
+    open: Option<Instant>,
+    /// See `Policies::changes`.
+    policies: u64,
+    charge: Charge,
+}
+
+impl<'s, L: Logs> Session<'s, L> {
+    pub fn new(context: &'s Context, partition: &'s Partition, logs: L, marks: Marks) -> Self {
+        Self {
+            context,
+            partition,
+            logs,
+            marks,
+            wall: Wall(unix_nanos(), Instant::now()),
+            reader: None,
+            next: None,
+            confirmation: None,
+            confirmed: None,
+            open: None,
+            policies: 0,
+            charge: memory::charge(0, Kind::LiveData),
+        }
+    }
+
+    /// Goes on behind the last step of the decision log, whose records the recent store has. After an error the partition has to be
+    /// restored anew.
+    pub async fn run(self, last: Step, stop: &Signal) -> Result<(), BoxError> {
+        let upkeep = self.partition.upkeep();
+        match select(pin!(self.work(last, stop)), pin!(upkeep)).await {
+            Either::Left((outcome, _)) => outcome,
+        }
+    }
+
+    async fn work(mut self, last: Step, stop: &Signal) -> Result<(), BoxError> {
+        self.forwarder().step_again(&last).await;
+        self.note_forwarded(&last);
+        drop(last);
+        // Nothing is decided blindly.
+        let known = self.context.shared.policies.until_known();
+        select(pin!(known), pin!(stop.wait())).await;
+        while !stop.is_set() {
+            self.follow_policies().await;
+            let has_more = self.observe().await;
+            if !has_more {
+                self.confirm_end().await;
+            }
+            self.forget().await;
+            if self.is_due() {
+                let due = self.partition.sampler.borrow().due();
+                self.step(&due).await?;
+            } else if self.has_news() {
+                self.step(&Due::default()).await?;
+            } else if !has_more {
+                let is_idle = self.next_step().is_none();
+                let _ = timeout(if is_idle { IDLE_PAUSE } else { BUSY_PAUSE }, stop.wait()).await;
+            }
+        }
+        match self.open {
+            Some(_) => self.step(&Due::default()).await,
+            None => Ok(()),
+        }
+    }
+
+    fn forwarder(&self) -> Forwarder<'s> {
+        Forwarder {
+            recent: &self.partition.recent,
+            destination: &self.context.deps.destination,
+            redactions: &self.context.shared.redactions,
+            copier: &self.context.copier,
+        }
+    }
+
+    fn next_step(&mut self) -> Option<u64> {
+        self.partition.sampler.borrow().next_step(self.wall.now())
+    }
+
+    fn is_due(&mut self) -> bool {
+        let clock = self.partition.sampler.borrow().clock();
+        self.next_step().is_some_and(|at| at <= clock)
+    }
+
+    /// Whether a record without decisions is worth writing: to close the last step, or for a redaction.
+    fn has_news(&self) -> bool {
+        let (wanted, floor) = (
+            self.partition.wanted_floor(),
+            self.partition.sampler.borrow().floor(),
+        );
+        let redaction_waits = self.partition.logged_floor.get() < wanted && wanted <= floor;
+        redaction_waits
+            || self
+                .open
+                .is_some_and(|since| since.elapsed() >= CLOSE_AFTER)
+    }
+
+    async fn follow_policies(&mut self) {
+        let changes = self.context.shared.policies.changes();
+        if std::mem::replace(&mut self.policies, changes) != changes {
+            let tenants = self.partition.sampler.borrow().tenants();
+            for tenant in tenants {
+                self.set_policies(&tenant).await;
+                breathe().await;
+            }
+        }
+    }
+
+    async fn set_policies(&mut self, tenant: &str) {
+        let effective = self.context.shared.policies.of(tenant);
+        let active = effective.as_deref().map(|effective| ActiveSet {
+            set: &effective.set,
+            version: effective.version,
+            fingerprint: effective.fingerprint,
+            now: unix_nanos() / 1_000_000_000,
+        });
+        let undecided = self
+            .partition
+            .sampler
+            .borrow_mut()
+            .set_policies(tenant, active);
+        let mut left = &*undecided;
+        while let Some(records) = self.partition.recent.read_part(&mut left).await {
+            for record in records {
+                self.partition.sampler.borrow_mut().observe_again(&record);
+                breathe().await;
+            }
+        }
+    }
+
+    /// Reads on until a step is due. False: it has reached the end of the local log.
+    async fn observe(&mut self) -> bool {
+        let Partition {
+            recent, sampler, ..
+        } = self.partition;
+        let mut bytes = 0;
+        while bytes < STEP_BYTES / 8 {
+            let lead = sampler.borrow().lead();
+            let (record, time) = match self.next.take() {
+                Some(next) => next,
+                None => match recent.next(lead, &mut self.reader).await {
+                    Some(Next::Record(record, time)) => (record, time),
+                    Some(Next::Gap(end)) => {
+                        sampler.borrow_mut().skip_to(end);
+                        continue;
+                    }
+                    None => return false,
+                },
+            };
+            sampler.borrow_mut().advance(time.min(self.wall.now()));
+            if self.is_due() {
+                self.next = Some((record, time));
+                break;
+            }
+            if !sampler.borrow().knows(&record.tenant) {
+                self.set_policies(&record.tenant).await;
+            }
+            sampler.borrow_mut().observe(&record);
+            bytes += record.batch.as_bytes().len() as u64;
+            breathe().await;
+        }
+        true
+    }
+
+    /// The wall clock moves the sampler's only once all records that had come by then are read.
+    async fn confirm_end(&mut self) {
+        let now = self.wall.now();
+        let is_stale = self
+            .confirmed
+            .is_none_or(|at| at.elapsed() >= IDLE_CONFIRMATION);
+        let is_awaited =
+            self.confirmation.is_none() && self.next_step().is_some_and(|at| at <= now);
+        if is_stale || is_awaited {
+            self.confirmed = Some(Instant::now());
+            self.confirmation = self.logs.end().await.map(|end| (end, now));
+        }
+        let mut sampler = self.partition.sampler.borrow_mut();
+        if let Some((_, time)) = self.confirmation.take_if(|(end, _)| *end <= sampler.lead()) {
+            sampler.advance(time);
+        }
+    }
+
+    async fn forget(&mut self) {
+        let Partition {
+            recent, sampler, ..
+        } = self.partition;
+        let start = recent.log.start_offset(recent.partition).unwrap_or(0);
+        sampler
+            .borrow_mut()
+            .forget_before(start.max(self.partition.wanted_floor()));
+        while sampler.borrow_mut().expire() {
+            breathe().await;
+        }
+        let (floor, bytes) = (sampler.borrow().floor(), sampler.borrow().own_bytes());
+        recent.store.forget_before(recent.partition, floor).await;
+        self.partition.forwarded.set(sampler.borrow().done());
+        self.charge = memory::charge(bytes, Kind::LiveData);
+    }
+
+    async fn step(&mut self, due: &Due) -> Result<(), BoxError> {
+        let records = self.partition.recent.read_due(&due.offsets).await;
+        let bytes = records
+            .iter()
+            .map(|record| record.batch.as_bytes().len() as u64);
+        let _charge = memory::charge(bytes.sum(), Kind::LiveData);
+        let (mut step, since) = {
+            let mut sampler = self.partition.sampler.borrow_mut();
+            (sampler.decide(due, &records), sampler.index_since())
+        };
+        step.position = Position {
+            index_from: self.marks.first_since(since),
+            ..self.logs.position()
+        };
+        let offset = self.logs.append(&step).await?;
+        self.marks.push(&step, offset);
+        self.forwarder().step(&step, records).await;
+        self.note_forwarded(&step);
+        self.logs.finished(&step).await;
+        Ok(())
+    }
+
+    fn note_forwarded(&mut self, step: &Step) {
+        self.partition.logged_floor.set(step.floor);
+        self.partition.forwarded.set(step.done);
+        self.open = step.has_records().then(Instant::now);
+    }
+}

@@ -1,0 +1,129 @@
+//! What the shards of a process share, made before they start.
+
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Acquire;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use vivace_config::Config;
+use vivace_exporter::Exporter;
+use vivace_policies::Policies;
+use vivace_redaction::Redactions;
+use vivace_shards::BoxError;
+use vivace_shards::grpc::{Code, Status};
+use vivace_shards::mailbox::{self, Receiver, Sender};
+use vivace_shards::peer::Peers;
+
+use crate::limits::MAILBOX;
+use crate::message::{self, Message, Request, Response};
+use crate::topic::Topics;
+
+pub struct Shared {
+    pub(crate) config: Arc<Config>,
+    pub(crate) policies: Policies,
+    pub(crate) redactions: Arc<Redactions>,
+    /// None: the logs are embedded.
+    pub topics: Option<Topics>,
+    forward: Option<vivace_exporter::Settings>,
+    pub(crate) adaptive_log: vivace_ingest_log::Shared,
+    pub(crate) decision_log: vivace_ingest_log::Shared,
+    /// Of the embedded adaptive log. 0: no shard has opened it.
+    pub(crate) partitions: AtomicU32,
+    senders: Arc<[Sender<Message>]>,
+    receivers: Mutex<Vec<Option<Receiver<Message>>>>,
+}
+
+impl Shared {
+    /// `forwards`: this process is a sampler or a sampler gateway, so the certificates of `forward` are read.
+    pub fn new(
+        config: Arc<Config>,
+        (policies, redactions): (Policies, Arc<Redactions>),
+        topics: Option<Topics>,
+        forwards: bool,
+        shards: usize,
+    ) -> Result<Arc<Self>, BoxError> {
+        let mailboxes = (0..shards).map(|_| mailbox::named("sampler", MAILBOX));
+        let (senders, receivers): (Vec<_>, _) = mailboxes
+            .map(|(sender, receiver)| (sender, Some(receiver)))
+            .unzip();
+        Ok(Arc::new(Self {
+            forward: match forwards {
+                true => vivace_exporter::Settings::new(&config.adaptive_traces.forward)?,
+                false => None,
+            },
+            config,
+            policies,
+            redactions,
+            topics,
+            adaptive_log: vivace_ingest_log::Shared::new(),
+            decision_log: vivace_ingest_log::Shared::new(),
+            partitions: AtomicU32::new(0),
+            senders: senders.into(),
+            receivers: Mutex::new(receivers),
+        }))
+    }
+
+    /// What is wrong with `adaptive_traces.forward`, and whether that is a missing file.
+    pub fn problem(config: &Config) -> Option<(String, bool)> {
+        let error = vivace_exporter::Settings::new(&config.adaptive_traces.forward).err()?;
+        Some((error.to_string(), error.is_missing_file))
+    }
+
+    /// A client of `forward.endpoint` for the current shard.
+    pub fn exporter(&self) -> Option<Exporter> {
+        let settings = self.forward.clone()?;
+        Some(Exporter::new(settings, self.config.is_multitenant()))
+    }
+
+    /// Of the embedded adaptive log, if it is open.
+    pub(crate) fn embedded_partitions(&self) -> Option<u32> {
+        Some(self.partitions.load(Acquire)).filter(|count| *count > 0)
+    }
+
+    /// The shard that samples a partition of this process.
+    pub(crate) fn shard_of(&self, partition: u32) -> usize {
+        let nth = match self.topics {
+            Some(_) => partition / self.config.adaptive_traces.replicas.max(1),
+            None => partition,
+        };
+        nth as usize % self.senders.len()
+    }
+
+    /// Each shard takes its own once.
+    pub(crate) fn take_mailbox(&self, shard: usize) -> Option<Receiver<Message>> {
+        // Nothing in here can panic half-way.
+        let mut receivers = self
+            .receivers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        receivers.get_mut(shard)?.take()
+    }
+
+    /// All shards. Messages wait in a mailbox until its shard has replayed its logs.
+    pub(crate) fn shards(&self) -> Peers<Message> {
+        let own = self.senders[vivace_shards::shard_id()].clone();
+        // A message that finds no room is dropped, which tells its sender to retry.
+        Peers::new(Arc::clone(&self.senders), move |message| {
+            drop(own.try_send(message))
+        })
+    }
+
+    /// Asks the shard that samples a partition of this process.
+    pub(crate) async fn ask(&self, request: Request) -> Result<Response, String> {
+        let shard = self.shard_of(request.partition);
+        let asked = self
+            .shards()
+            .ask(shard, |reply| Message::Ask { request, reply });
+        asked.await.map_err(|error| error.to_string())?
+    }
+
+    /// Answers a query frontend or a backend scheduler.
+    pub async fn answer(&self, request: Bytes) -> Result<Bytes, Status> {
+        let request =
+            message::decode(request).map_err(|why| Status::new(Code::InvalidArgument, why))?;
+        let response = self.ask(request).await;
+        Ok(message::encode(
+            &response.map_err(|why| Status::new(Code::Unavailable, why))?,
+        ))
+    }
+}

@@ -1,0 +1,137 @@
+//! One partition of the decision topic. Its order is the fence between two samplers: of two steps with one number the first counts.
+
+use std::ops::Range;
+
+use vivace_follower::{Backoff, Health, Partition, needs_operator};
+use vivace_kafka::Record;
+use vivace_sampler::Step;
+use vivace_shards::time::timeout;
+use vivace_shards::{BoxError, breathe};
+
+use crate::index::Restored;
+use crate::limits::FETCH_PATIENCE;
+
+pub struct Decisions {
+    partition: Partition,
+    /// Every record below this offset is known.
+    next: u64,
+    health: Health,
+}
+
+impl Decisions {
+    /// Reads the steps that the decision index needs.
+    pub async fn restore(
+        partition: Partition,
+        restored: &mut Restored,
+        health: Health,
+    ) -> Result<Self, BoxError> {
+        let (kept, number) = (partition.range().await?, partition.number);
+        let decisions = Self {
+            partition,
+            next: kept.end,
+            health,
+        };
+        if !kept.is_empty() {
+            let last = decisions
+                .partition
+                .kafka
+                .record_at(number, kept.end - 1)
+                .await?;
+            let from = last.and_then(|record| Step::decode(&record.value).ok());
+            let from = from
+                .map(|step| step.position.index_from)
+                .filter(|from| kept.contains(from));
+            let read = |record: Record| Ok(restored.read(number, record.offset, &record.value)?);
+            decisions
+                .read(from.unwrap_or(kept.start)..kept.end, read)
+                .await?;
+        }
+        Ok(decisions)
+    }
+
+    async fn read(
+        &self,
+        offsets: Range<u64>,
+        mut each: impl FnMut(Record) -> Result<(), BoxError>,
+    ) -> Result<(), BoxError> {
+        let mut reader = self
+            .partition
+            .kafka
+            .read(self.partition.number, offsets.start)?;
+        loop {
+            let fetched = timeout(FETCH_PATIENCE, reader.fetch()).await;
+            let fetched = fetched.map_err(|_| {
+                format!("Kafka has not delivered the decision log within {FETCH_PATIENCE:?}")
+            })??;
+            for record in fetched
+                .records
+                .into_iter()
+                .filter(|record| record.offset < offsets.end)
+            {
+                each(record)?;
+                breathe().await;
+            }
+            if fetched.next_offset >= offsets.end {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the offset of the step. Fails if another sampler's step counts instead, or if that can't be told.
+    pub async fn append(&mut self, step: &Step) -> Result<u64, BoxError> {
+        let (record, partition) = (step.encode(), self.partition.number);
+        let written = self.produce(&record).await;
+        let expected = std::mem::replace(&mut self.next, written + 1);
+        if written < expected {
+            tracing::error!(
+                partition,
+                expected_offset = expected,
+                offset = written,
+                "the decision topic has lost records, or was recreated; after a restart, late spans of traces that they kept are decided again"
+            );
+        }
+        if written <= expected {
+            return Ok(written);
+        }
+        // Others have come between: earlier tries of this write, or steps of another sampler.
+        let mut first = None;
+        let find = |other: Record| {
+            if first.is_none()
+                && Step::decode(&other.value).is_ok_and(|other| other.number >= step.number)
+            {
+                first = Some(other);
+            }
+            Ok(())
+        };
+        self.read(expected..written, find).await?;
+        match first {
+            None => Ok(written),
+            Some(first) if first.value == record => Ok(first.offset),
+            Some(_) => Err(format!(
+                "another sampler has written step {} first; if this repeats, two samplers have the same ordinal or different adaptive_traces.replicas",
+                step.number
+            )
+            .into()),
+        }
+    }
+
+    async fn produce(&self, record: &bytes::Bytes) -> u64 {
+        let Partition { kafka, number, .. } = &self.partition;
+        let mut backoff = Backoff::new(*number);
+        loop {
+            match kafka.produce(*number, "", vec![record.clone()]).await {
+                Ok(offset) => {
+                    (self.health)(None);
+                    return offset;
+                }
+                Err(error) => backoff.failed("write to the decision topic", &error).await,
+            }
+            // Creates a topic that was deleted.
+            if let Err(error) = kafka.open().await
+                && needs_operator(&error)
+            {
+                (self.health)(Some(&error.to_string()));
+            }
+        }
+    }
+}
