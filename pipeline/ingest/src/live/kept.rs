@@ -135,7 +135,7 @@ impl Kept {
             return Ok(());
         };
         self.deps.released.store(offset, Relaxed);
-        self.deps.shortfalls.forget_before(offset);
+        self.deps.shortfalls.forget_before(offset).await;
         if offset <= first {
             return Ok(());
         }

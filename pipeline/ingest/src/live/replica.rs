@@ -246,7 +246,7 @@ impl Supervisor {
         replay(&log, &store, None).await?;
         let next = log.handle.end_offset(number)?;
         self.deps.released.store(0, Relaxed);
-        self.deps.shortfalls.forget_before(u64::MAX);
+        self.deps.shortfalls.forget_before(u64::MAX).await;
         let querier = self.served.querier.clone();
         let lag = Lag::new(&config.live_store).counting_in(Arc::clone(&self.deps.shortfalls));
         let owner = Owner::new(

@@ -1,13 +1,16 @@
 //! What a live store has left out, for the shards that mark its answers as partial.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use vivace_model::TraceId;
+use vivace_shards::breathe;
 
 /// Skipped traces that are remembered, of all tenants. Beyond that, any trace of the tenant may have been skipped.
 const MAX_TRACES: usize = 100_000;
+/// Traces that are examined each time the lock is held.
+const TRACES_PER_LOCK: usize = 1024;
 
 #[derive(Debug, Default)]
 pub struct Shortfalls {
@@ -26,6 +29,8 @@ struct Skipped {
 struct OfTenant {
     any: u64,
     traces: HashMap<TraceId, u64>,
+    /// Each of `traces` once, with the offset that it had when it was queued.
+    queue: VecDeque<(u64, TraceId)>,
     /// Of traces for which there was no room.
     unlisted: u64,
 }
@@ -51,7 +56,10 @@ impl Shortfalls {
                 own.unlisted = offset + 1;
                 break;
             }
-            skipped.traces += usize::from(own.traces.insert(trace, offset + 1).is_none());
+            if own.traces.insert(trace, offset + 1).is_none() {
+                own.queue.push_back((offset + 1, trace));
+                skipped.traces += 1;
+            }
         }
     }
 
@@ -68,13 +76,31 @@ impl Shortfalls {
     }
 
     /// No query asks for records below an offset any more.
-    pub fn forget_before(&self, offset: u64) {
+    pub async fn forget_before(&self, offset: u64) {
+        while self.forget_some(offset) == TRACES_PER_LOCK {
+            breathe().await;
+        }
+    }
+
+    /// Returns how many traces it has examined: only those that were queued below the offset.
+    fn forget_some(&self, offset: u64) -> usize {
         let skipped = &mut *self.lock();
-        skipped.tenants.retain(|_, own| {
-            own.traces.retain(|_, until| *until > offset);
-            own.any > offset
-        });
+        skipped.tenants.retain(|_, own| own.any > offset);
+        let mut examined = 0;
+        for own in skipped.tenants.values_mut() {
+            while examined < TRACES_PER_LOCK
+                && let Some((_, trace)) = own.queue.pop_front_if(|(until, _)| *until <= offset)
+            {
+                examined += 1;
+                match own.traces.get(&trace) {
+                    // It was skipped again since.
+                    Some(&until) if until > offset => own.queue.push_back((until, trace)),
+                    _ => drop(own.traces.remove(&trace)),
+                }
+            }
+        }
         skipped.traces = skipped.tenants.values().map(|own| own.traces.len()).sum();
+        examined
     }
 
     fn lock(&self) -> MutexGuard<'_, Skipped> {
@@ -107,8 +133,24 @@ mod tests {
         let shortfalls = Shortfalls::default();
         shortfalls.limited("a", 5, (0..=MAX_TRACES).map(id));
         assert!(shortfalls.is_limited("a", Some(id(MAX_TRACES)), 5));
-        shortfalls.forget_before(6);
+        shortfalls.forget_some(6);
         shortfalls.limited("a", 7, [id(1)].into_iter());
         assert!(!shortfalls.is_limited("a", Some(id(2)), 7));
+    }
+
+    #[test]
+    fn a_release_examines_only_its_own_traces_and_few_at_a_time() {
+        let shortfalls = Shortfalls::default();
+        let released = TRACES_PER_LOCK + 10;
+        shortfalls.limited("a", 5, (0..released).map(id));
+        shortfalls.limited("a", 8, [id(0)].into_iter());
+        shortfalls.limited("a", 9, (released..MAX_TRACES).map(id));
+        assert_eq!(shortfalls.forget_some(5), 0);
+        assert_eq!(shortfalls.forget_some(6), TRACES_PER_LOCK);
+        assert_eq!(shortfalls.forget_some(6), 10);
+        assert_eq!(shortfalls.forget_some(6), 0);
+        assert_eq!(shortfalls.lock().traces, MAX_TRACES - released + 1);
+        assert!(shortfalls.is_limited("a", Some(id(0)), 6));
+        assert!(!shortfalls.is_limited("a", Some(id(1)), 0));
     }
 }
