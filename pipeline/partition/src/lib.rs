@@ -6,7 +6,7 @@ mod health;
 mod stored;
 mod uploads;
 
-pub use builder::{Builder, Deps};
+pub use builder::{Builder, Deps, ReportedSkips};
 pub use commits::{BLOCKS_GROUP, BuilderCommits, Mirror, Note, mirror_period};
 pub use stored::{NothingStored, StoredSpans};
 pub use uploads::StoreUploads;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use vivace_config::Config;
 use vivace_ingest::Shortfalls;
+use vivace_partition::ReportedSkips;
 use vivace_kafka::{Kafka, Topic};
 use vivace_query::Joined;
 use vivace_ring::{Instance, Rings, Settings};
@@ -43,6 +44,8 @@ pub struct Cluster {
     pub released: Arc<AtomicU64>,
     /// What this process has left out as a live store.
     pub shortfalls: Arc<Shortfalls>,
+    /// What it has reported as lost as a block builder.
+    pub skips: Arc<ReportedSkips>,
 }
 
 /// The file that says that a live store gives up its partition when it stops.
@@ -71,6 +74,7 @@ impl Cluster {
             assigned: Arc::default(),
             released: Arc::default(),
             shortfalls: Arc::default(),
+            skips: Arc::default(),
         })
     }
 

@@ -5,6 +5,7 @@ mod metrics;
 mod recover;
 mod section;
 mod session;
+mod skips;
 mod upkeep;
 
 use std::cell::Cell;
@@ -25,6 +26,7 @@ use vivace_storage::limits::LISTING_MOST;
 use vivace_storage::{Blocklist, Poller, Storage};
 
 use self::session::{End, Session};
+pub use self::skips::ReportedSkips;
 use crate::health::report;
 
 /// Its name in logs and metrics.
@@ -49,6 +51,7 @@ pub struct Deps {
     pub poller: Poller,
     pub redact: Redact,
     pub health: Health,
+    pub skips: Arc<ReportedSkips>,
     /// This process, as another builder of the same partition is to name it. No two processes have the same.
     pub identity: String,
 }

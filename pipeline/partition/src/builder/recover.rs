@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use vivace_block::LogIds;
 use vivace_block::commit_names::Position;
 use vivace_follower::{Divergence, Partition, decode, records_lost};
 use vivace_live_store::{Place, Stored as _};
@@ -136,10 +137,19 @@ impl Shard {
                 "adopting the consumer group's offset, which is ahead of the commit in the bucket"
             ),
             Ok(Some(from)) => {
-                records_lost(CONSUMER, partition.number).inc_by(to - from);
+                let ids = LogIds {
+                    id: partition.topic.id,
+                    key: partition.topic.key,
+                };
+                let log = ids.of(ahead.position.generation);
+                let new = self.deps.skips.add(partition.number, log, from..to);
+                if new.is_empty() {
+                    return;
+                }
+                records_lost(CONSUMER, partition.number).inc_by(new.end - new.start);
                 tracing::error!(
                     partition = partition.number,
-                    from_offset = from,
+                    from_offset = new.start,
                     to_offset = to,
                     "the consumer group's offset was set past records that are in no block; skipping them; their spans are lost"
                 );

@@ -49,6 +49,7 @@ pub async fn start_alone(
             },
         ),
         health,
+        skips: Arc::clone(&cluster.skips),
         identity: identity(process),
     };
     let own: Vec<u32> = all

@@ -378,6 +378,41 @@ fn an_offset_that_is_set_forward_is_reported_as_a_loss() -> Result {
     Ok(())
 }
 
+/// No other test has a third partition, so its counter is exact.
+#[test]
+fn skipped_records_count_once_though_adopting_the_offset_is_retried() -> Result {
+    log_if_replayed();
+    let cluster = Cluster::new(
+        5,
+        Size {
+            partitions: 3,
+            shards: 1,
+        },
+    );
+    cluster.members.iter().for_each(|one| cluster.start(one));
+    cluster.go_on(START)?;
+    let builders = || cluster.named("block-builder-2");
+    builders().for_each(|one| cluster.kill(one));
+    let from = cluster.committed(2);
+    while cluster.end(2) < from + 3 {
+        load(&cluster)?;
+    }
+    cluster.commit_as_earlier_release(GROUP, 2, from + 3)?;
+    cluster.bucket.inject(Fault {
+        operation: Operation::Put,
+        key: ".result".to_owned(),
+        effect: Effect::Refused,
+        times: u64::MAX,
+    });
+    builders().for_each(|one| cluster.start(one));
+    cluster.go_on(2 * A_WHILE)?;
+    cluster.bucket.heal();
+    cluster.go_on(2 * A_WHILE)?;
+    assert_eq!(cluster.committed(2), cluster.end(2));
+    assert_eq!(vivace_follower::records_lost(GROUP, 2).get(), 3);
+    Ok(())
+}
+
 /// A power loss takes the tails of the topic and of the group's offsets alike, so the mirror looks right.
 #[test]
 fn a_commit_that_the_group_has_lost_with_the_log_is_verified_by_readers() -> Result {
