@@ -13,3 +13,6 @@ mod flush_crashes;
 mod load;
 mod month;
 mod world;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
