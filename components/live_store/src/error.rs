@@ -49,6 +49,10 @@ pub enum Error {
         wanted: u64,
         end: u64,
     },
+    #[error(
+        "live-store: consuming partition {partition} was interrupted, and its records are not verified against Kafka yet: the live store cannot guarantee complete results"
+    )]
+    Unverified { partition: u32 },
     #[error("live-store: it has records of another ingest log")]
     OtherLog,
     #[error(
@@ -75,6 +79,7 @@ impl Error {
             | Self::Moved { .. }
             | Self::Released { .. }
             | Self::Behind { .. }
+            | Self::Unverified { .. }
             | Self::OtherLog
             | Self::NotOwned { .. }
             | Self::Replay { .. } => true,

@@ -1,5 +1,6 @@
 //! The records of one Kafka partition, in order and without silent holes.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -59,6 +60,7 @@ pub struct Follower {
     fetched: Option<Result<Fetched, ReadError>>,
     /// None: it has to be, before anything is handed over.
     verified: Option<Instant>,
+    in_doubt: Rc<Cell<bool>>,
     backoff: Backoff,
 }
 
@@ -85,7 +87,14 @@ impl Follower {
             reader: None,
             fetched: None,
             verified: None,
+            in_doubt: Rc::new(Cell::new(true)),
         }
+    }
+
+    /// True from the first sign that the log may have changed until it is verified. Meanwhile Kafka may have other records under the offsets
+    /// that were handed over.
+    pub fn in_doubt(&self) -> Rc<Cell<bool>> {
+        Rc::clone(&self.in_doubt)
     }
 
     /// Everything below has been handed over, or is no record.
@@ -104,6 +113,7 @@ impl Follower {
                     if needs_operator(&error) {
                         (self.health)(Some(&error.to_string()));
                     }
+                    self.in_doubt.set(true);
                     (self.reader, self.fetched) = (None, None);
                     self.backoff.failed(CONSUME, &error).await;
                 }
@@ -149,6 +159,7 @@ impl Follower {
                 return Ok(Some(Event::Diverged(divergence)));
             }
             self.verified = Some(Instant::now());
+            self.in_doubt.set(false);
         }
         match self.fetched.take() {
             Some(fetched) => self.hand_over(fetched).await,
@@ -171,6 +182,7 @@ impl Follower {
         if is_suspect {
             self.verified = None;
         }
+        self.in_doubt.set(is_suspect || fetched.is_err());
         self.fetched = Some(fetched);
         Ok(())
     }

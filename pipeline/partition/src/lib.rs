@@ -7,6 +7,6 @@ mod stored;
 mod uploads;
 
 pub use builder::{Builder, Deps, ReportedSkips};
-pub use commits::{BLOCKS_GROUP, BuilderCommits, Mirror, Note, mirror_period};
+pub use commits::{BLOCKS_GROUP, BuilderCommits, Mirror, Note, is_commit_of_log, mirror_period};
 pub use stored::{NothingStored, StoredSpans};
 pub use uploads::StoreUploads;

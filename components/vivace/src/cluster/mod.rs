@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use vivace_config::Config;
 use vivace_ingest::Shortfalls;
-use vivace_partition::ReportedSkips;
 use vivace_kafka::{Kafka, Topic};
+use vivace_partition::ReportedSkips;
 use vivace_query::Joined;
 use vivace_ring::{Instance, Rings, Settings};
 use vivace_shards::BoxError;

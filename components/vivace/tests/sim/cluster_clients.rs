@@ -98,32 +98,40 @@ pub async fn write(
 ) -> std::result::Result<(), BoxError> {
     while !stop.is_set() {
         time::sleep(Duration::from_millis(rand::below(1500))).await;
-        let Some(client) = connect(RECEIVER + rand::below(2) as u16).await else {
-            continue;
-        };
-        let body = requests.borrow_mut().next();
-        let mut spans = spans_of(&body).map_err(|error| error.to_string())?;
-        books.ledger.borrow_mut().merge(Ledger {
-            sent: spans.clone(),
-            ..Ledger::default()
-        });
-        let post = Request::post("/v1/traces")
-            .header("content-type", "application/x-protobuf")
-            .body(body)?;
-        match time::timeout(ANSWER_MOST, client.send(post)).await {
-            Ok(Ok(answer)) if answer.status() == StatusCode::OK => {
-                spans.retain(|trace, _| !books.excused.borrow().contains(trace));
-                books.ledger.borrow_mut().merge(Ledger {
-                    acknowledged: spans,
-                    ..Ledger::default()
-                });
-            }
-            Ok(Ok(answer)) if !matches!(answer.status().as_u16(), 429 | 503) => {
-                let text = String::from_utf8_lossy(answer.body());
-                return Err(format!("{}: {text}", answer.status()).into());
-            }
-            _ => {}
+        write_one(Rc::clone(&books), Rc::clone(&requests)).await?;
+    }
+    Ok(())
+}
+
+pub async fn write_one(
+    books: Rc<Books>,
+    requests: Rc<RefCell<Requests>>,
+) -> std::result::Result<(), BoxError> {
+    let Some(client) = connect(RECEIVER + rand::below(2) as u16).await else {
+        return Ok(());
+    };
+    let body = requests.borrow_mut().next();
+    let mut spans = spans_of(&body).map_err(|error| error.to_string())?;
+    books.ledger.borrow_mut().merge(Ledger {
+        sent: spans.clone(),
+        ..Ledger::default()
+    });
+    let post = Request::post("/v1/traces")
+        .header("content-type", "application/x-protobuf")
+        .body(body)?;
+    match time::timeout(ANSWER_MOST, client.send(post)).await {
+        Ok(Ok(answer)) if answer.status() == StatusCode::OK => {
+            spans.retain(|trace, _| !books.excused.borrow().contains(trace));
+            books.ledger.borrow_mut().merge(Ledger {
+                acknowledged: spans,
+                ..Ledger::default()
+            });
         }
+        Ok(Ok(answer)) if !matches!(answer.status().as_u16(), 429 | 503) => {
+            let text = String::from_utf8_lossy(answer.body());
+            return Err(format!("{}: {text}", answer.status()).into());
+        }
+        _ => {}
     }
     Ok(())
 }
@@ -299,6 +307,13 @@ pub async fn read(books: Rc<Books>, stop: Signal) -> std::result::Result<(), Box
             Err(_) => &books.refused,
         };
         heard.set(heard.get() + 1);
+    }
+    Ok(())
+}
+
+pub async fn search(books: Rc<Books>) -> std::result::Result<(), BoxError> {
+    if books.question(Question::Search).await?.is_ok() {
+        books.whole.set(books.whole.get() + 1);
     }
     Ok(())
 }

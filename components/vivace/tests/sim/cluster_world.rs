@@ -17,7 +17,9 @@ use vivace_storage::sim::SimStore;
 use vivace_testkit::replayed_seed;
 
 use super::bucket::{publish_abandoned, remove_orphans, spans_of_blocks};
-use super::cluster_clients::{Books, FRONTEND, LOOKUPS, RECEIVER, Requests, read, verify, write};
+use super::cluster_clients::{
+    Books, FRONTEND, LOOKUPS, RECEIVER, Requests, read, search, verify, write, write_one,
+};
 use super::common::{Result, hex};
 use super::world::node;
 
@@ -298,6 +300,28 @@ impl Cluster {
             async move { Ok(kafka.commit(group, &[(partition, offset)].into()).await?) }
         });
         self.wait_for(self.writer, &committing)
+    }
+
+    /// Sends new requests, one right after the other, until a partition ends at an offset.
+    pub fn fill(&self, partition: u32, end: u64) -> Result {
+        while self.end(partition) < end {
+            let (books, requests) = (Rc::clone(&self.books), Rc::clone(&self.requests));
+            requests.borrow_mut().forget();
+            let writing = self.client(self.writer, move || {
+                write_one(Rc::clone(&books), Rc::clone(&requests))
+            });
+            self.sim.run_until_ended(self.writer)?;
+            assert!(writing.get());
+        }
+        Ok(())
+    }
+
+    /// One search, which must be right or say that it is not all. Gives back whether it was whole.
+    pub fn search(&self) -> Result<bool> {
+        let (books, before) = (Rc::clone(&self.books), self.books.whole.get());
+        let searching = self.client(self.reader, move || search(Rc::clone(&books)));
+        self.wait_for(self.reader, &searching)?;
+        Ok(self.books.whole.get() > before)
     }
 
     /// The next request is one that was sent before.

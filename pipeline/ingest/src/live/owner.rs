@@ -10,6 +10,7 @@ use bytes::Bytes;
 use vivace_block::Commits;
 use vivace_block_builder::BlockBuilder;
 use vivace_distributor::{PushError, Pushed};
+use vivace_follower::Follower;
 use vivace_ingest_log::{Error as LogError, Tail};
 use vivace_live_store::{Admission, Error as LiveError, Snapshot, Store, Stored};
 use vivace_model::SpanBatch;
@@ -41,6 +42,8 @@ pub struct Owner {
     generations: Option<Rc<Generations>>,
     /// In a replica the store has everything below this offset. The log's own end moves earlier, before a group of records is indexed.
     pub(super) indexed: Rc<Cell<u64>>,
+    /// Kafka may have other records than a replica under the same offsets.
+    in_doubt: Rc<Cell<bool>>,
 }
 
 /// How often a live store looks whether it has what others know already.
@@ -145,14 +148,16 @@ impl Owner {
             lag: Rc::new(lag),
             generations: None,
             indexed: Rc::default(),
+            in_doubt: Rc::default(),
         })
     }
 
-    /// For a log that is a copy of a Kafka partition, and was replayed up to `end`.
-    pub fn of_replica(self, generations: Rc<Generations>, end: u64) -> Self {
-        self.indexed.set(end);
+    /// For a log that is a copy of a Kafka partition, and was replayed up to where its follower begins.
+    pub fn of_replica(self, generations: Rc<Generations>, follower: &Follower) -> Self {
+        self.indexed.set(follower.next_offset());
         Self {
             generations: Some(generations),
+            in_doubt: follower.in_doubt(),
             ..self
         }
     }
@@ -188,7 +193,7 @@ impl Owner {
         }
         self.check_log(live)?;
         for range in &live.ranges {
-            self.wait_for(range.partition, range.to).await?;
+            self.wait_for(live, range.partition, range.to).await?;
         }
         Ok(())
     }
@@ -213,17 +218,26 @@ impl Owner {
     }
 
     /// Waits until everything below an offset is here, for a moment. What is still missing then makes the query fail, unless it is to be answered
-    /// without.
-    async fn wait_for(&self, partition: u32, wanted: u64) -> Result<(), LiveError> {
+    /// without. Records that Kafka may have replaced count as missing.
+    async fn wait_for(
+        &self,
+        live: &LiveData,
+        partition: u32,
+        wanted: u64,
+    ) -> Result<(), LiveError> {
         let since = Instant::now();
         loop {
             let end = self.indexed.get();
-            if end >= wanted {
+            if wanted == 0 || end >= wanted && !self.in_doubt.get() {
                 return Ok(());
             }
+            self.check_log(live)?;
             if since.elapsed() >= self.lag.patience() {
                 if !self.lag.waited_in_vain() {
                     return Ok(());
+                }
+                if end >= wanted {
+                    return Err(LiveError::Unverified { partition });
                 }
                 return Err(LiveError::Behind {
                     partition,

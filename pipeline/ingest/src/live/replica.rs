@@ -257,16 +257,12 @@ impl Supervisor {
             None,
             lag,
         )?;
-        let owner = owner.of_replica(Rc::clone(&generations), next);
+        let health = self.deps.health.clone();
+        let follower = Follower::new(MODULE, partition.clone(), next, checkpoints, health);
+        let owner = owner.of_replica(Rc::clone(&generations), &follower);
         self.served.owner.replace(Some(owner.clone()));
         Ok(Replica {
-            follower: Follower::new(
-                MODULE,
-                partition.clone(),
-                next,
-                checkpoints,
-                self.deps.health.clone(),
-            ),
+            follower,
             kept: Kept::new(
                 &self.deps,
                 config,

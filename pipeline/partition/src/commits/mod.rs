@@ -8,4 +8,4 @@ mod readers;
 pub(crate) use entry::{Entry, Reached};
 pub(crate) use log::{CommitLog, Finished, Head, names_of_log};
 pub use mirror::{BLOCKS_GROUP, Mirror, Note, mirror_period};
-pub use readers::BuilderCommits;
+pub use readers::{BuilderCommits, is_commit_of_log};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::commit_names::EntryName;
-use vivace_block::{Commits, Generation};
+use vivace_block::{Commits, Generation, LogIds};
 use vivace_follower::{Divergence, Partition};
 use vivace_kafka::{Kafka, Topic};
 use vivace_shards::BoxError;
@@ -157,5 +157,39 @@ impl BuilderCommits {
             divergence.await?,
             Some(Divergence::Truncated { .. })
         ))
+    }
+}
+
+/// Whether Kafka's log of a partition is still the one that a list's commit is of, as far as the mirror tells. None: it does not reach the commit.
+pub async fn is_commit_of_log(
+    kafka: &Kafka,
+    commits: &Commits,
+    number: u32,
+) -> Result<Option<bool>, vivace_kafka::Error> {
+    let topic = kafka.topic().await?;
+    if topic.key != commits.key {
+        return Ok(Some(false));
+    }
+    let committed = commits.offsets.get(&number).copied().unwrap_or(0);
+    let Some(mirror) = Mirror::read(kafka, topic).await?.remove(&number) else {
+        return Ok((committed == 0).then_some(true));
+    };
+    let ids = LogIds {
+        id: topic.id,
+        key: topic.key,
+    };
+    let note = mirror.note.as_ref();
+    if note.is_some_and(|note| ids.of(note.generation) != commits.log_of(number)) {
+        return Ok(Some(false));
+    }
+    let partition = Partition {
+        kafka: kafka.clone(),
+        topic,
+        number,
+    };
+    let checkpoints = note.and_then(|note| note.checkpoint).into();
+    match partition.divergence(mirror.offset, &checkpoints).await? {
+        Some(_) => Ok(Some(false)),
+        None => Ok((mirror.offset >= committed).then_some(true)),
     }
 }

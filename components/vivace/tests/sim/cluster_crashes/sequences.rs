@@ -426,3 +426,39 @@ fn a_commit_that_the_group_has_lost_with_the_log_is_verified_by_readers() -> Res
         })
     })
 }
+
+/// The end offset is the commit of every list again, so the partition looks idle. Without a truncation it is, whoever is away.
+#[test]
+fn a_log_that_has_grown_back_to_its_commit_is_not_taken_for_idle() -> Result {
+    for away in ["live-store-zone-a", "live-store"] {
+        sequence(1, true, |cluster| {
+            let end = cluster.end(0);
+            assert_eq!(cluster.committed(0), end);
+            cluster.named(away).for_each(|one| cluster.kill(one));
+            assert!(cluster.search()?, "{away}");
+            without_builders(cluster, || {
+                cluster.truncate(0, end - 1)?;
+                cluster.fill(0, end)?;
+                assert!(!cluster.search()?, "{away}");
+                cluster.named(away).for_each(|one| cluster.start(one));
+                Ok(())
+            })
+        })?;
+    }
+    Ok(())
+}
+
+/// Live stores have all offsets that the query asks for, with the records that Kafka has lost.
+#[test]
+fn live_stores_do_not_answer_from_a_tail_that_they_have_yet_to_verify() -> Result {
+    sequence(1, true, |cluster| {
+        without_builders(cluster, || {
+            let committed = cluster.committed(0);
+            cluster.fill(0, committed + 3)?;
+            assert!(cluster.search()?);
+            cluster.truncate(0, committed)?;
+            cluster.fill(0, committed + 1)?;
+            cluster.search().map(drop)
+        })
+    })
+}

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use vivace_block::Commits;
 use vivace_kafka::{Error, Kafka};
+use vivace_partition::is_commit_of_log;
 use vivace_query_frontend::Need;
 use vivace_shards::time::{sleep, timeout, unix_nanos};
 use vivace_shards::{Class, Task, spawn};
@@ -70,6 +72,13 @@ impl Ends {
             self.idle.borrow_mut().insert(partition, end);
         }
         Ok(is_idle)
+    }
+
+    /// Whether a partition is still the log that it was committed in. An error: that can't be told.
+    pub async fn has_commit(&self, commits: &Commits, partition: u32) -> Result<bool, String> {
+        let verdict = is_commit_of_log(&self.kafka, commits, partition);
+        let verdict = self.in_time(verdict, Need::Nothing).await?;
+        verdict.ok_or_else(|| "the block builders' consumer group does not have it".to_owned())
     }
 
     async fn in_time<T>(

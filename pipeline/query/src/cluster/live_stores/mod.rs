@@ -114,23 +114,38 @@ impl LiveStores {
         });
         try_join_all(removed).await?;
         let idle = plan.idle.into_iter();
-        try_join_all(idle.map(|live| self.check_idle(coverage, live))).await?;
+        try_join_all(idle.map(|live| self.check_idle(of_kafka, coverage, live))).await?;
         Ok(plan.parts)
     }
 
-    /// Asks whether a partition that ends at its commit is still the log of that commit. The query does not depend on an answer.
-    async fn check_idle(&self, coverage: &Coverage, live: LiveData) -> Result<(), SourceError> {
+    /// Asks whether a partition that ends at its commit is still the log of that commit: it may have been truncated, and have grown back
+    /// with new spans. Live stores know it at no cost; without their answer Kafka is asked.
+    async fn check_idle(
+        &self,
+        of_kafka: &Ends,
+        coverage: &Coverage,
+        live: LiveData,
+    ) -> Result<(), SourceError> {
         let Some(partition) = live.ranges.first().map(|range| range.partition) else {
             return Ok(());
         };
         let caller = coverage.caller.clone();
         let request = Request::ListLive { caller, live };
-        match timeout(IDLE_CHECK_WAIT, self.ask_owners(partition, &request)).await {
-            Ok(Err(SourceError::Outdated(cause))) => {
-                self.skip_unless_outdated(coverage, partition, cause).await
-            }
-            _ => Ok(()),
-        }
+        let cause = match timeout(IDLE_CHECK_WAIT, self.ask_owners(partition, &request)).await {
+            Ok(Ok((_, gaps))) if gaps.is_empty() => return Ok(()),
+            Ok(Err(SourceError::Outdated(cause))) => cause,
+            _ => match of_kafka.has_commit(&coverage.commits, partition).await {
+                Ok(true) => return Ok(()),
+                Ok(false) => "the Kafka log was truncated or recreated".to_owned(),
+                Err(why) => {
+                    let cause = format!(
+                        "no live store has answered, and its commit can't be verified against Kafka: {why}"
+                    );
+                    return coverage.skip(Gap::Partition(partition), &cause);
+                }
+            },
+        };
+        self.skip_unless_outdated(coverage, partition, cause).await
     }
 
     /// Asks a live store for live data of one partition. None: the query goes on without it.
