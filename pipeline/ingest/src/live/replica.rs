@@ -246,7 +246,7 @@ impl Supervisor {
         replay(&log, &store, None).await?;
         let next = log.handle.end_offset(number)?;
         self.deps.released.store(0, Relaxed);
-        self.deps.shortfalls.forget_before(u64::MAX);
+        self.deps.shortfalls.forget_before(u64::MAX).await;
         let querier = self.served.querier.clone();
         let lag = Lag::new(&config.live_store).counting_in(Arc::clone(&self.deps.shortfalls));
         let owner = Owner::new(
@@ -257,16 +257,12 @@ impl Supervisor {
             None,
             lag,
         )?;
-        let owner = owner.of_replica(Rc::clone(&generations), next);
+        let health = self.deps.health.clone();
+        let follower = Follower::new(MODULE, partition.clone(), next, checkpoints, health);
+        let owner = owner.of_replica(Rc::clone(&generations), &follower);
         self.served.owner.replace(Some(owner.clone()));
         Ok(Replica {
-            follower: Follower::new(
-                MODULE,
-                partition.clone(),
-                next,
-                checkpoints,
-                self.deps.health.clone(),
-            ),
+            follower,
             kept: Kept::new(
                 &self.deps,
                 config,

@@ -378,6 +378,41 @@ fn an_offset_that_is_set_forward_is_reported_as_a_loss() -> Result {
     Ok(())
 }
 
+/// No other test has a third partition, so its counter is exact.
+#[test]
+fn skipped_records_count_once_though_adopting_the_offset_is_retried() -> Result {
+    log_if_replayed();
+    let cluster = Cluster::new(
+        5,
+        Size {
+            partitions: 3,
+            shards: 1,
+        },
+    );
+    cluster.members.iter().for_each(|one| cluster.start(one));
+    cluster.go_on(START)?;
+    let builders = || cluster.named("block-builder-2");
+    builders().for_each(|one| cluster.kill(one));
+    let from = cluster.committed(2);
+    while cluster.end(2) < from + 3 {
+        load(&cluster)?;
+    }
+    cluster.commit_as_earlier_release(GROUP, 2, from + 3)?;
+    cluster.bucket.inject(Fault {
+        operation: Operation::Put,
+        key: ".result".to_owned(),
+        effect: Effect::Refused,
+        times: u64::MAX,
+    });
+    builders().for_each(|one| cluster.start(one));
+    cluster.go_on(2 * A_WHILE)?;
+    cluster.bucket.heal();
+    cluster.go_on(2 * A_WHILE)?;
+    assert_eq!(cluster.committed(2), cluster.end(2));
+    assert_eq!(vivace_follower::records_lost(GROUP, 2).get(), 3);
+    Ok(())
+}
+
 /// A power loss takes the tails of the topic and of the group's offsets alike, so the mirror looks right.
 #[test]
 fn a_commit_that_the_group_has_lost_with_the_log_is_verified_by_readers() -> Result {
@@ -388,6 +423,42 @@ fn a_commit_that_the_group_has_lost_with_the_log_is_verified_by_readers() -> Res
             cluster.commit_as_earlier_release(GROUP, 0, kept)?;
             cluster.go_on(START)?;
             cluster.under_load(|| cluster.go_on(3 * A_WHILE))
+        })
+    })
+}
+
+/// The end offset is the commit of every list again, so the partition looks idle. Without a truncation it is, whoever is away.
+#[test]
+fn a_log_that_has_grown_back_to_its_commit_is_not_taken_for_idle() -> Result {
+    for away in ["live-store-zone-a", "live-store"] {
+        sequence(1, true, |cluster| {
+            let end = cluster.end(0);
+            assert_eq!(cluster.committed(0), end);
+            cluster.named(away).for_each(|one| cluster.kill(one));
+            assert!(cluster.search()?, "{away}");
+            without_builders(cluster, || {
+                cluster.truncate(0, end - 1)?;
+                cluster.fill(0, end)?;
+                assert!(!cluster.search()?, "{away}");
+                cluster.named(away).for_each(|one| cluster.start(one));
+                Ok(())
+            })
+        })?;
+    }
+    Ok(())
+}
+
+/// Live stores have all offsets that the query asks for, with the records that Kafka has lost.
+#[test]
+fn live_stores_do_not_answer_from_a_tail_that_they_have_yet_to_verify() -> Result {
+    sequence(1, true, |cluster| {
+        without_builders(cluster, || {
+            let committed = cluster.committed(0);
+            cluster.fill(0, committed + 3)?;
+            assert!(cluster.search()?);
+            cluster.truncate(0, committed)?;
+            cluster.fill(0, committed + 1)?;
+            cluster.search().map(drop)
         })
     })
 }
