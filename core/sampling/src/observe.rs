@@ -9,6 +9,7 @@ use vivace_engine::{Compiler, Keep, select};
 use vivace_model::{Sizes, SpanBatch, StringId, View};
 
 use crate::coin::{States, Upstream};
+use crate::condition::{Key, by_key};
 use crate::limits::MAX_FILTER_RETRIES;
 use crate::problem::{Code, Problem};
 use crate::program::{Filter, SpanTest};
@@ -24,8 +25,10 @@ pub(crate) struct Observer {
     measures_bytes: bool,
 }
 
+/// A filter, or some of its alternatives.
 struct ColumnFilter {
     filter: vivace_engine::Filter,
+    needs: Option<Key>,
     bit: u8,
     error_bit: Option<u8>,
 }
@@ -37,13 +40,17 @@ impl Rules {
         out.clear();
         self.observer.measure(&view, batch.as_bytes().len(), out);
         self.observer.read_context(&view, out);
-        if !self.observer.on_columns.is_empty() {
-            let mut chunk = BatchChunk::new(batch, async || ());
-            let all = Bitmap::full(chunk.shape().spans());
-            for filter in &self.observer.on_columns {
-                if !filter.mark(&mut chunk, &all, out) {
-                    filter.mark_errors(&mut chunk, out);
-                }
+        let mut columns = None;
+        for filter in &self.observer.on_columns {
+            if filter.needs.as_ref().is_some_and(|key| !key.is_in(&view)) {
+                continue;
+            }
+            let (chunk, all) = columns.get_or_insert_with(|| {
+                let all = Bitmap::full(view.span_count() as u32);
+                (BatchChunk::new(batch, async || ()), all)
+            });
+            if !filter.mark(chunk, all, out) {
+                filter.mark_errors(chunk, out);
             }
         }
     }
@@ -62,9 +69,9 @@ impl Observer {
         };
         for filter in filters {
             let (bit, error_bit) = (filter.bit, filter.error_bit);
-            let compiled = match filter.test {
-                SpanTest::TraceQl(expr) => Compiler::default().filter(&expr),
-                SpanTest::Ottl(expr) => Compiler::default().with_values_as_text().filter(&expr),
+            let (compiler, expr) = match filter.test {
+                SpanTest::TraceQl(expr) => (Compiler::default(), expr),
+                SpanTest::Ottl(expr) => (Compiler::default().with_values_as_text(), expr),
                 SpanTest::TraceState { key, values } => {
                     observer.trace_states.push((bit, key, values));
                     continue;
@@ -74,17 +81,20 @@ impl Observer {
                     continue;
                 }
             };
-            let filter = compiled.map_err(|error| Problem {
-                path: "policies".to_owned(),
-                code: Code::BadTraceql,
-                message: error.to_string(),
-                column: None,
-            })?;
-            observer.on_columns.push(ColumnFilter {
-                filter,
-                bit,
-                error_bit,
-            });
+            for (needs, expr) in by_key(&expr) {
+                let filter = compiler.filter(&expr).map_err(|error| Problem {
+                    path: "policies".to_owned(),
+                    code: Code::BadTraceql,
+                    message: error.to_string(),
+                    column: None,
+                })?;
+                observer.on_columns.push(ColumnFilter {
+                    filter,
+                    needs,
+                    bit,
+                    error_bit,
+                });
+            }
         }
         Ok(observer)
     }

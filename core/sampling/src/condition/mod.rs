@@ -1,12 +1,14 @@
 //! Conditions on spans as TraceQL expressions, and the bits that they get in a summary.
 
+mod keys;
 mod search;
 pub(crate) mod traceql;
 
 use vivace_traceql::limits::MAX_REGEX_STATES_PER_QUERY;
 use vivace_traceql::regex::Pattern;
-use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Static, UnaryOp};
+use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Scope, Static, UnaryOp};
 
+pub(crate) use self::keys::{Key, by_key};
 pub(crate) use self::search::Search;
 use crate::limits::MAX_FILTERS;
 use crate::problem::Code;
@@ -125,6 +127,11 @@ pub(crate) fn compare(field: &Field, op: Compare, value: Static) -> Expr {
 pub(crate) fn not(inner: Expr) -> Expr {
     let (op, inner) = (UnaryOp::Not, Box::new(inner));
     Expr::Unary { op, inner }
+}
+
+/// The one attribute that is never missing for the engine, which reads a missing one as empty.
+pub(crate) fn is_service_name(field: &Field) -> bool {
+    *field == Field::attribute(Scope::Resource, "service.name")
 }
 
 /// The span has no parent.

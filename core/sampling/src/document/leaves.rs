@@ -4,7 +4,9 @@ use vivace_traceql::{Compare, Expr, Field, Intrinsic, Scope, Static, Status};
 
 use super::policy::Typed;
 use super::reader::Node;
-use crate::condition::{Filters, Refusal, Search, all_of, any_of, compare, traceql};
+use crate::condition::{
+    Filters, Refusal, Search, all_of, any_of, compare, is_service_name, traceql,
+};
 use crate::limits::{MAX_CONDITION_BYTES, MAX_TEXT_BYTES, MAX_VALUES};
 use crate::ottl::{self, Context};
 use crate::problem::Code;
@@ -138,7 +140,7 @@ fn string_attribute(body: &Node<'_>) -> Option<Expr> {
     body.get("cache_max_size").count();
     // As in the collector, an empty value matches only a regex, and only on a resource. A missing service name reads as empty.
     let takes_empty = |field: &Field| match field {
-        Field::Attribute(one) => one.scope == Scope::Resource && &*one.key != "service.name",
+        Field::Attribute(one) => one.scope == Scope::Resource && !is_service_name(field),
         Field::Intrinsic(_) => false,
     };
     if body.get("enabled_regex_matching").boolean() == Some(true) {

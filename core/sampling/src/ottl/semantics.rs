@@ -5,9 +5,9 @@
 
 use std::cmp::Ordering;
 
-use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Scope, Static};
+use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Static};
 
-use crate::condition::{Search, all_of, any_of, binary, compare, constant, not};
+use crate::condition::{Search, all_of, any_of, binary, compare, constant, is_service_name, not};
 
 /// True or false for every span.
 pub(super) enum Condition {
@@ -193,11 +193,6 @@ pub(super) fn is_match(target: Operand, search: &Search) -> Option<Condition> {
         })),
         _ => None,
     }
-}
-
-/// It is never missing for the engine, which reads a missing one as empty.
-fn is_service_name(field: &Field) -> bool {
-    *field == Field::attribute(Scope::Resource, "service.name")
 }
 
 fn is_nil(field: &Field) -> Condition {
