@@ -97,13 +97,15 @@ fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
         let traces = vivace_block(&["cat", &folder.display().to_string()])?;
         assert!(traces.status.success(), "{folder:?}: {traces:?}");
         for line in String::from_utf8(traces.stdout)?.lines() {
-            let trace = serde_json::from_str(line)?;
+            let trace =
+                serde_json::json!({"trace": serde_json::from_str::<serde_json::Value>(line)?});
             for span in load::span_ids_of(&trace).map_err(|error| error.to_string())? {
                 assert!(spans.insert(span.clone()), "{span} is in two blocks");
             }
         }
     }
     assert!(blocks >= 2, "{blocks} blocks only");
+    assert!(spans.len() >= all.acknowledged_spans());
     let local = std::fs::read_dir(server.data().join("wal/blocks"))?;
     assert_eq!(local.count(), 0, "local blocks are left");
     Ok(())
