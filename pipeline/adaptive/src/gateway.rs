@@ -6,8 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use prometheus::IntCounter;
 use vivace_config::blocks::ingest_log::RecordFormat;
 use vivace_distributor::{
     Accepted, PartitionSink, Proxy, Push, PushError, Pushed, Refusal, Route, split,
@@ -18,6 +19,7 @@ use vivace_model::{Partitions, SpanBatchBuilder};
 use vivace_policies::Effective;
 use vivace_protocol::record::Header;
 use vivace_sampling::{HeadSampler, Stamper};
+use vivace_shards::metrics::counter_vec;
 use vivace_shards::peer::{AskError, Peers};
 
 use crate::destination::Destination;
@@ -40,13 +42,16 @@ impl Gateway {
     pub fn new(shared: Arc<Shared>, destination: Destination, partitions: u32) -> Self {
         let config = &shared.config;
         let adaptive: Rc<dyn PartitionSink> = match &shared.topics {
-            Some(topics) => Rc::new(KafkaPartitions {
-                kafka: topics.spans.clone(),
-                // Only samplers read this topic.
-                format: RecordFormat::Vivace,
-                record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
-                spread: Spread::Fixed(config.adaptive_traces.partitions),
-            }),
+            Some(topics) => Rc::new(TopicSink::new(
+                config.adaptive_traces.partitions,
+                KafkaPartitions {
+                    kafka: topics.spans.clone(),
+                    // Only samplers read this topic.
+                    format: RecordFormat::Vivace,
+                    record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
+                    spread: Spread::Fixed(config.adaptive_traces.partitions),
+                },
+            )),
             None => Rc::new(EmbeddedSink {
                 shards: shared.shards(),
                 shared: Arc::clone(&shared),
@@ -107,6 +112,44 @@ impl Gateway {
             }
         });
         Rc::clone(sink)
+    }
+}
+
+/// Counts the records of each partition, which tells when one has no sampler.
+struct TopicSink {
+    topic: KafkaPartitions,
+    records: Vec<IntCounter>,
+}
+
+impl TopicSink {
+    fn new(partitions: u32, topic: KafkaPartitions) -> Self {
+        let records = counter_vec(
+            "at_gateway_records_total",
+            "Records written to the adaptive topic.",
+            &["partition"],
+        );
+        let records =
+            (0..partitions).map(|partition| records.with_label_values(&[partition.to_string()]));
+        Self {
+            topic,
+            records: records.collect(),
+        }
+    }
+}
+
+impl PartitionSink for TopicSink {
+    fn partitions(&self, tenant: &str) -> Result<Partitions, PushError> {
+        self.topic.partitions(tenant)
+    }
+
+    fn max_batch_bytes(&self) -> Option<usize> {
+        self.topic.max_batch_bytes()
+    }
+
+    fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
+        let records = self.records.get(push.partition as usize);
+        let count = move |_: &Pushed| records.into_iter().for_each(IntCounter::inc);
+        self.topic.push(push).inspect_ok(count).boxed_local()
     }
 }
 

@@ -301,6 +301,8 @@ impl Server {
                     .filter(of_group)
                     .filter_map(|line| {
                         let partition = line.split("partition=\"").nth(1)?.split('"').next()?;
+                        // Those of the sampler's logs have a prefix.
+                        partition.parse::<u32>().ok()?;
                         Some((partition.to_owned(), line.rsplit(' ').next()?.parse().ok()?))
                     })
                     .collect()

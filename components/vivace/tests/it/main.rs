@@ -30,5 +30,6 @@ mod queries;
 mod readme;
 mod redaction;
 mod retention_policies;
+mod sampling;
 mod sdks;
 mod support;

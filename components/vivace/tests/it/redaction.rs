@@ -272,3 +272,39 @@ fn redacted_traces_stay_hidden_after_a_crash() -> Result {
     server.wait_for_blocks()?;
     check_hidden(&server)
 }
+
+#[test]
+fn traces_that_only_a_sampler_has_are_redacted_too() -> Result {
+    let server = Server::start_with(Options {
+        extra_yaml: format!(
+            "{QUICK}adaptive_traces: {{decision: {{wait: 2s}}, recent: 15s, policies: [{{name: wide, type: span_count, body: {{min_spans: 2}}}}]}}\n"
+        ),
+        ..Options::default()
+    })?;
+    let decision = |trace: &str| server.get(&format!("/adaptive-traces/api/v1/decisions/{trace}"));
+    send(&server, GONE[0], 1, true)?;
+    eventually(Duration::from_secs(30), || {
+        Ok(decision(GONE[0])?.json()?["decision"] == "drop")
+    })?;
+    send(&server, GONE[1], 2, true)?;
+    assert_eq!(server.span_ids(GONE[1])?.len(), 1);
+    assert!(!traitors(&server.data())?.is_empty());
+
+    redact(&server, &["--apply"])?;
+    for trace in GONE {
+        assert!(server.span_ids(trace)?.is_empty());
+        assert_eq!(decision(trace)?.status, 404);
+    }
+    eventually(Duration::from_secs(120), || {
+        // A file may go while it is read.
+        Ok(traitors(&server.data()).is_ok_and(|files| files.is_empty()))
+    })?;
+    // These would bring the earlier spans back.
+    send(&server, GONE[0], 3, false)?;
+    send(&server, GONE[0], 4, false)?;
+    eventually(Duration::from_secs(30), || {
+        Ok(search(&server, "{}")? == [GONE[0]])
+    })?;
+    assert_eq!(server.span_ids(GONE[0])?.len(), 2);
+    Ok(())
+}

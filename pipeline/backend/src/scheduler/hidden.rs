@@ -126,7 +126,7 @@ impl Hidden for HiddenTraces {
             {
                 found.traces.extend(earlier.traces.iter().copied());
             }
-            let is_live = !found.until.is_empty();
+            let is_live = !found.until.is_empty() || self.queries.samplers_of(tenant).is_some();
             let redaction = Arc::new(Redaction {
                 batch: batch.to_owned(),
                 ..found

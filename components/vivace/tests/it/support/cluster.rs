@@ -265,6 +265,15 @@ impl Cluster {
         self.wait_ready()
     }
 
+    /// Adds a sampler gateway with the configuration of the first members, and returns its OTLP/HTTP port.
+    pub fn add_sampler_gateway(&mut self, name: &str) -> Result<u16> {
+        let ports = free_ports(5)?;
+        let text = self.config(name, "sampler-gateway", &ports, ports[4]);
+        self.launch(name, [ports[0], ports[1]], &(text + &self.extra_yaml))?;
+        self.wait_ready()?;
+        Ok(ports[3])
+    }
+
     /// Gives the topic one more partition, with live stores and a block builder.
     pub fn add_partition(&mut self) -> Result {
         let number = self.size.partitions;
@@ -339,7 +348,7 @@ impl Cluster {
         let members: Vec<String> = members.collect();
         let zone = name.rsplit_once('-').map_or("", |(group, _)| group);
         let receivers = match target {
-            "distributor" => format!(
+            "distributor" | "sampler-gateway" => format!(
                 "{{otlp: {{protocols: {{grpc: {{endpoint: 127.0.0.1:{}}}, http: {{endpoint: 127.0.0.1:{}}}}}}}}}",
                 ports[2], ports[3]
             ),

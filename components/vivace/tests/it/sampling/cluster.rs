@@ -1,0 +1,104 @@
+//! Sampler gateways and samplers around a real Kafka, with mTLS between the processes.
+
+use super::*;
+use crate::support::cluster::{Certificates, Cluster, Size};
+use crate::support::prometheus::{Prometheus, increase};
+
+#[test]
+fn case_17_parts_of_a_trace_meet_at_one_sampler_which_may_be_killed() -> Result {
+    let Some(prometheus) = Prometheus::start()? else {
+        return Ok(());
+    };
+    let generator = prometheus
+        .generator("  metrics_ingestion_time_range_slack: 5m\noverrides: {defaults: {metrics_generator: {processors: [span-metrics]}}}\n");
+    let yaml = |id: &str| {
+        let set = format!("decision: {{wait: 2s}}, policies: [{ERRORS}, {SLOW}]");
+        format!(
+            "{NO_CUTOFF}{generator}adaptive_traces: {{partitions: 4, replicas: 2, instance_id: '{id}', {set}}}\n"
+        )
+    };
+    let size = Size {
+        zones: 1,
+        ..Size::SMALL
+    };
+    let Some(mut cluster) = Cluster::start_with(size, &yaml(""), Some(Certificates::new()?))?
+    else {
+        return Ok(());
+    };
+    let samplers = ["sampler-0", "sampler-1"];
+    for name in samplers {
+        cluster.add(name, "sampler", &yaml(name))?;
+    }
+    let mut doors = Vec::new();
+    for name in ["gateway-0", "gateway-1", "gateway-2"] {
+        doors.push(cluster.add_sampler_gateway(name)?);
+    }
+
+    // Even traces are slow.
+    let traces = || 1..=40;
+    let root = |trace: u64| Span {
+        is_root: true,
+        millis: if trace.is_multiple_of(2) { 3000 } else { 10 },
+        ..Span::child(trace, 0xff)
+    };
+    send(
+        doors[0],
+        "",
+        &traces()
+            .map(|trace| Span::child(trace, 1))
+            .collect::<Vec<_>>(),
+    )?;
+    send(
+        doors[1],
+        "",
+        &traces()
+            .map(|trace| Span::child(trace, 2))
+            .collect::<Vec<_>>(),
+    )?;
+    send(doors[2], "", &traces().map(root).collect::<Vec<_>>())?;
+    wait_for_stored(&cluster.face, "", 60)?;
+    assert_eq!(
+        states(&cluster.face, "", 1)?,
+        ["", "", ""],
+        "{}",
+        cluster.logs()
+    );
+    assert_eq!(states(&cluster.face, "", 2)?[2], "ot=th:0");
+    assert_eq!(
+        wait_for_decision(&cluster.face, "", 2, "keep")?["policy"],
+        "slow"
+    );
+    wait_for_decision(&cluster.face, "", 1, "drop")?;
+    let calls = || -> Result<f64> {
+        let series = prometheus.samples("traces_spanmetrics_calls_total")?;
+        Ok(series.iter().map(|(_, samples)| increase(samples)).sum())
+    };
+    eventually(PATIENCE, || Ok(calls()? == 120.0))?;
+
+    for name in samplers {
+        cluster.kill(name)?;
+    }
+    let partial = get(&cluster.face, "", &format!("/api/v2/traces/{}", hex(2)))?.json()?;
+    assert_eq!(partial["status"], "PARTIAL", "{partial}");
+    send(
+        doors[0],
+        "",
+        &traces()
+            .map(|trace| Span::error(trace, 3))
+            .collect::<Vec<_>>(),
+    )?;
+    cluster.start_all(&samplers.map(str::to_owned))?;
+    wait_for_stored(&cluster.face, "", 160)?;
+    assert_eq!(
+        states(&cluster.face, "", 1)?,
+        ["vivace=w:0", "vivace=w:0", "ot=th:0", "vivace=w:0"]
+    );
+    eventually(PATIENCE, || Ok(calls()? >= 160.0))?;
+    assert_eq!(calls()?, 160.0);
+    cluster.wait_for_blocks()?;
+    assert_eq!(stored(&cluster.face, "")?, 160.0);
+    for name in samplers {
+        assert!(cluster.stop(name)?.success(), "{}", cluster.log(name));
+    }
+    Ok(())
+}
