@@ -25,6 +25,9 @@ block-builder-1 block-builder - 3206
 querier-0 querier - 3207
 querier-1 querier - 3208
 distributor-0 distributor - 3209
+sampler-0 sampler - 3213
+sampler-1 sampler - 3214
+sampler-gateway-0 sampler-gateway - 3215
 metrics-generator-0 metrics-generator - 3212
 backend-scheduler backend-scheduler - 3210
 backend-worker-0 backend-worker - 3211
@@ -70,7 +73,10 @@ start)
   start_kafka
   while read -r name target zone port; do
     [ "$zone" = - ] && zone=""
-    launch "$name" env TARGET="$target" NAME="$name" ZONE="$zone" ADDRESS=127.0.0.1 DATA="$folder" KAFKA=127.0.0.1:9092 \
+    # Clients send to the sampler gateway. The distributor, on 4417 and 4418, stores everything.
+    otlp=4317
+    [ "$target" = distributor ] && otlp=4417
+    launch "$name" env OTLP_GRPC_PORT="$otlp" OTLP_HTTP_PORT=$((otlp + 1)) TARGET="$target" NAME="$name" ZONE="$zone" ADDRESS=127.0.0.1 DATA="$folder" KAFKA=127.0.0.1:9092 \
       HTTP_PORT="$port" GRPC_PORT=$((port + 1000)) GOSSIP_PORT=$((port + 2000)) SEED=127.0.0.1:5201 OTHER_SEED=127.0.0.1:5203 \
       FRONTEND=127.0.0.1:4200 SCHEDULER=127.0.0.1:4210 \
       "$program" -config.file="$here/vivace.yaml" -config.expand-env=true

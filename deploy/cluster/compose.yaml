@@ -61,7 +61,21 @@ services:
     <<: *vivace
     hostname: distributor-0
     environment: {TARGET: distributor, NAME: distributor-0}
+    # Spans that are sent here are stored without sampling.
+    ports: ["4417:4317", "4418:4318"]
+  sampler-gateway-0:
+    <<: *vivace
+    hostname: sampler-gateway-0
+    environment: {TARGET: sampler-gateway, NAME: sampler-gateway-0}
     ports: ["4317:4317", "4318:4318"]
+  sampler-0:
+    <<: *vivace
+    hostname: sampler-0
+    environment: {TARGET: sampler, NAME: sampler-0}
+  sampler-1:
+    <<: *vivace
+    hostname: sampler-1
+    environment: {TARGET: sampler, NAME: sampler-1}
   metrics-generator-0:
     <<: *vivace
     hostname: metrics-generator-0

@@ -10,14 +10,19 @@ distributor:
   receivers:
     otlp:
       protocols:
-        grpc: {endpoint: "${ADDRESS:-0.0.0.0}:4317"}
-        http: {endpoint: "${ADDRESS:-0.0.0.0}:4318"}
+        grpc: {endpoint: "${ADDRESS:-0.0.0.0}:${OTLP_GRPC_PORT:-4317}"}
+        http: {endpoint: "${ADDRESS:-0.0.0.0}:${OTLP_HTTP_PORT:-4318}"}
 ingest:
   kafka:
     address: ${KAFKA:-kafka:9092}
     topic: vivace
     # Each has a block builder, and a live store in both zones.
     auto_create_topic_default_partitions: 2
+# Everything is stored until a tenant has policies, here or through the API (docs/sampling.md).
+adaptive_traces:
+  partitions: 4
+  replicas: 2
+  instance_id: ${NAME}
 memberlist:
   bind_port: ${GOSSIP_PORT:-7946}
   advertise_addr: "${ADDRESS}"
