@@ -53,6 +53,17 @@ fn the_header_is_as_documented() {
 }
 
 #[test]
+fn sampled_spans_have_the_second_flag() {
+    let sampled = Header {
+        is_sampled: true,
+        ..header("team-a")
+    };
+    let record = encode(&sampled, &sample_batch()).concat();
+    assert_eq!(record[4..8], [1, 0, 3, 0]);
+    assert_eq!(decode(record.into()).unwrap().0, sampled);
+}
+
+#[test]
 fn records_of_every_version_are_read() {
     const NEWEST: u8 = VERSION as u8;
     let stored =

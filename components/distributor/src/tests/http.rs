@@ -579,3 +579,26 @@ fn delay_truncation_and_the_flag_for_the_generator() {
         assert!(rig.metrics().contains(r#"tempo_distributor_attributes_truncated_total{tenant="single-tenant",scope="resource"} 1"#));
     });
 }
+
+#[test]
+fn a_client_cannot_claim_to_be_a_sampler_unless_that_is_configured() {
+    for trust_sampler_header in [false, true] {
+        on_a_shard(move || async move {
+            let config = Config {
+                trust_sampler_header,
+                ..Config::default()
+            };
+            let rig = Rig::start(config, |_| TenantLimits::default());
+            let client = rig.client().await;
+            let body = r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"01010101010101010101010101010109","spanId":"0202020202020202"}]}]}]}"#;
+            let headers = [("content-type", JSON), ("x-vivace-sampled", "true")];
+            assert_eq!(post(&client, &headers, body).await.status, 200);
+            assert_eq!(post(&client, &headers[..1], body).await.status, 200);
+            let pushed = rig.sink.pushed.borrow();
+            assert_eq!(
+                [pushed[0].is_sampled, pushed[1].is_sampled],
+                [trust_sampler_header, false]
+            );
+        });
+    }
+}
