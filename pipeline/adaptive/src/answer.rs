@@ -72,7 +72,7 @@ async fn catch_up(context: &Context, partition: &Partition) -> Result<(), BoxErr
             partition.recent.end()
         )
     };
-    Ok(wait_until(|| partition.recent.end() >= end)
+    Ok(wait_until(|| partition.recent.has_reached(end))
         .await
         .map_err(behind)?)
 }

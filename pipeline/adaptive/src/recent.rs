@@ -39,6 +39,8 @@ pub struct RecentStore {
     pub store: Store,
     pub under_way: Rc<UnderWay>,
     pub arrivals: Rc<Arrivals>,
+    /// Of a copy: Kafka may have other records under its offsets.
+    pub in_doubt: Rc<Cell<bool>>,
 }
 
 /// Hears of durable records. Apart from [`RecentStore`] because the log owns it.
@@ -47,6 +49,8 @@ pub struct Arrivals {
     under_way: Rc<UnderWay>,
     /// The store has everything below this offset.
     pub indexed: Cell<u64>,
+    /// Of a copy: the next records could not be stored.
+    pub is_stalled: Cell<bool>,
     /// Bytes of batches that the sampler has not read yet.
     pub unread: Cell<u64>,
     /// Some of those, which saves reading and verifying them.
@@ -142,6 +146,7 @@ impl RecentStore {
             store: store.clone(),
             under_way: Rc::clone(&under_way),
             indexed: Cell::new(0),
+            is_stalled: Cell::new(false),
             unread: Cell::new(0),
             fresh: RefCell::default(),
             fresh_bytes: Cell::new(0),
@@ -155,12 +160,18 @@ impl RecentStore {
             store,
             under_way,
             arrivals,
+            in_doubt: Rc::default(),
         })
     }
 
     /// Everything below this offset can be read and found.
     pub fn end(&self) -> u64 {
         self.arrivals.indexed.get()
+    }
+
+    /// Whether a copy has the records that Kafka has below an offset.
+    pub fn has_reached(&self, offset: u64) -> bool {
+        !self.in_doubt.get() && self.end() >= offset
     }
 
     /// Appends to an embedded log what the limit on a trace's size admits. Resolves when it is durable and can be found.

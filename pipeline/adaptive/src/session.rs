@@ -82,7 +82,7 @@ impl Partition {
     }
 
     /// What goes on while a step waits for its destination: gauges, the disk, and the limit on the size of traces.
-    async fn upkeep(&self) -> Infallible {
+    pub async fn upkeep(&self) -> Infallible {
         let (recent, number) = (&self.recent, self.recent.partition);
         let (metrics, began) = (PartitionMetrics::new(number), unix_nanos());
         let (mut committed, mut lingers) = (Instant::now(), None);
@@ -187,6 +187,9 @@ impl<'s, L: Logs> Session<'s, L> {
     async fn work(mut self, last: Step, stop: &Signal) -> Result<(), BoxError> {
         self.forwarder().step_again(&last).await;
         self.note_forwarded(&last);
+        if last.number > 0 {
+            self.logs.finished(&last).await;
+        }
         drop(last);
         // Nothing is decided blindly.
         let known = self.context.shared.policies.until_known();
@@ -201,6 +204,7 @@ impl<'s, L: Logs> Session<'s, L> {
             if self.is_due() {
                 let due = self.partition.sampler.borrow().due();
                 self.step(&due).await?;
+                self.forget().await;
             } else if self.has_news() {
                 self.step(&Due::default()).await?;
             } else if !has_more {
@@ -292,6 +296,7 @@ impl<'s, L: Logs> Session<'s, L> {
                     Some(Next::Record(record, time)) => (record, time),
                     Some(Next::Gap(end)) => {
                         sampler.borrow_mut().skip_to(end);
+                        breathe().await;
                         continue;
                     }
                     None => return false,
@@ -328,9 +333,19 @@ impl<'s, L: Logs> Session<'s, L> {
         if let Some((_, time)) = self.confirmation.take_if(|(end, _)| *end <= sampler.lead()) {
             sampler.advance(time);
         }
+        // A copy without room gets no further until records are decided and deleted.
+        if self.partition.recent.arrivals.is_stalled.get()
+            && let Some(due) = sampler.next_step(now).filter(|due| *due <= now)
+        {
+            sampler.advance(due);
+        }
     }
 
+    /// Not while records are due: after an outage the clock is far ahead of them, and they may bring earlier spans back.
     async fn forget(&mut self) {
+        if self.is_due() {
+            return;
+        }
         let Partition {
             recent, sampler, ..
         } = self.partition;

@@ -104,7 +104,11 @@ impl Copying<'_> {
                 self.checkpoints.borrow_mut().push(Checkpoint::of(last));
             }
             let next = follower.next_offset();
-            let copy = async || self.copy(&records, next).await;
+            let copy = async || {
+                let copied = self.copy(&records, next).await;
+                arrivals.is_stalled.set(copied.is_err());
+                copied
+            };
             Backoff::new(self.recent.partition)
                 .retry("store records of the adaptive topic", copy)
                 .await;

@@ -131,9 +131,17 @@ impl Own<'_> {
         } = start?;
         let floor = restored.last.floor;
         let log = copy.insert(self.folder.open(floor).await?).clone();
+        let follower = Follower::new(
+            GROUP,
+            spans.clone(),
+            floor,
+            Checkpoints::default(),
+            self.health.clone(),
+        );
         // The copy is never far ahead of the sampler, which keeps the index within its memory.
-        let recent =
+        let mut recent =
             RecentStore::open(&self.context.deps, log, self.number, floor, u64::MAX / 2).await?;
+        recent.in_doubt = follower.in_doubt();
         let (partition, marks, last) = Partition::new(recent, restored);
         self.context
             .partitions
@@ -147,13 +155,6 @@ impl Own<'_> {
             checkpoints: &checkpoints,
             needed: last.end(),
         };
-        let follower = Follower::new(
-            GROUP,
-            spans.clone(),
-            floor,
-            Checkpoints::default(),
-            self.health.clone(),
-        );
         let logs = TopicLogs {
             spans: &spans,
             decisions,
@@ -161,10 +162,14 @@ impl Own<'_> {
             finished: &finished,
         };
         let sampling = async {
-            match self
-                .unless_stopped(reach(&spans, &partition.recent, &last))
-                .await
-            {
+            // The disk may be too small for the records that are done.
+            let reaching = async {
+                let reach = reach(&spans, &partition.recent, &last);
+                match select(pin!(reach), pin!(partition.upkeep())).await {
+                    Either::Left((reached, _)) => reached,
+                }
+            };
+            match self.unless_stopped(reaching).await {
                 Some(reached) => reached?,
                 None => return Ok(()),
             }
