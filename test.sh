@@ -274,10 +274,11 @@ run_soak() {
 
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
-    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling
+    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler
 
-  step "sampling: collector, weights" 15
-  nextest -p vivace-sampling --run-ignored only --no-capture
+  step "sampling: collector, weights" 30
+  nextest -p vivace-sampling -p vivace-sampler --run-ignored only --no-capture
+  VIVACE_SIM_SEEDS=2000 nextest -p vivace-sampler whole::
 
   step "measurements" 30
   nextest "${sim[@]}" --run-ignored only --no-capture month::

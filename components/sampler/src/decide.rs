@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_sampling::{Candidate, Charge, Verdict};
+use vivace_sampling::{Candidate, Verdict};
 
 use crate::limits::STEP_INTERVAL;
 use crate::metrics::Tally;
@@ -122,15 +122,16 @@ impl Tenant {
         policies: &mut Vec<String>,
     ) -> Option<Keep> {
         let was_kept = self.keeps.get(due.id).is_some();
+        let policy = verdict.and_then(|verdict| compiled.rules.policy_name(verdict.policy));
+        let policy = policy.unwrap_or_default();
+        if let Some(verdict) = verdict.filter(|_| was_kept) {
+            self.keeps.recharge(due.id, policy, verdict.charge);
+        }
         match verdict
             .filter(|verdict| verdict.kept)
             .and_then(|one| Some((one, one.threshold?)))
         {
             Some((verdict, threshold)) => {
-                let policy = compiled
-                    .rules
-                    .policy_name(verdict.policy)
-                    .unwrap_or_default();
                 self.keeps.insert(
                     due.id,
                     threshold,
@@ -145,14 +146,8 @@ impl Tenant {
         let kept = self.keeps.get(due.id)?;
         let is_revised = !was_kept && due.phase == Some(Phase::Changed);
         let spans = if is_revised { due.all_spans } else { due.spans };
-        // A charge names limits of the policies that made it.
-        let charge = if due.phase == Some(Phase::Final) {
-            Charge::default()
-        } else {
-            kept.charge
-        };
         compiled.limiter.debit(
-            charge,
+            kept.charge,
             u64::from(!was_kept),
             spans,
             spans * due.bytes_per_span,

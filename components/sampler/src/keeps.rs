@@ -5,16 +5,17 @@ use std::collections::VecDeque;
 use vivace_model::TraceId;
 use vivace_sampling::{Charge, Threshold};
 
+use crate::limits::OVERSTAY_PARTS;
 use crate::table::{Fate, Table};
 
 #[derive(Clone, Copy)]
 pub struct Kept {
     pub threshold: Threshold,
-    /// Not in the decision log: after a restart, late spans count against the budget only.
+    /// It names limits of the policies in force, and is not in the decision log. See [`Keeps::recharge`].
     pub charge: Charge,
     /// See [`Keeps::reason`].
     reason: u32,
-    /// Unix seconds: of the first decision, of the last step that forwarded the trace, and by which it has its place in the queue.
+    /// Unix seconds: of the first decision, of the last span that came or was forwarded, and by which it has its place in the queue.
     pub decided: u32,
     touched: u32,
     queued: u32,
@@ -26,7 +27,8 @@ pub struct Reason {
     pub policy: String,
     /// Of the policy set.
     pub version: u64,
-    touched: u32,
+    /// How many keeps have it.
+    uses: u32,
 }
 
 pub struct Keeps {
@@ -93,11 +95,13 @@ impl Keeps {
         {
             return self.touch(id, now);
         }
-        let reason = self.number_of(reason, now);
+        let reason = self.number_of(reason);
         match self.table.get_mut(id) {
             Some(kept) => {
-                (kept.threshold, kept.charge, kept.reason, kept.touched) =
-                    (threshold, charge, reason, now)
+                let before = std::mem::replace(&mut kept.reason, reason);
+                self.reasons[before.wrapping_sub(self.first_reason) as usize].uses -= 1;
+                (kept.threshold, kept.charge, kept.touched) =
+                    (threshold, charge, kept.touched.max(now));
             }
             None => {
                 let kept = Kept {
@@ -113,41 +117,56 @@ impl Keeps {
         }
     }
 
-    /// Records that a step forwards more spans of a kept trace.
+    /// Records that a trace has more spans, if it is kept.
     pub fn touch(&mut self, id: TraceId, now: u32) {
-        let Some(kept) = self.table.get_mut(id) else {
-            return;
-        };
-        kept.touched = kept.touched.max(now);
-        let at = kept.reason.wrapping_sub(self.first_reason) as usize;
-        if let Some(reason) = self.reasons.get_mut(at) {
-            reason.touched = reason.touched.max(now);
+        if let Some(kept) = self.table.get_mut(id) {
+            kept.touched = kept.touched.max(now);
         }
     }
 
-    fn number_of(&mut self, (policy, version): (&str, u64), now: u32) -> u32 {
+    /// After a change of policies: late spans count against the budget only.
+    pub fn forget_charges(&mut self) {
+        for kept in self.table.values_mut() {
+            kept.charge = Charge::default();
+        }
+    }
+
+    /// A keep whose charge is forgotten gets that of a new vote of the policy that has kept it.
+    pub fn recharge(&mut self, id: TraceId, policy: &str, charge: Charge) {
+        if let Some(kept) = self.table.get_mut(id)
+            && kept.charge == Charge::default()
+            && self.reasons[kept.reason.wrapping_sub(self.first_reason) as usize].policy == policy
+        {
+            kept.charge = charge;
+        }
+    }
+
+    /// For one more keep.
+    fn number_of(&mut self, (policy, version): (&str, u64)) -> u32 {
         let mut newest = self.reasons.iter().enumerate().rev().take(REASONS_SEARCHED);
         let found = newest.find(|(_, one)| one.version == version && one.policy == policy);
         let at = found.map_or(self.reasons.len(), |(at, _)| at);
         match self.reasons.get_mut(at) {
-            Some(reason) => reason.touched = reason.touched.max(now),
+            Some(reason) => reason.uses += 1,
             None => self.reasons.push_back(Reason {
                 policy: policy.to_owned(),
                 version,
-                touched: now,
+                uses: 1,
             }),
         }
         self.first_reason.wrapping_add(at as u32)
     }
 
     /// Forgets keeps that were last touched before a Unix second.
-    pub fn expire(&mut self, before: u32, budget: &mut usize) {
+    pub fn expire(&mut self, before: u32, now: u32, budget: &mut usize) {
         self.since = self.since.max(before);
+        let soon = before + now.saturating_sub(before) / OVERSTAY_PARTS;
         self.table.expire(budget, |kept| {
-            if kept.queued >= before {
-                Fate::Stay
-            } else if kept.touched < before {
+            if kept.touched < before {
+                self.reasons[kept.reason.wrapping_sub(self.first_reason) as usize].uses -= 1;
                 Fate::Remove
+            } else if kept.queued >= before || kept.touched <= soon {
+                Fate::Stay
             } else {
                 kept.queued = kept.touched;
                 Fate::Requeue
@@ -155,7 +174,7 @@ impl Keeps {
         });
         while self
             .reasons
-            .pop_front_if(|reason| reason.touched < before)
+            .pop_front_if(|reason| reason.uses == 0)
             .is_some()
         {
             self.first_reason = self.first_reason.wrapping_add(1);

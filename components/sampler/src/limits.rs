@@ -21,6 +21,10 @@ pub const BATCH_BYTES: usize = 768 << 10;
 /// Summaries and keeps that one call of `Sampler::expire` looks at.
 pub const EXPIRED_AT_ONCE: usize = 4096;
 
+/// Summaries and keeps go in the order of their first spans. One that lives on for less than this part of the retention holds up those
+/// behind it; others move to the end of the queue, where they stay for another whole retention.
+pub const OVERSTAY_PARTS: u32 = 8;
+
 /// Recent records are forgotten in groups of at most this time and size.
 pub const MARK_INTERVAL: Duration = Duration::from_millis(500);
 pub const MARK_BYTES: u64 = 256 << 10;

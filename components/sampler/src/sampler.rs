@@ -65,7 +65,7 @@ pub struct Sampler {
     number: u64,
     /// The clock when the last step took all that was due.
     stepped: u64,
-    /// When the first waiting record is due.
+    /// When the first waiting record is due. It may be too early after a wait has been raised, until the next step.
     next_due: Option<u64>,
     /// Memory is short: the oldest waiting records are due at once.
     is_crowded: bool,
@@ -130,7 +130,9 @@ impl Sampler {
             self.shorten_retention(seconds(step.time));
             let mut unbounded = usize::MAX;
             for tenant in self.tenants.values_mut() {
-                tenant.keeps.expire(self.keeps_since, &mut unbounded);
+                tenant
+                    .keeps
+                    .expire(self.keeps_since, seconds(step.time), &mut unbounded);
             }
         }
     }
@@ -146,9 +148,7 @@ impl Sampler {
 
     /// Whether [`Sampler::set_policies`] was called for a tenant. It must be before the tenant's records are observed.
     pub fn knows(&self, tenant: &str) -> bool {
-        self.tenants
-            .get(tenant)
-            .is_some_and(|own| own.fingerprint.is_some())
+        self.tenants.get(tenant).is_some_and(|own| own.is_known)
     }
 
     pub fn tenants(&self) -> Vec<String> {
@@ -165,7 +165,8 @@ impl Sampler {
         }
         let waiting = tenant.waiting.iter().filter(|_| tenant.compiled.is_some());
         let offsets = waiting.map(|record| record.offset).collect();
-        self.find_next_due();
+        // A search would make a change for all tenants quadratic.
+        self.next_due = tenant.next_due().into_iter().chain(self.next_due).min();
         offsets
     }
 
@@ -176,6 +177,7 @@ impl Sampler {
                 &record.batch,
                 false,
                 self.recent.floor,
+                seconds(self.clock),
                 &mut self.scratch,
             );
         }
@@ -213,7 +215,14 @@ impl Sampler {
             batch.view().trace_count() as u32,
         );
         let is_done = offset < self.resumed.max(tenant.border);
-        tenant.observe(offset, batch, is_done, self.recent.floor, &mut self.scratch);
+        tenant.observe(
+            offset,
+            batch,
+            is_done,
+            self.recent.floor,
+            seconds(self.clock),
+            &mut self.scratch,
+        );
         self.scratch.clear();
         self.scratch.shrink_to(SCRATCH_SUMMARIES);
         self.recent
@@ -413,11 +422,13 @@ impl Sampler {
         let needed = seconds(self.recent.oldest().unwrap_or(self.clock)).saturating_sub(1);
         let mut budget = EXPIRED_AT_ONCE;
         self.tenants.retain(|_, tenant| {
-            tenant.expire_traces(self.recent.floor, &mut budget);
+            tenant.expire_traces(self.recent.floor, self.lead, &mut budget);
             let retained = seconds(self.clock.saturating_sub(nanos(tenant.late_retention)));
-            tenant
-                .keeps
-                .expire(retained.max(self.keeps_since).min(needed), &mut budget);
+            tenant.keeps.expire(
+                retained.max(self.keeps_since).min(needed),
+                seconds(self.clock),
+                &mut budget,
+            );
             !tenant.is_unused(done)
         });
         if budget == 0 {

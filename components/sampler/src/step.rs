@@ -197,6 +197,7 @@ impl Step {
         let (version, rest) = rest.ok_or_else(|| malformed("missing magic number"))?;
         match u16::from_le_bytes(*version) {
             VERSION => {}
+            0 => return Err(malformed("format version 0")),
             version => return Err(StepError::Newer(version)),
         }
         let message = StepMessage::decode(rest).map_err(malformed)?;

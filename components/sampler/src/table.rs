@@ -7,8 +7,8 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use vivace_model::TraceId;
 
-/// Entries that are allocated at once. A queue of chunks grows without copying, and has no slack.
-const CHUNK: usize = 256;
+/// Entries that are allocated at once. A queue of chunks grows without copying. Each table has up to two chunks of slack.
+const CHUNK: usize = 32;
 
 /// What becomes of the oldest entry.
 pub enum Fate {

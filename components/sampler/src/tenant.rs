@@ -7,7 +7,7 @@ use vivace_model::SpanBatch;
 use vivace_sampling::{Annotate, Limiter, PolicySet, Randomness, Rules, Summary};
 
 use crate::keeps::Keeps;
-use crate::limits::{INDEX_RECORD_BYTES, INDEX_TRACE_BYTES};
+use crate::limits::{INDEX_RECORD_BYTES, INDEX_TRACE_BYTES, OVERSTAY_PARTS};
 use crate::table::{Fate, Table};
 
 /// The policies of a tenant that are in force.
@@ -67,8 +67,10 @@ pub(crate) struct Waiting {
 }
 
 pub(crate) struct Tenant {
-    /// Of its policies; 0 without any. None: nobody has told yet.
-    pub fingerprint: Option<u64>,
+    /// Its policies have been set.
+    pub is_known: bool,
+    /// Of its policies. None: it has none.
+    fingerprint: Option<u64>,
     /// None: its records are forwarded whole.
     pub compiled: Option<Compiled>,
     pub late_retention: Duration,
@@ -85,6 +87,7 @@ pub(crate) struct Tenant {
 impl Tenant {
     pub fn new(seed: u64) -> Self {
         Self {
+            is_known: false,
             fingerprint: None,
             compiled: None,
             late_retention: PolicySet::default().late_retention,
@@ -99,10 +102,15 @@ impl Tenant {
 
     /// False: these are the policies that it has. `share`: this partition's part of each rate.
     pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>, share: f64) -> bool {
-        let fingerprint = active.map_or(0, |active| active.fingerprint | 1);
-        if self.fingerprint.replace(fingerprint) == Some(fingerprint) {
+        let fingerprint = active.map(|active| active.fingerprint);
+        self.is_known = true;
+        if std::mem::replace(&mut self.fingerprint, fingerprint) == fingerprint {
+            if let Some((compiled, active)) = self.compiled.as_mut().zip(active) {
+                compiled.version = active.version;
+            }
             return false;
         }
+        self.keeps.forget_charges();
         self.compiled = active.and_then(
             |ActiveSet {
                  set, version, now, ..
@@ -150,13 +158,14 @@ impl Tenant {
     }
 
     /// Adds the spans of a record to their traces' summaries. `is_done`: an earlier process has decided them. `floor`: traces
-    /// whose last record is below it are forgotten.
+    /// whose last record is below it are forgotten. `now`: Unix seconds.
     pub fn observe(
         &mut self,
         offset: u64,
         batch: &SpanBatch,
         is_done: bool,
         floor: u64,
+        now: u32,
         scratch: &mut Vec<Summary>,
     ) {
         let Some(Compiled { rules, .. }) = &mut self.compiled else {
@@ -182,6 +191,8 @@ impl Tenant {
             match self.traces.get_mut(id) {
                 None => self.traces.push(id, new),
                 Some(trace) if trace.offset < floor || trace.phase == Phase::Outdated => {
+                    // Only if its records could not be read.
+                    self.undecided -= u64::from(trace.phase == Phase::Undecided);
                     *trace = Trace {
                         queued: trace.queued,
                         ..new
@@ -189,6 +200,10 @@ impl Tenant {
                 }
                 Some(trace) => {
                     trace.offset = trace.offset.max(offset);
+                    if trace.phase != Phase::Undecided {
+                        // A decided trace without a keep is dropped, so its keep must last until this record is due.
+                        self.keeps.touch(id, now);
+                    }
                     let has_changed =
                         trace.phase != Phase::Final && rules.merge(&mut trace.summary, summary);
                     if has_changed && trace.phase == Phase::Decided {
@@ -201,14 +216,17 @@ impl Tenant {
         }
     }
 
-    /// Forgets the traces whose records are all below `floor`.
-    pub fn expire_traces(&mut self, floor: u64, budget: &mut usize) {
+    /// Forgets the traces whose records are all below `floor`. `lead`: the offset after the last record.
+    pub fn expire_traces(&mut self, floor: u64, lead: u64, budget: &mut usize) {
+        let soon = floor + lead.saturating_sub(floor) / u64::from(OVERSTAY_PARTS);
         self.traces.expire(budget, |trace| {
             if trace.offset < floor {
                 // Only if its records could not be read.
                 self.undecided -= u64::from(trace.phase == Phase::Undecided);
                 Fate::Remove
-            } else if trace.queued.wrapping_sub(floor as u32).cast_signed() >= 0 {
+            } else if trace.queued.wrapping_sub(floor as u32).cast_signed() >= 0
+                || trace.offset <= soon
+            {
                 Fate::Stay
             } else {
                 trace.queued = trace.offset as u32;
