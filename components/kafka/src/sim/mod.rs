@@ -136,6 +136,11 @@ impl SimTopic {
         self.change(|state| state.denied_groups.insert(group.to_owned()));
     }
 
+    /// ACLs allow it again.
+    pub fn allow_group(&self, group: &str) {
+        self.change(|state| state.denied_groups.remove(group));
+    }
+
     /// What a partition holds, with all records that are still under way.
     pub fn records(&self, partition: u32) -> Vec<Record> {
         self.change(|state| state.records(partition))

@@ -55,6 +55,13 @@ pub struct Member {
     may_end: Cell<bool>,
 }
 
+impl Member {
+    /// Changes its configuration, from its next start on.
+    pub fn configure(&self, change: impl FnOnce(&str) -> String) {
+        self.config.replace_with(|config| change(config));
+    }
+}
+
 pub struct Cluster {
     pub sim: Sim,
     pub topic: SimTopic,
@@ -165,6 +172,24 @@ impl Cluster {
             books: Rc::default(),
             has_lost_topic: Cell::default(),
             requests: Rc::new(RefCell::new(Requests::new(seed))),
+        }
+    }
+
+    /// A further process with the topic, the bucket and the rings of the others. Its ports follow from `number`, which must be unused.
+    pub fn member(&self, name: &str, target: &str, number: u16) -> Member {
+        let process = self.sim.add_process(name, self.size.shards);
+        let rings = self.sim.durable(self.twin.process, SimRings::default);
+        self.sim.durable(process, || self.topic.clone());
+        self.sim.durable(process, || self.bucket.clone());
+        self.sim.durable(process, || SimRings::clone(&rings));
+        Member {
+            config: RefCell::new(config(name, target, number, self.size.partitions)),
+            name: name.to_owned(),
+            process,
+            stop: Rc::default(),
+            ended: Rc::default(),
+            is_down: Cell::new(true),
+            may_end: Cell::new(false),
         }
     }
 
@@ -386,7 +411,7 @@ impl Cluster {
     }
 
     /// Starts a client. It is over when the answer is true.
-    fn client<F>(&self, client: ProcessId, work: impl Fn() -> F + 'static) -> Rc<Cell<bool>>
+    pub fn client<F>(&self, client: ProcessId, work: impl Fn() -> F + 'static) -> Rc<Cell<bool>>
     where
         F: Future<Output = std::result::Result<(), BoxError>> + 'static,
     {
@@ -403,7 +428,7 @@ impl Cluster {
         is_over
     }
 
-    fn wait_for(&self, client: ProcessId, is_over: &Cell<bool>) -> Result {
+    pub fn wait_for(&self, client: ProcessId, is_over: &Cell<bool>) -> Result {
         while !is_over.get() {
             self.go_on(RESTART)?;
         }

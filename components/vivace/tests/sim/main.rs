@@ -12,6 +12,9 @@ mod flush_crashes;
 #[path = "../common/load.rs"]
 mod load;
 mod month;
+mod sampling;
+mod sampling_cluster;
+mod sampling_crashes;
 mod world;
 
 #[global_allocator]

@@ -99,7 +99,7 @@ impl FormatTime for SimulatedTime {
     }
 }
 
-fn log_if_replayed() {
+pub fn log_if_replayed() {
     if is_replayed() {
         let format = tracing_subscriber::fmt().with_timer(SimulatedTime);
         // Another test may have done it.
