@@ -53,8 +53,11 @@ impl Cluster {
             })
         };
         // Also if the commit is refused: that is when the lag grows.
-        self.watch_lag(group, &Commit::offsets(commits));
-        self.ask_group("commit offsets to", group, commit).await
+        let offsets = Commit::offsets(commits);
+        self.watch_lag(group, &offsets);
+        self.ask_group("commit offsets to", group, commit).await?;
+        self.lag.committed(group, &offsets);
+        Ok(())
     }
 
     async fn ask_group<T: Send + 'static>(

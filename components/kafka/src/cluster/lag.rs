@@ -43,6 +43,15 @@ impl Lag {
         }
     }
 
+    /// A commit is about to be sent. Until one succeeds, the first stands for the group's offset.
+    pub fn attempted(&self, group: &str, offsets: &Offsets) {
+        let mut state = self.state();
+        let known = state.groups.entry(group.to_owned()).or_default();
+        for (partition, offset) in offsets {
+            known.entry(*partition).or_insert(*offset);
+        }
+    }
+
     pub fn committed(&self, group: &str, offsets: &Offsets) {
         let mut state = self.state();
         let known = state.groups.entry(group.to_owned()).or_default();
@@ -120,6 +129,22 @@ mod tests {
         assert_eq!(seconds(100), 900.0);
         lag.saw(0, 50, 1_890_000);
         assert_eq!(seconds(150), 10.0);
+    }
+
+    #[test]
+    fn commits_that_are_refused_do_not_reduce_the_lag() {
+        let (lag, group) = (Lag::default(), "a group that may not commit");
+        let offsets = |offset| BTreeMap::from([(0, offset)]);
+        let behind = |committed: Offsets| {
+            lag.show(group, &committed, &offsets(12), 0);
+            metrics::lag().with_label_values(&[group, "0"]).get()
+        };
+        lag.attempted(group, &offsets(2));
+        lag.attempted(group, &offsets(5));
+        assert_eq!(behind(Offsets::new()), 10);
+        lag.committed(group, &offsets(5));
+        lag.attempted(group, &offsets(12));
+        assert_eq!(behind(offsets(5)), 7);
     }
 
     #[test]

@@ -244,7 +244,7 @@ impl Cluster {
 
     /// Exports the lag of a group from this commit on.
     fn watch_lag(self: &Arc<Self>, group: &str, offsets: &Offsets) {
-        self.lag.committed(group, offsets);
+        self.lag.attempted(group, offsets);
         if !self.lag_is_shown.swap(true, Relaxed) {
             let show = show_lag(Arc::downgrade(self), self.settings.lag_interval);
             match side::handle() {
