@@ -34,8 +34,10 @@ pub struct Blocks<'s> {
     deduplicator: Deduplicator,
     /// Records below this offset may be in any block.
     doubtful_end: u64,
-    /// No other builder can have committed since this process listed the blocks.
-    list_is_current: bool,
+    /// Where the session began. The deduplicator knows nothing of the records before it.
+    start: u64,
+    /// This process has not consumed the partition before.
+    is_first: bool,
     /// Tenants that were listed again in this session.
     relisted: BTreeSet<String>,
     /// Since when blocks can't be asked.
@@ -48,7 +50,7 @@ impl<'s> Blocks<'s> {
         partition: &Partition,
         position: Position,
         doubtful_end: u64,
-        list_is_current: bool,
+        is_first: bool,
         metrics: &'s Metrics,
     ) -> Self {
         let ids = LogIds {
@@ -62,7 +64,8 @@ impl<'s> Blocks<'s> {
             log: ids.of(position.generation),
             deduplicator: Deduplicator::new(partition.number, position.offset),
             doubtful_end,
-            list_is_current,
+            start: position.offset,
+            is_first,
             relisted: BTreeSet::new(),
             failing_since: None,
         }
@@ -194,7 +197,8 @@ impl<'s> Blocks<'s> {
         is_doubtful: bool,
     ) -> Result<Vec<(u64, SpanBatch)>, BoxError> {
         let deps = &self.shard.deps;
-        if (is_doubtful || !self.list_is_current) && !self.relisted.contains(tenant) {
+        let is_due = (is_doubtful || !self.is_first) && !self.relisted.contains(tenant);
+        if is_due || !self.list_reaches_start(tenant)? {
             deps.poller.refresh(tenant).await?;
             self.relisted.insert(tenant.to_owned());
         }
@@ -206,6 +210,13 @@ impl<'s> Blocks<'s> {
             .deduplicator
             .each_once(tenant, batches, &stored)
             .await?)
+    }
+
+    /// Another builder may have committed since the blocks were listed, even while this process started.
+    fn list_reaches_start(&self, tenant: &str) -> Result<bool, BoxError> {
+        let commits = self.shard.deps.querier.countable(tenant)?.commits;
+        let listed = commits.offsets.get(&self.partition).copied().unwrap_or(0);
+        Ok(commits.log_of(self.partition) == self.log && listed >= self.start)
     }
 
     fn count_duplicates(&self, tenant: &str, spans: u64) {

@@ -462,3 +462,34 @@ fn live_stores_do_not_answer_from_a_tail_that_they_have_yet_to_verify() -> Resul
         })
     })
 }
+
+/// A builder commits a section after its successor has listed the blocks, and before that one begins to consume. A client sends a span of
+/// that section again.
+#[test]
+fn a_builder_deduplicates_against_blocks_that_were_committed_while_it_started() -> Result {
+    sequence(1, true, |cluster| {
+        cluster.named(GROUP).for_each(|one| cluster.kill(one));
+        cluster.start(&cluster.twin);
+        cluster.go_on(START)?;
+        cluster.configure("blocklist_poll: 5s", "blocklist_poll: 5m");
+        cluster.configure("complete_block_timeout: 90s", "complete_block_timeout: 20m");
+        cluster.bucket.inject(Fault {
+            operation: Operation::Get,
+            key: ".commit".to_owned(),
+            effect: Effect::Refused,
+            times: u64::MAX,
+        });
+        cluster.named(GROUP).for_each(|one| cluster.start(one));
+        cluster.go_on(Duration::from_secs(1))?;
+        cluster.fill(0, cluster.end(0) + 1)?;
+        cluster.go_on(START)?;
+        assert_eq!(cluster.committed(0), cluster.end(0));
+        cluster.kill(&cluster.twin);
+        cluster.bucket.heal();
+        cluster.repeat_a_request();
+        load(cluster)?;
+        // A poll publishes the block of the twin.
+        cluster.configure("blocklist_poll: 5m", "blocklist_poll: 5s");
+        without_builders(cluster, || Ok(()))
+    })
+}
