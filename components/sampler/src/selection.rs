@@ -14,8 +14,6 @@ use crate::step::{Keep, Part};
 pub struct Copier {
     stamper: Stamper,
     builder: SpanBatchBuilder,
-    /// For the stamped rows of one record.
-    stamped: SpanBatchBuilder,
 }
 
 /// Which records of a tenant are given.
@@ -92,11 +90,7 @@ impl<'s> Selection<'s> {
 
     /// The next batch. All of its traces belong to one partition. One with a large trace may be larger than a log's records.
     pub fn next(&mut self, copier: &mut Copier) -> Result<Option<SpanBatch>, BatchFull> {
-        let Copier {
-            stamper,
-            builder,
-            stamped,
-        } = copier;
+        let Copier { stamper, builder } = copier;
         let left = &self.runs[self.copied..];
         let Some(partition) = left.first().map(|run| run.partition) else {
             return Ok(None);
@@ -124,16 +118,7 @@ impl<'s> Selection<'s> {
                             policy: sampled.policy_of(keep),
                         })
                     });
-                    if builder.span_count() == 0 {
-                        stamper.copy(&self.set, batch, kept, builder)?;
-                    } else {
-                        // A builder that already has a row's resource or scope takes back the stamp that was made for the row.
-                        stamped.clear();
-                        stamper.copy(&self.set, batch, kept, stamped)?;
-                        if let Some(rows) = stamped.finish() {
-                            builder.append_rows(&rows.view(), 0..rows.view().span_count())?;
-                        }
-                    }
+                    stamper.copy(&self.set, batch, kept, builder)?;
                 }
             }
             self.copied += runs.len();

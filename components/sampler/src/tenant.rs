@@ -204,8 +204,12 @@ impl Tenant {
                         // A decided trace without a keep is dropped, so its keep must last until this record is due.
                         self.keeps.touch(id, now);
                     }
-                    let has_changed =
-                        trace.phase != Phase::Final && rules.merge(&mut trace.summary, summary);
+                    let has_changed = match trace.phase {
+                        Phase::Final => false,
+                        Phase::Undecided => rules.merge(&mut trace.summary, summary),
+                        _ if is_done => rules.merge(&mut trace.summary, summary),
+                        _ => rules.merge_late(&mut trace.summary, summary),
+                    };
                     if has_changed && trace.phase == Phase::Decided {
                         trace.phase = Phase::Changed;
                     }

@@ -62,6 +62,11 @@ impl Upstream {
         }
     }
 
+    /// Whether some span was chosen by a coin, or names one.
+    pub(crate) fn has_coin(self) -> bool {
+        self.rv != NO_RV || self.th & SAMPLED != 0
+    }
+
     pub(crate) fn rv(self) -> Option<u64> {
         (self.rv != NO_RV).then_some(self.rv & VALUE)
     }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use crate::coin::Coin;
+use crate::coin::{Coin, Upstream};
 use crate::document;
 use crate::observe::Observer;
 use crate::policy::Mode;
@@ -146,6 +146,13 @@ impl Rules {
         }
         let mut branches = self.enforced().flat_map(|rule| &rule.logic.branches);
         branches.any(|branch| differs(&branch.when))
+    }
+
+    /// The same for a trace that is decided. A late `th:0` does not change its randomness: two coins would keep late spans twice as often.
+    pub fn merge_late(&self, into: &mut Summary, part: &Summary) -> bool {
+        let upstream = Some(part.upstream).filter(|own| own.has_coin());
+        let upstream = upstream.unwrap_or(Upstream::NONE);
+        self.merge(into, &Summary { upstream, ..*part })
     }
 
     /// The name of `Verdict::policy`, which is a position in `PolicySet::policies`. None for `NO_POLICY`.

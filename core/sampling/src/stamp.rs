@@ -97,18 +97,20 @@ impl Stamper {
                 let mut state = stamped(own, kept.stamp, randomness);
                 state.randomness = written.or(own.randomness);
                 let id = view.trace_states().get(row);
-                let state = *self.made.entry((id, state)).or_insert_with(|| {
-                    state.rewrite(view.string(StringId(id)), &mut self.text);
-                    copier.intern(&self.text)
-                });
-                let policy = kept.policy.filter(|_| is_annotated(view, row, options));
-                let attribute = policy.map(|policy| {
-                    *annotation.get_or_insert_with(|| {
-                        let name = Value::string(copier.intern(policy));
-                        (copier.intern(POLICY_ATTRIBUTE), name)
-                    })
-                });
-                copier.append(row, state, attribute)?;
+                copier.append(row, |builder| {
+                    let state = *self.made.entry((id, state)).or_insert_with(|| {
+                        state.rewrite(view.string(StringId(id)), &mut self.text);
+                        builder.intern(&self.text)
+                    });
+                    let policy = kept.policy.filter(|_| is_annotated(view, row, options));
+                    let attribute = policy.map(|policy| {
+                        *annotation.get_or_insert_with(|| {
+                            let name = Value::string(builder.intern(policy));
+                            (builder.intern(POLICY_ATTRIBUTE), name)
+                        })
+                    });
+                    (state, attribute)
+                })?;
             }
         }
         Ok(())

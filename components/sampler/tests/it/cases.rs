@@ -284,3 +284,25 @@ fn case_20_late_spans_count_against_a_limit() {
     let spans = flow(span(LUCKY, 0), 2000, 5, 5, &mut Rng::with_seed(20));
     check_rates(&set_of(&[rate(500)]), &[(spans, 500.0)]);
 }
+
+#[test]
+fn a_late_threshold_of_0_does_not_toss_a_second_coin() {
+    let random = &mut Rng::with_seed(21);
+    let traces = (0..10_000).map(|number| (random_id(random), number / 100 * 100));
+    let spans = traces.flat_map(|(id, at)| {
+        let mut late = span(id, at + 30_000);
+        late.state = "ot=th:0";
+        [span(id, at), late]
+    });
+    let stamps = sample(&set_of(&[floor(5.0)]), &spans.collect::<Vec<_>>());
+    assert!(
+        stamps
+            .chunks(2)
+            .all(|trace| trace[0].weight() == trace[1].weight())
+    );
+    assert_about(
+        stamps.iter().filter(|stamp| stamp.weight() > 0.0).count() / 2,
+        10_000,
+        0.05,
+    );
+}

@@ -40,22 +40,23 @@ pub struct RowCopier<'b, 'v> {
 }
 
 impl RowCopier<'_, '_> {
-    /// A string of the batch under construction.
-    pub fn intern(&mut self, text: &str) -> StringId {
-        self.builder.intern(text)
-    }
-
-    /// Copies a row with another trace state, and with an attribute before its own. Stop at the first error.
+    /// Copies a row with another trace state, and with an attribute before its own. `change` makes them in the builder. Stop at the
+    /// first error.
     pub fn append(
         &mut self,
         row: usize,
-        trace_state: StringId,
-        attribute: Option<(StringId, Value)>,
+        change: impl FnOnce(&mut SpanBatchBuilder) -> (StringId, Option<(StringId, Value)>),
     ) -> Result<(), BatchFull> {
+        // First: finding that the builder has them already takes back whatever is unfinished.
+        let span = self.view.span(row);
+        self.builder
+            .append_resource(self.view, span.resource_index())?;
+        self.builder.append_scope(self.view, span.scope_index())?;
+        let (trace_state, attribute) = change(self.builder);
         if let Some((key, value)) = attribute {
             self.builder.attribute(Owner::Span, key, value);
         }
-        self.builder.append_span(self.view, &self.view.span(row))?;
+        self.builder.append_span(self.view, &span)?;
         if let Some(state) = self.builder.rows.spans.trace_state.last_mut() {
             *state = trace_state.0;
         }
