@@ -271,6 +271,9 @@ run_soak() {
     VIVACE_SIM_FIRST="$first" VIVACE_SIM_SEEDS=1000 nextest "${sim[@]}" flush_crashes::
   done
   VIVACE_SIM_SEEDS=1000 nextest "${sim[@]}" cluster_crashes::whoever
+  for ((first = 0; first < 1000; first += 250)); do
+    VIVACE_SIM_FIRST="$first" VIVACE_SIM_SEEDS=250 nextest "${sim[@]}" sampling_crashes::whenever sampling_cluster::whoever
+  done
 
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \

@@ -38,6 +38,8 @@ pub struct Conditions {
     pub is_cut: bool,
     /// A step may have been forwarded twice.
     pub may_repeat: bool,
+    /// A gateway may not have known the policies: spans of all tenants wait in the adaptive log, where lookups miss those of [`PLAIN`].
+    pub is_diverted: bool,
     /// Kafka may have lost its decision.
     pub is_forgotten: bool,
 }
@@ -233,6 +235,7 @@ impl Books {
             own.floors.extend(&now.floors);
             own.is_cut |= now.is_cut;
             own.may_repeat |= now.may_repeat;
+            own.is_diverted |= now.is_diverted;
             own.is_forgotten |= now.is_forgotten;
         }
         (request.tenant, request.body.clone())

@@ -168,7 +168,9 @@ impl Fate<'_> {
 
     /// The spans that a lookup by id must find now, kept or not.
     pub fn findable(&self) -> Vec<usize> {
-        let is_recent = self.trace.begun.elapsed() < RECENT && !self.trace.conditions.is_cut;
+        let conditions = &self.trace.conditions;
+        let is_diverted = conditions.is_diverted && self.trace.tenant == PLAIN;
+        let is_recent = self.trace.begun.elapsed() < RECENT && !conditions.is_cut && !is_diverted;
         let is_safe = |span: &usize| is_recent && self.books.is_safe(&self.books.spans[*span]);
         self.trace.spans.iter().copied().filter(is_safe).collect()
     }

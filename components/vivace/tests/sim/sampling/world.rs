@@ -292,6 +292,8 @@ impl World {
     /// Some of the next such operations on a member's files of sampling fail.
     pub fn fail_disk(&self, member: &Member, operations: &[Operation]) {
         const EIO: i32 = 5;
+        // A log that can't prepare its next segment counts as full, and recent spans yield.
+        self.books().expect(|all| all.is_cut = true);
         for operation in operations {
             self.disk(member).inject(Fault {
                 path: "adaptive-traces".to_owned(),

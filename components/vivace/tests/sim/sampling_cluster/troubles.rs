@@ -210,6 +210,7 @@ pub fn happens(cluster: &SamplingCluster, trouble: Trouble) -> Result {
                 ..Faults::default()
             };
             (processes.bucket).set_faults(world.one_of(&[always, Faults::often()]).clone());
+            world.books().expect(|all| all.is_diverted = true);
             may_repeat(cluster);
             world.crash(world.one_of(&processes.members), 60, 4)?;
             world.go_on_for_some(25)?;
