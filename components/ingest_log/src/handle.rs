@@ -243,9 +243,9 @@ impl Handle {
         Ok(())
     }
 
-    /// Whether the partition's next segment could not be reserved. Appends fail once the current one is full.
+    /// Whether the disk, or `max_bytes`, has no room for the partition's next segment. Appends fail once the current one is full.
     pub fn lacks_room(&self, partition: u32) -> bool {
-        self.partition(partition).is_ok_and(|log| log.lacks_room())
+        self.partition(partition).is_ok_and(|log| log.is_full())
     }
 
     /// [`Handle::erase`] for one partition.

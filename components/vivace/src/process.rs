@@ -70,8 +70,10 @@ pub struct Process {
     pub caches: Arc<vivace_querier::Caches>,
     /// Caches that queriers share.
     pub cache_servers: Option<vivace_cache::Caches>,
-    /// The blocks that queries see.
+    /// The blocks that this process works on.
     pub blocklist: Arc<Blocklist>,
+    /// The blocks that queries see: the same list, except in a cluster's scheduler, whose own lacks fresh blocks.
+    pub query_blocklist: Arc<Blocklist>,
     /// Traces that are being removed.
     pub redactions: Arc<Redactions>,
     /// The way to the backend-scheduler.
@@ -145,6 +147,7 @@ impl Process {
             target.samples(),
             shards,
         )?;
+        let blocklist = Arc::new(Blocklist::new());
         Ok(Self {
             host,
             target,
@@ -154,7 +157,11 @@ impl Process {
             memory,
             caches: vivace_querier::Caches::new(memory.block_cache),
             cache_servers: cache_servers(&config, target),
-            blocklist: Arc::new(Blocklist::new()),
+            query_blocklist: match target {
+                Target::BackendScheduler => Arc::new(Blocklist::new()),
+                _ => Arc::clone(&blocklist),
+            },
+            blocklist,
             storage: OnceLock::new(),
             redactions,
             desk: Arc::default(),

@@ -14,6 +14,8 @@ pub struct Context {
     pub limits: Rc<ShardLimits>,
     pub storage: Storage,
     pub blocklist: Arc<Blocklist>,
+    /// What queries see. A cluster's scheduler has fresh blocks only here: workers get no jobs on them until they are published.
+    pub query_blocklist: Arc<Blocklist>,
     pub redactions: Arc<Redactions>,
     /// Whether the configuration sets `block_retention` explicitly.
     pub has_retention: bool,

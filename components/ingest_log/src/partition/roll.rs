@@ -104,8 +104,16 @@ impl Partition {
     }
 
     /// The last attempt to prepare the next segment failed.
-    pub(crate) fn lacks_room(&self) -> bool {
+    pub(super) fn lacks_room(&self) -> bool {
         matches!(self.state.borrow().spare, Spare::Failed(_))
+    }
+
+    /// The same for lack of space, not for another error.
+    pub(crate) fn is_full(&self) -> bool {
+        matches!(
+            self.state.borrow().spare,
+            Spare::Failed(Error::DiskFull { .. } | Error::Full { .. })
+        )
     }
 
     fn set_spare(&self, spare: Spare) {

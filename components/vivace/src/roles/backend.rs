@@ -22,6 +22,7 @@ pub fn context(process: &Process, limits: &Rc<ShardLimits>) -> Result<Context, B
         limits: Rc::clone(limits),
         storage: process.storage()?,
         blocklist: Arc::clone(&process.blocklist),
+        query_blocklist: Arc::clone(&process.query_blocklist),
         redactions: Arc::clone(&process.redactions),
         has_retention: process.has_retention,
         build: version::REVISION,

@@ -200,7 +200,10 @@ impl Shard {
         let (process, list) = (&self.process, &self.process.blocklist);
         let has_list = process.target.has("store");
         let first = async {
-            while has_list && !list.is_complete() && !stop.is_set() {
+            while has_list
+                && !(list.is_complete() && process.query_blocklist.is_complete())
+                && !stop.is_set()
+            {
                 sleep(FIRST_POLL_STEP).await;
             }
         };

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use vivace_ingest::{Message, run_job};
 use vivace_partition::BuilderCommits;
 use vivace_querier::Querier;
@@ -53,8 +54,8 @@ pub fn with_blocks(process: &Process) -> Result<Querier, BoxError> {
     let blocks = ListedBlocks::new(
         storage.clone(),
         process.cache_servers.clone(),
-        Arc::clone(&process.blocklist),
-        poller(process, &storage),
+        Arc::clone(&process.query_blocklist),
+        query_poller(process, &storage).unwrap_or_else(|| poller(process, &storage)),
         settings::span(process.config.live_store.complete_block_timeout),
     );
     Ok(Querier::new(Rc::new(blocks), Arc::clone(&process.caches)))
@@ -110,7 +111,9 @@ pub fn without_blocks(shard: &Shard) -> Querier {
 fn poll_blocks(shard: &Shard, storage: &Storage) -> Task<()> {
     let process = &shard.process;
     let config = &process.config.storage.trace;
-    let poller = poller(process, storage);
+    let pollers = query_poller(process, storage)
+        .into_iter()
+        .chain([poller(process, storage)]);
     let once = settings::span(config.blocklist_poll).is_zero();
     let (storage, redactions) = (storage.clone(), Arc::clone(&process.redactions));
     let others_redact = process.cluster.is_some() && process.target != Target::BackendScheduler;
@@ -124,14 +127,37 @@ fn poll_blocks(shard: &Shard, storage: &Storage) -> Task<()> {
             policies.until_known().await;
         }
         let reading = redactions.load(storage, others_redact).await;
-        // Without polling, what an earlier process has written must be known all the same.
-        while once && poller.poll_once().await.is_err() {
-            sleep(FIRST_POLL_MAX).await;
-        }
-        let stop = shutdown::signal();
-        poller.run(stop.wait()).await;
+        let poll = async |poller: Poller| {
+            // Without polling, what an earlier process has written must be known all the same.
+            while once && poller.poll_once().await.is_err() {
+                sleep(FIRST_POLL_MAX).await;
+            }
+            poller.run(shutdown::signal().wait()).await;
+        };
+        join_all(pollers.map(poll)).await;
         drop(reading);
     })
+}
+
+/// A poller of the list that a cluster's scheduler searches for a redaction. None: the process has one list only.
+fn query_poller(process: &Process, storage: &Storage) -> Option<Poller> {
+    let cluster = process
+        .cluster
+        .as_ref()
+        .filter(|_| process.target == Target::BackendScheduler)?;
+    let (list, config) = (
+        Arc::clone(&process.query_blocklist),
+        &process.config.storage.trace,
+    );
+    let duties = Duties {
+        index: false,
+        fresh: true,
+        publish_after: None,
+    };
+    let commits = cluster.kafka().ok().map(|kafka| {
+        Rc::new(BuilderCommits::new(kafka.clone(), storage.clone())) as Rc<dyn CommitSource>
+    });
+    Some(Poller::new(storage.clone(), list, config, true).in_cluster(duties, commits))
 }
 
 /// A poller of the process's list of blocks, with the duties of its target.

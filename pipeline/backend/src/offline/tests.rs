@@ -85,6 +85,7 @@ async fn command(work: Work, dry_run: bool, compaction: &str) -> Result<String, 
         Duration::MAX,
     );
     let context = Context {
+        query_blocklist: Arc::new(Blocklist::new()),
         limits: Rc::new(ShardLimits::new(Arc::new(SharedLimits::start(
             config, false,
         )?))),

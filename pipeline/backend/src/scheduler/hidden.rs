@@ -1,11 +1,12 @@
 //! Traces that are being removed: hidden from the acknowledgement on, until they are in no block and no file of the ingest log.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use uuid::Uuid;
 use vivace_backend_scheduler::{BoxError, Criteria, Hidden};
 use vivace_ingest::Message;
 use vivace_model::TraceId;
@@ -14,6 +15,7 @@ use vivace_query::Queries;
 use vivace_redaction::{Redaction, VALID_FOR};
 use vivace_shards::peer::Peers;
 use vivace_shards::time::sleep;
+use vivace_storage::Blocklist;
 
 use crate::Context;
 
@@ -26,6 +28,8 @@ pub struct HiddenTraces {
     is_erasing: Cell<bool>,
     /// By batch: how far the ingest log had its traces once no sampler could forward them any more.
     forwarded: RefCell<BTreeMap<String, Redaction>>,
+    /// By batch: the fresh blocks that there were when its traces had left the ingest log.
+    fresh: RefCell<BTreeMap<String, BTreeSet<Uuid>>>,
 }
 
 impl HiddenTraces {
@@ -36,6 +40,7 @@ impl HiddenTraces {
             shards,
             is_erasing: Cell::new(false),
             forwarded: RefCell::default(),
+            fresh: RefCell::default(),
         }
     }
 
@@ -65,6 +70,21 @@ impl HiddenTraces {
             traces,
             ..Redaction::default()
         })
+    }
+
+    /// The blocks that queries see, and that no job can be made for yet.
+    fn fresh_blocks(&self, tenant: &str) -> BTreeSet<Uuid> {
+        let ids = |list: &Blocklist| -> BTreeSet<Uuid> {
+            list.for_queries(tenant)
+                .live
+                .iter()
+                .map(|meta| meta.block_id)
+                .collect()
+        };
+        match Arc::ptr_eq(&self.context.query_blocklist, &self.context.blocklist) {
+            true => BTreeSet::new(),
+            false => &ids(&self.context.query_blocklist) - &ids(&self.context.blocklist),
+        }
     }
 
     /// Whether no sampler can bring the traces back, and what samplers have forwarded of them has left the ingest log.
@@ -126,7 +146,9 @@ impl Hidden for HiddenTraces {
             {
                 found.traces.extend(earlier.traces.iter().copied());
             }
-            let is_live = !found.until.is_empty() || self.queries.samplers_of(tenant).is_some();
+            let is_live = !found.until.is_empty()
+                || !self.fresh_blocks(tenant).is_empty()
+                || self.queries.samplers_of(tenant).is_some();
             let redaction = Arc::new(Redaction {
                 batch: batch.to_owned(),
                 ..found
@@ -148,8 +170,19 @@ impl Hidden for HiddenTraces {
         let Ok(redaction) = self.context.redactions.of(tenant) else {
             return false;
         };
-        let commits = self.context.blocklist.for_queries(tenant).commits;
-        redaction.is_none_or(|redaction| redaction.is_in_blocks(&commits))
+        let Some(redaction) = redaction else {
+            return true;
+        };
+        let listed = &self.context.query_blocklist;
+        if !listed.is_complete() || !redaction.is_in_blocks(&listed.for_queries(tenant).commits) {
+            return false;
+        }
+        // Later blocks are built without the traces.
+        let (fresh, mut awaited) = (self.fresh_blocks(tenant), self.fresh.borrow_mut());
+        let awaited = awaited
+            .entry(redaction.batch.clone())
+            .or_insert_with(|| fresh.clone());
+        awaited.is_disjoint(&fresh)
     }
 
     fn keep<'a>(&'a self, batches: &'a [String]) -> LocalBoxFuture<'a, Result<(), BoxError>> {
@@ -159,6 +192,7 @@ impl Hidden for HiddenTraces {
             self.forwarded
                 .borrow_mut()
                 .retain(|batch, _| is_pending(batch));
+            self.fresh.borrow_mut().retain(|batch, _| is_pending(batch));
             let (mut staying, mut failure) = (batches.to_vec(), None);
             for (tenant, one) in &all {
                 if !batches.contains(&one.batch) && !one.traces.is_empty() {

@@ -51,7 +51,7 @@ fn others(shard: &Shard, cluster: &Cluster) -> Result<Workers, BoxError> {
     let live_stores = LiveStores::new(
         cluster.kafka().ok().cloned(),
         cluster.rings()?.clone(),
-        Arc::clone(&shard.process.blocklist),
+        Arc::clone(&shard.process.query_blocklist),
         Connections::new(Class::Query, cluster.clients.live_stores.clone()),
         &shard.process.config,
     );

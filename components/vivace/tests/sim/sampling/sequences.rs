@@ -57,8 +57,7 @@ pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16
     let dropped = begin([Kind::Ordinary; 3])?;
     let kept = world.begin(Kind::Error)?;
     world.verify()?;
-    // Until the kept trace is in a block that is published.
-    world.go_on(A_MINUTE)?;
+    // In a cluster the kept trace is in a fresh block now, which workers don't list yet.
     let undecided = begin([Kind::Error, Kind::Ordinary, Kind::SlowRoot])?;
     let all = [&dropped[..], &undecided, &[kept]].concat();
     all.iter().try_for_each(|trace| world.find(*trace))?;
