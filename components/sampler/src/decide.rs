@@ -80,7 +80,7 @@ impl Tenant {
                 }
                 let summary = known.map_or_else(|| own_summaries[run], |trace| trace.summary);
                 let phase = known.map(|trace| trace.phase);
-                let is_voted = !matches!(phase, Some(Phase::Decided | Phase::Final));
+                let is_voted = phase != Some(Phase::Decided);
                 due.push(DueTrace {
                     id,
                     spans: rows.len() as u64,

@@ -26,7 +26,7 @@ pub struct Decision {
     pub threshold: Option<Threshold>,
     /// After limits.
     pub probability: Option<f64>,
-    /// With all spans so far. None: the trace is not recent, or the policies have changed since its decision.
+    /// Of the policies in force, with all spans so far. None: the trace is not recent.
     pub votes: Option<Explanation>,
 }
 
@@ -80,9 +80,7 @@ impl Tenant {
             .traces
             .get(id)
             .filter(|trace| trace.offset >= floor && trace.phase != Phase::Outdated);
-        let current = trace
-            .filter(|trace| trace.phase != Phase::Final)
-            .zip(self.compiled.as_ref());
+        let current = trace.zip(self.compiled.as_ref());
         let known = Decision {
             version: current.map(|(_, compiled)| compiled.version),
             votes: current.map(|(trace, compiled)| compiled.rules.explain(id, &trace.summary)),

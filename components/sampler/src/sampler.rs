@@ -155,19 +155,20 @@ impl Sampler {
         self.tenants.keys().cloned().collect()
     }
 
-    /// None: the tenant's records are forwarded whole, without waiting. If the policies are new, this returns the offsets of the
-    /// records to give to [`Sampler::observe_again`] before the next step, and earlier decisions become final.
-    pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>) -> Vec<u64> {
+    /// None: the tenant's records are forwarded whole, without waiting. True: the policies are new, and the tenant's records from the
+    /// floor up to the lead must be given to [`Sampler::observe_again`] before the next step, so that a late span is
+    /// judged with all that the new policies see in its trace.
+    pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>) -> bool {
         let share = self.settings.share;
         let tenant = self.tenant(name);
-        if !tenant.set_policies(name, active, share) || tenant.waiting.is_empty() {
-            return Vec::new();
+        if !tenant.set_policies(name, active, share) {
+            return false;
         }
-        let waiting = tenant.waiting.iter().filter(|_| tenant.compiled.is_some());
-        let offsets = waiting.map(|record| record.offset).collect();
+        let has_records = !tenant.waiting.is_empty() || !tenant.traces.is_empty();
+        let is_outdated = has_records && tenant.compiled.is_some();
         // A search would make a change for all tenants quadratic.
         self.next_due = tenant.next_due().into_iter().chain(self.next_due).min();
-        offsets
+        is_outdated
     }
 
     pub fn observe_again(&mut self, record: &Record) {
@@ -175,7 +176,7 @@ impl Sampler {
             tenant.observe(
                 record.offset,
                 &record.batch,
-                false,
+                record.offset < self.resumed.max(tenant.border),
                 self.recent.floor,
                 seconds(self.clock),
                 &mut self.scratch,

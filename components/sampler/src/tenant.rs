@@ -35,13 +35,11 @@ pub(crate) struct Compiled {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Undecided,
-    /// Undecided, and its summary is of policies that have been replaced.
+    /// Its summary is of policies that have been replaced.
     Outdated,
     Decided,
     /// Decided, and late spans have changed a vote since.
     Changed,
-    /// Decided under policies that have been replaced: late spans follow the decision.
-    Final,
 }
 
 #[derive(Clone, Copy)]
@@ -136,10 +134,7 @@ impl Tenant {
             },
         );
         for trace in self.traces.values_mut() {
-            trace.phase = match trace.phase {
-                Phase::Undecided | Phase::Outdated => Phase::Outdated,
-                Phase::Decided | Phase::Changed | Phase::Final => Phase::Final,
-            };
+            trace.phase = Phase::Outdated;
         }
         self.undecided = 0;
         true
@@ -157,7 +152,7 @@ impl Tenant {
             .saturating_add(u64::try_from(wait).unwrap_or(u64::MAX))
     }
 
-    /// Adds the spans of a record to their traces' summaries. `is_done`: an earlier process has decided them. `floor`: traces
+    /// Adds the spans of a record to their traces' summaries. `is_done`: they were decided before a start or a change of policies. `floor`: traces
     /// whose last record is below it are forgotten. `now`: Unix seconds.
     pub fn observe(
         &mut self,
@@ -193,10 +188,11 @@ impl Tenant {
                 Some(trace) if trace.offset < floor || trace.phase == Phase::Outdated => {
                     // Only if its records could not be read.
                     self.undecided -= u64::from(trace.phase == Phase::Undecided);
-                    *trace = Trace {
-                        queued: trace.queued,
-                        ..new
-                    };
+                    let old = std::mem::replace(trace, new);
+                    trace.queued = old.queued;
+                    if is_done {
+                        (trace.voted, trace.probability) = (old.voted, old.probability);
+                    }
                 }
                 Some(trace) => {
                     trace.offset = trace.offset.max(offset);
@@ -205,7 +201,6 @@ impl Tenant {
                         self.keeps.touch(id, now);
                     }
                     let has_changed = match trace.phase {
-                        Phase::Final => false,
                         Phase::Undecided => rules.merge(&mut trace.summary, summary),
                         _ if is_done => rules.merge(&mut trace.summary, summary),
                         _ => rules.merge_late(&mut trace.summary, summary),

@@ -49,9 +49,7 @@ fn at(file: &str, mark: Mark, message: impl std::fmt::Display) -> String {
 fn parse(file: &str, bytes: &[u8], expands: bool) -> Result<Node, String> {
     let mut text = text::decode(bytes).map_err(|error| format!("{file}: {error}"))?;
     if expands {
-        let expanded = env::expand(&text.replace("${env:", "${"), &|name| {
-            std::env::var(name).ok()
-        });
+        let expanded = env::expand(&text, &|name| std::env::var(name).ok());
         text = expanded.map_err(|error| format!("{file}: {error}"))?.into();
     }
     let locate = |problem: &vivace_config::Problem| at(file, problem.mark, &problem.message);

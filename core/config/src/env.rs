@@ -9,6 +9,7 @@
 //! | `${V^}`, `${V^^}`, `${V,}`, `${V,,}` | first letter or all in upper or lower case |
 //! | `${#V}` | number of characters |
 //! | `${V#p}`, `${V##p}`, `${V%p}`, `${V%%p}` | without the shortest or longest start or end that the pattern matches |
+//! | `${env:V}`, `${env:V:-d}` | the same as without `env:`, as in the OpenTelemetry Collector, unless a variable `env` is set |
 //! | `$$` | `$` |
 //!
 //! A `$` without a brace stays. Values may themselves hold `${…}` of other variables; what comes out is not expanded
@@ -103,6 +104,10 @@ impl Expander<'_> {
             let name = self.name()?;
             self.close()?;
             return Ok(self.value(&name).chars().count().to_string());
+        }
+        let is_name = |rest: &str| rest.starts_with(|c: char| c.is_alphabetic() || c == '_');
+        if self.rest().strip_prefix("env:").is_some_and(is_name) && self.value("env").is_empty() {
+            self.take("env:");
         }
         let name = self.name()?;
         let value = self.value(&name);
@@ -397,6 +402,15 @@ mod tests {
             _ => return None,
         };
         Some(value.to_string())
+    }
+
+    #[test]
+    fn the_collectors_form_names_a_variable() {
+        let only =
+            |name: &'static str| move |asked: &str| (asked == name).then(|| "set".to_owned());
+        let text = "${env:SVC} ${env:NOPE:-x} ${env:-y}";
+        assert_eq!(expand(text, &only("SVC")).unwrap(), "set x y");
+        assert_eq!(expand(text, &only("env")).unwrap(), "set set set");
     }
 
     #[test]

@@ -50,6 +50,12 @@ impl Destination {
     }
 }
 
+/// Asked for when a sampler starts, so that an alert sees its first increase.
+pub(crate) fn oversized_spans() -> prometheus::IntCounter {
+    let help = "Kept spans that were dropped because one alone exceeds the maximum record size of the ingest log.";
+    counter("at_oversized_spans_total", help)
+}
+
 async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, backoff: &mut Backoff) {
     let mut parts = split(batch, sink.max_batch_bytes().unwrap_or(usize::MAX)).await;
     while let Some(batch) = parts.pop() {
@@ -62,8 +68,7 @@ async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, backoff
                     parts.extend(halves);
                     continue;
                 }
-                let help = "Kept spans that were dropped because one alone exceeds the maximum record size of the ingest log.";
-                counter("at_oversized_spans_total", help).inc_by(spans as u64);
+                oversized_spans().inc_by(spans as u64);
                 tracing::error!(
                     tenant,
                     spans,

@@ -14,7 +14,7 @@ use vivace_shards::event::Lock;
 use vivace_shards::{BoxError, Class, breathe, disk, shard_id, spawn};
 
 use crate::index::Restored;
-use crate::limits::DECISION_SEGMENT_BYTES;
+use crate::limits::{ADAPTIVE_SEGMENT_BYTES, DECISION_SEGMENT_BYTES};
 use crate::node::Context;
 use crate::recent::{GROUP, RecentStore};
 use crate::session::{Logs, Partition, Session};
@@ -35,10 +35,12 @@ impl EmbeddedLogs {
             embedded_settings(config),
         );
         // A full disk drains: this log stops while the ingest log and its blocks still have room for what it holds.
-        let reserve = 2 * ingest.segment_bytes * u64::from(partitions) + block_bytes;
+        // The ingest log has two segments for each partition already, and reuses them.
+        let reserve = ingest.segment_bytes + block_bytes;
         let adaptive = log::Config {
             path: root.join("spans"),
             label_prefix: "adaptive-",
+            segment_bytes: ingest.segment_bytes.min(ADAPTIVE_SEGMENT_BYTES),
             partitions,
             pin_groups: vec![GROUP.to_owned()],
             min_free_bytes: match ingest.min_free_bytes {

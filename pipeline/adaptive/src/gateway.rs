@@ -23,6 +23,7 @@ use vivace_shards::metrics::counter_vec;
 use vivace_shards::peer::{AskError, Peers};
 
 use crate::destination::Destination;
+use crate::limits::TOPIC_RECORD_BYTES;
 use crate::message::Message;
 use crate::shared::Shared;
 
@@ -48,7 +49,11 @@ impl Gateway {
                     kafka: topics.spans.clone(),
                     // Only samplers read this topic.
                     format: RecordFormat::Vivace,
-                    record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
+                    record_bytes: config
+                        .ingest
+                        .kafka
+                        .producer_max_record_size_bytes
+                        .min(TOPIC_RECORD_BYTES),
                     spread: Spread::Fixed(config.adaptive_traces.partitions),
                 },
             )),

@@ -60,6 +60,7 @@ impl Context {
 
     /// For one of `all` partitions, of which this process samples `own`.
     pub fn sampler(&self, all: u32, own: u32) -> Sampler {
+        crate::destination::oversized_spans();
         let config = &self.shared.config.adaptive_traces;
         Sampler::new(Settings {
             recent: config.recent.as_std(),

@@ -333,6 +333,14 @@ impl RecentStore {
 
     /// The offsets of a tenant's records in a range, ascending.
     pub async fn offsets_of(&self, tenant: &str, range: std::ops::Range<u64>) -> Vec<u64> {
+        self.offsets_where(|own| own == tenant, range).await
+    }
+
+    pub async fn offsets_where(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+        range: std::ops::Range<u64>,
+    ) -> Vec<u64> {
         const AT_ONCE: u64 = 4096;
         let mut offsets = Vec::new();
         for from in range.clone().step_by(AT_ONCE as usize) {
@@ -341,7 +349,7 @@ impl RecentStore {
                 .held(self.partition, from..range.end.min(from + AT_ONCE));
             offsets.extend(
                 held.iter()
-                    .filter(|one| &*one.tenant == tenant)
+                    .filter(|one| is_wanted(&one.tenant))
                     .map(|one| one.offset),
             );
             breathe().await;

@@ -1,7 +1,7 @@
 //! The sampler of one partition at work: observe, decide, write the step to the decision log, forward, forget.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::rc::Rc;
@@ -251,16 +251,37 @@ impl<'s, L: Logs> Session<'s, L> {
 
     async fn follow_policies(&mut self) {
         let changes = self.context.shared.policies.changes();
-        if std::mem::replace(&mut self.policies, changes) != changes {
-            let tenants = self.partition.sampler.borrow().tenants();
-            for tenant in tenants {
-                self.set_policies(&tenant).await;
+        if std::mem::replace(&mut self.policies, changes) == changes {
+            return;
+        }
+        let Partition {
+            recent, sampler, ..
+        } = self.partition;
+        let (tenants, mut changed) = (sampler.borrow().tenants(), BTreeSet::new());
+        for tenant in tenants {
+            if self.set_policies(&tenant) {
+                changed.insert(tenant);
+            }
+            breathe().await;
+        }
+        if changed.is_empty() {
+            return;
+        }
+        let range = sampler.borrow().floor()..sampler.borrow().lead();
+        let offsets = recent
+            .offsets_where(|tenant| changed.contains(tenant), range)
+            .await;
+        let mut left = &*offsets;
+        while let Some(records) = recent.read_part(&mut left).await {
+            for record in records {
+                sampler.borrow_mut().observe_again(&record);
                 breathe().await;
             }
         }
     }
 
-    async fn set_policies(&mut self, tenant: &str) {
+    /// True: the tenant has summaries of other policies.
+    fn set_policies(&self, tenant: &str) -> bool {
         let effective = self.context.shared.policies.of(tenant);
         let active = effective.as_deref().map(|effective| ActiveSet {
             set: &effective.set,
@@ -268,18 +289,10 @@ impl<'s, L: Logs> Session<'s, L> {
             fingerprint: effective.fingerprint,
             now: unix_nanos() / 1_000_000_000,
         });
-        let undecided = self
-            .partition
+        self.partition
             .sampler
             .borrow_mut()
-            .set_policies(tenant, active);
-        let mut left = &*undecided;
-        while let Some(records) = self.partition.recent.read_part(&mut left).await {
-            for record in records {
-                self.partition.sampler.borrow_mut().observe_again(&record);
-                breathe().await;
-            }
-        }
+            .set_policies(tenant, active)
     }
 
     /// Reads on until a step is due. False: it has reached the end of the local log.
@@ -308,7 +321,7 @@ impl<'s, L: Logs> Session<'s, L> {
                 break;
             }
             if !sampler.borrow().knows(&record.tenant) {
-                self.set_policies(&record.tenant).await;
+                self.set_policies(&record.tenant);
             }
             sampler.borrow_mut().observe(&record);
             bytes += record.batch.as_bytes().len() as u64;

@@ -83,18 +83,19 @@ fn a_decision_is_explained_while_anything_is_known_of_it() {
         voted(dropped, healthy, json!({"decision": "drop"}))
     );
 
-    // The votes go with the policies, and the drop with the recent records.
+    // The decision stays, and the votes are those of the new policies.
+    driver.change_policies(TENANT, Some(&usual()));
+    let changed = explain(&driver, kept).unwrap();
+    assert_eq!(changed["threshold"], "c");
+    assert_eq!(changed["votes"][1]["name"], "latency");
+    assert_eq!(explain(&driver, dropped).unwrap()["decision"], "drop");
+
+    // The votes and the drop go with the recent records.
     let bare = Some(with(
         with(keep, "trace_id", "000000000000000000ff000000000000"),
         "policy_set_version",
         1,
     ));
-    driver.change_policies(TENANT, Some(&usual()));
-    assert_eq!(explain(&driver, kept), bare);
-    assert_eq!(
-        explain(&driver, dropped),
-        Some(json!({"trace_id": format!("{:032x}", 1), "decision": "drop"}))
-    );
     driver.run_until(400_000);
     assert_eq!(
         (explain(&driver, kept), explain(&driver, dropped)),

@@ -62,13 +62,14 @@ fn a_logged_step_is_forwarded_as_it_was_decided_whatever_the_policies_are_by_the
 }
 
 #[test]
-fn new_policies_decide_the_waiting_traces_and_leave_the_decided_ones() {
+fn new_policies_decide_waiting_traces_and_late_spans_and_leave_the_others() {
     let blue = |id, at| span(id, at).with("team", Text("blue"));
     let spans = [
         blue(id(1), 0),
         blue(id(1), 40_000),
         blue(id(2), 15_000),
         span(id(3), 15_000).failed(),
+        blue(id(4), 0),
     ];
     let log = Log::of(&spans);
     let mut driver = Driver::new(&log, &set_of(&[errors()]));
@@ -78,8 +79,8 @@ fn new_policies_decide_the_waiting_traces_and_leave_the_decided_ones() {
         .change_policies(TENANT, Some(&usual()));
     driver.change_policies(TENANT, Some(&set_of(&[equals("team", "blue")])));
     assert_eq!(
-        driver.finish().stamps(4),
-        [Missing, Missing, Stamp::th("0"), Missing]
+        driver.finish().stamps(5),
+        [Weightless, Stamp::th("0"), Stamp::th("0"), Missing, Missing]
     );
 }
 

@@ -43,8 +43,37 @@ pub(super) fn adaptive_traces(config: &Config, found: &mut Found) {
         "adaptive_traces.path",
         "must not be the directory of the ingest log",
     );
+    let local = config.storage.trace.local.path.trim_end_matches('/');
+    found.add_if(
+        !local.is_empty() && config.adaptive_traces_path().trim_end_matches('/') == local,
+        "adaptive_traces.path",
+        "must not be the directory of the blocks",
+    );
+    found.add_if(
+        forwards_to_itself(config),
+        "adaptive_traces.forward.endpoint",
+        "is a receiver of this process: kept spans would be sampled again for ever",
+    );
     topics(&block.kafka, &config.ingest.kafka.topic, found);
     forward(&block.forward, found);
+}
+
+/// Only where that is certain.
+fn forwards_to_itself(config: &Config) -> bool {
+    let authority = config.adaptive_traces.forward.authority_and_path();
+    let Some((host, port)) = authority.and_then(|(authority, _)| authority.rsplit_once(':')) else {
+        return false;
+    };
+    let is_own = |endpoint: &str| {
+        let (own_host, own_port) = endpoint.rsplit_once(':').unwrap_or_default();
+        own_port == port
+            && (own_host == host || matches!(own_host, "" | "0.0.0.0" | "[::]" | "localhost"))
+    };
+    let receivers = config.distributor.receivers.effective();
+    matches!(config.target.as_str(), "all" | "sampler-gateway")
+        && matches!(host, "localhost" | "127.0.0.1" | "[::1]")
+        && (receivers.otlp_grpc().any(|own| is_own(&own.endpoint))
+            || receivers.otlp_http().any(|own| is_own(&own.endpoint)))
 }
 
 fn topics(kafka: &AdaptiveKafka, ingest: &str, found: &mut Found) {

@@ -124,7 +124,14 @@ impl Decisions {
                     (self.health)(None);
                     return offset;
                 }
-                Err(error) => backoff.failed("write to the decision topic", &error).await,
+                Err(error) => {
+                    if !error.is_retryable() {
+                        (self.health)(Some(&format!(
+                            "{error}; raise max.message.bytes of the decision topic"
+                        )));
+                    }
+                    backoff.failed("write to the decision topic", &error).await;
+                }
             }
             // Creates a topic that was deleted.
             if let Err(error) = kafka.open().await

@@ -356,9 +356,13 @@ impl<'l> Driver<'l> {
             fingerprint: set.version,
             now: self.wall / SECOND,
         });
-        for offset in self.sampler.set_policies(tenant, active) {
-            self.sampler
-                .observe_again(&self.log.records[offset as usize]);
+        if self.sampler.set_policies(tenant, active) {
+            let recent = self.sampler.floor() as usize..self.sampler.lead() as usize;
+            for record in &self.log.records[recent] {
+                if *record.tenant == *tenant {
+                    self.sampler.observe_again(record);
+                }
+            }
         }
     }
 

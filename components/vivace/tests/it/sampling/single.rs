@@ -96,6 +96,41 @@ fn policies_from_the_api_sample_one_tenant_and_a_late_error_brings_a_trace_back(
 }
 
 #[test]
+fn a_late_error_brings_its_trace_back_after_the_policies_have_changed() -> Result {
+    let server = start("")?;
+    let probes = "{name: probes, type: drop, body: {drop_sub_policy: [{type: span_count, body: {min_spans: 3}}]}}";
+    put_set(
+        &server,
+        "",
+        &format!("decision: {{wait: 100ms}}\npolicies: [{ERRORS}, {probes}]"),
+    )?;
+    send(
+        server.otlp_http,
+        "",
+        &[Span::child(1, 1), Span::child(2, 1), Span::child(2, 2)],
+    )?;
+    wait_for_decision(&server, "", 1, "drop")?;
+    wait_for_decision(&server, "", 2, "drop")?;
+    put_set(
+        &server,
+        "",
+        &format!("decision: {{wait: 100ms}}\npolicies: [{SLOW}, {ERRORS}, {probes}]"),
+    )?;
+    send(
+        server.otlp_http,
+        "",
+        &[Span::error(1, 2), Span::error(2, 3)],
+    )?;
+    eventually(PATIENCE, || {
+        Ok(server.metric("at_input_spans_total{tenant=\"single-tenant\"}")? == Some(5.0))
+    })?;
+    wait_for_stored(&server, "", 2)?;
+    assert_eq!(states(&server, "", 1)?, ["vivace=w:0", "ot=th:0"]);
+    assert_eq!(decision(&server, "", 2)?["decision"], "drop");
+    Ok(())
+}
+
+#[test]
 fn the_first_example_of_the_manual_works() -> Result {
     let page = include_str!("../../../../../docs/sampling.md");
     let example = page

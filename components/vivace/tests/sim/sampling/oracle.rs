@@ -99,7 +99,7 @@ impl Fate<'_> {
         let all = || self.trace.spans.iter().map(|span| &self.books.spans[*span]);
         self.reasons.iter().any(|reason| match self.floors.len() {
             1 => covers(reason, span),
-            // A decision is final when the policies change, so only the first one counts.
+            // A reason that the earlier policies did not act on need not bring a trace back, so only the first decision counts.
             _ => !self.floors.contains(&UNSAMPLED) && all().all(|span| covers(reason, span)),
         })
     }
