@@ -154,3 +154,6 @@ pub const RECORDERS_LOOKED_AT: usize = 64;
 /// Bytes that glommio reads or writes at once: it works on copies.
 #[cfg(feature = "glommio")]
 pub const DISK_COPY_BYTES: usize = 1 << 20;
+
+/// Between two looks at the files of certificates and keys.
+pub const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -1,11 +1,14 @@
 //! What a gRPC handler gets.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use http::HeaderMap;
 
+use super::status::Status;
+use crate::http::gate;
 use crate::time::Instant;
 
 /// One call.
@@ -21,9 +24,15 @@ pub struct Call {
     pub deadline: Option<Instant>,
     /// The client's address.
     pub peer: SocketAddr,
+    pub(super) grant: Option<Rc<dyn Any>>,
 }
 
 impl Call {
+    /// What the gate has granted. A handler that needs a grant and has none refuses the call.
+    pub fn grant<G: 'static>(&self) -> Result<Rc<G>, Status> {
+        gate::grant(self.grant.as_ref()).map_err(|refusal| refusal.to_status())
+    }
+
     /// The first value of a metadata key, if it is visible ASCII.
     pub fn metadata_str(&self, name: &str) -> Option<&str> {
         self.metadata

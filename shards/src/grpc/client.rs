@@ -1,5 +1,6 @@
 //! A gRPC client over [`crate::http::client`]: unary calls and server streams.
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +16,19 @@ use super::stream::Messages;
 use super::timeout;
 use crate::http::client as http_client;
 use crate::http::compression::Encoding;
-use crate::time;
+use crate::{context, time};
+
+/// Adds metadata to a call, given its method and its message before compression.
+type Sign = Box<dyn Fn(&str, &[u8], &mut HeaderMap)>;
+
+#[derive(Default)]
+struct Signer(OnceCell<Sign>);
+
+/// Shows each later call of this shard to `sign`, which may add metadata. A shard has one signer: the first.
+pub fn sign_calls(sign: impl Fn(&str, &[u8], &mut HeaderMap) + 'static) {
+    let signer = context::with(|shard| shard.local(Signer::default));
+    signer.0.get_or_init(|| Box::new(sign));
+}
 
 /// How a call is made.
 #[derive(Clone, Debug)]
@@ -168,6 +181,10 @@ impl Client {
             encoding: options.encoding,
             max_bytes: usize::MAX,
         };
+        let mut metadata = options.metadata.clone();
+        if let Some(sign) = context::with(|shard| shard.local(Signer::default)).0.get() {
+            sign(path, &message, &mut metadata);
+        }
         let body = frame::encode(message, how).await?;
         let mut request = Request::new(body);
         *request.method_mut() = Method::POST;
@@ -178,7 +195,7 @@ impl Client {
             )
         })?;
         let headers = request.headers_mut();
-        *headers = options.metadata.clone();
+        *headers = metadata;
         headers.insert(header::CONTENT_TYPE, CONTENT_TYPE);
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
         headers.insert(GRPC_ACCEPT_ENCODING, ENCODINGS);

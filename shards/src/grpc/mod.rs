@@ -17,7 +17,7 @@ mod timeout;
 
 pub use call::Call;
 pub use proto::{Any, ProtoDuration, RetryInfo, RpcStatus};
-pub use server::Server;
 pub(crate) use server::is_grpc;
+pub use server::{Server, trailers_only};
 pub use status::{Code, Status};
 pub use stream::{Gone, Messages, Sender};

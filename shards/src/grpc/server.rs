@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 
@@ -22,7 +21,10 @@ use super::timeout;
 use crate::http::compression::Encoding;
 use crate::http::metrics::{GRPC_METHOD, Observation, RouteMetrics, StatusLabel};
 use crate::http::run::{self, HandlerPanicked};
-use crate::http::{Body, OpenRequest, Response, ResponseBody, current_stream};
+use crate::http::{
+    self as web, Gate, Incoming, RequestContext, Response, ResponseBody, Watch, current_stream,
+    gate,
+};
 use crate::time::{self, Instant};
 use crate::{Class, spawn};
 
@@ -86,12 +88,16 @@ enum Handler {
     ServerStream(Streaming),
     /// Streams both ways.
     Streaming(Streaming),
+    /// The request and the answer as they are on the wire.
+    Relay(web::Handler),
     /// Answered with this status before the request is read.
     Refused(Status),
 }
 
 struct MethodEntry {
     path: Rc<str>,
+    /// The gate's number for it.
+    endpoint: usize,
     handler: Handler,
     class: Option<Class>,
     metrics: RouteMetrics,
@@ -154,6 +160,7 @@ impl Server {
         }
         let entry = MethodEntry {
             path: Rc::clone(&path),
+            endpoint: 0,
             handler,
             class: self.class,
             metrics: RouteMetrics::new(&path),
@@ -201,6 +208,14 @@ impl Server {
         self.add(path, Handler::Streaming(handler))
     }
 
+    /// Adds a method that another server answers. The handler gets the request with its framing, compression and deadline untouched.
+    pub fn relay<H>(self, path: &str, handler: H) -> Self
+    where
+        H: AsyncFn(RequestContext) -> Response + 'static,
+    {
+        self.add(path, Handler::Relay(web::boxed(handler)))
+    }
+
     /// Adds `grpc.health.v1.Health`. Its streams end when the server stops.
     pub fn health(self, health: Health) -> Self {
         let stopping = self.stop_signal();
@@ -227,6 +242,13 @@ impl Server {
         self
     }
 
+    /// Gives each method the gate's number for it.
+    pub(crate) fn bind(&mut self, endpoint: impl Fn(&str) -> usize) {
+        for (path, entry) in &mut self.methods {
+            entry.endpoint = endpoint(path);
+        }
+    }
+
     /// Turns true when the listener has stopped.
     pub(crate) fn stop_signal(&self) -> watch::Receiver<bool> {
         self.stopping.subscribe()
@@ -251,63 +273,81 @@ impl Server {
         Status::new(Code::Unimplemented, message)
     }
 
-    pub(crate) async fn handle(
-        self: Rc<Self>,
-        request: http::Request<Body>,
-        peer: SocketAddr,
-        open: OpenRequest,
-        class: Class,
-    ) -> Response {
-        let (parts, body) = request.into_parts();
-        let entry = self.methods.get(parts.uri.path());
+    pub(crate) async fn handle(&self, gate: &dyn Gate, incoming: Incoming) -> Response {
+        let mut request = RequestContext::new(incoming.request, incoming.peer);
+        let entry = self.methods.get(request.path());
         let metrics = entry.map_or(&self.unknown, |entry| &entry.metrics);
         let mut observation = metrics.begin(GRPC_METHOD);
         observation.cancelled_as(StatusLabel::CANCEL);
-        observation.hold(open);
-        observation.received(body.counter());
-        if parts.method != Method::POST {
+        observation.hold(incoming.open);
+        observation.received(request.body.counter());
+        if request.method != Method::POST {
             observation.status(StatusLabel::ERROR);
             return answer(
-                crate::http::response::empty(StatusCode::METHOD_NOT_ALLOWED),
+                web::response::empty(StatusCode::METHOD_NOT_ALLOWED),
                 observation,
             );
         }
         let Some(entry) = entry else {
-            let status = self.unknown_method(parts.uri.path());
+            let status = self.unknown_method(request.path());
             return answer(trailers_only(&status), observation);
         };
-        let (encoding, deadline) = match (
-            message_encoding(parts.headers.get(GRPC_ENCODING)),
-            deadline(&parts.headers),
-        ) {
-            (Ok(encoding), Ok(deadline)) => (encoding, deadline),
-            (Err(status), _) | (_, Err(status)) => {
-                return answer(trailers_only(&status), observation);
-            }
+        if let Handler::Refused(status) = &entry.handler {
+            return answer(trailers_only(status), observation);
+        }
+        let names = &incoming.certificate_names;
+        let watch = match gate::pass(gate, entry.endpoint, &mut request, names).await {
+            Ok(watch) => watch,
+            Err(refusal) => return answer(trailers_only(&refusal.to_status()), observation),
         };
+        let called = self.call(entry, request, watch.as_deref(), incoming.class);
+        let mut response = called.await.unwrap_or_else(|status| trailers_only(&status));
+        web::response::watched(&mut response, watch, observation.received_bytes());
+        answer(response, observation)
+    }
+
+    async fn call(
+        &self,
+        entry: &MethodEntry,
+        request: RequestContext,
+        watch: Option<&dyn Watch>,
+        class: Class,
+    ) -> Result<Response, Status> {
+        let encoding = message_encoding(request.headers.get(GRPC_ENCODING))?;
+        let deadline = deadline(&request.headers)?;
         let how = Outgoing {
-            encoding: answer_encoding(encoding, &parts.headers),
+            encoding: answer_encoding(encoding, &request.headers),
             max_bytes: self.max_send_bytes,
         };
-        let call = Call {
-            method: Rc::clone(&entry.path),
-            metadata: parts.headers,
-            message: Bytes::new(),
-            deadline,
-            peer,
+        let split = |request: RequestContext| {
+            let call = Call {
+                method: Rc::clone(&entry.path),
+                metadata: request.headers,
+                message: Bytes::new(),
+                deadline,
+                peer: request.peer,
+                grant: request.grant,
+            };
+            let messages = Messages::new(request.body, encoding, self.max_recv_bytes);
+            (call, messages)
         };
-        let messages = Messages::new(body, encoding, self.max_recv_bytes);
-        let response = match &entry.handler {
-            Handler::Refused(status) => trailers_only(status),
-            Handler::Unary(handler) => unary(entry, handler, call, messages, how, class).await,
-            Handler::ServerStream(handler) => {
-                stream(entry, handler, call, messages, how, class, true).await
+        match &entry.handler {
+            Handler::Refused(status) => Err(status.clone()),
+            Handler::Relay(handler) => {
+                let handled = run::run(handler(request), entry.class.unwrap_or(class), class);
+                let handled = async { handled.await.map_err(|HandlerPanicked| panicked(entry)) };
+                within(deadline, handled).await
             }
-            Handler::Streaming(handler) => {
-                stream(entry, handler, call, messages, how, class, false).await
+            Handler::Unary(handler) => {
+                let (call, messages) = split(request);
+                Ok(unary(entry, handler, call, messages, watch, how, class).await)
             }
-        };
-        answer(response, observation)
+            Handler::ServerStream(handler) | Handler::Streaming(handler) => {
+                let read_first = matches!(entry.handler, Handler::ServerStream(_));
+                let (call, messages) = split(request);
+                Ok(stream(entry, handler, call, messages, how, class, read_first).await)
+            }
+        }
     }
 }
 
@@ -339,7 +379,8 @@ fn headers(response: &mut Response) {
     headers.insert(GRPC_ACCEPT_ENCODING, ENCODINGS);
 }
 
-fn trailers_only(status: &Status) -> Response {
+/// An answer that has nothing but a status.
+pub fn trailers_only(status: &Status) -> Response {
     let mut response = Response::new(ResponseBody::empty());
     headers(&mut response);
     status.write_to(response.headers_mut());
@@ -381,12 +422,16 @@ async fn unary(
     handler: &Unary,
     mut call: Call,
     mut messages: Messages,
+    watch: Option<&dyn Watch>,
     how: Outgoing,
     class: Class,
 ) -> Response {
     let deadline = call.deadline;
     let result = within(deadline, async {
         call.message = messages.only().await?;
+        if let Some(Err(refusal)) = watch.map(|watch| watch.message(&call.message)) {
+            return Err(refusal.to_status());
+        }
         let handled = run::run(handler(call), entry.class.unwrap_or(class), class);
         let message = handled
             .await

@@ -164,7 +164,7 @@ impl Status {
     }
 
     /// Writes the status into headers or trailers.
-    pub(super) fn write_to(&self, headers: &mut HeaderMap) {
+    pub(crate) fn write_to(&self, headers: &mut HeaderMap) {
         for (name, value) in self.metadata.iter().flat_map(|metadata| metadata.iter()) {
             headers.append(name.clone(), value.clone());
         }
@@ -182,7 +182,7 @@ impl Status {
     }
 
     /// The status in headers or trailers: `None` if there is none, `Some(Ok)` for OK.
-    pub(super) fn read_from(headers: &HeaderMap) -> Option<Result<(), Self>> {
+    pub fn read_from(headers: &HeaderMap) -> Option<Result<(), Self>> {
         let number = headers.get(GRPC_STATUS)?;
         let number = number.to_str().ok().and_then(|text| text.parse().ok());
         let code = Code::from_number(number.unwrap_or(i64::from(Code::Unknown.number())));

@@ -44,7 +44,7 @@ pub(crate) async fn serve(
         tracing::debug!(%error, %peer, "failed to set TCP_NODELAY");
     }
     let Some(tls) = options.tls.clone() else {
-        return drive(stream, peer, router, options, signal).await;
+        return drive(stream, peer, Rc::default(), router, options, signal).await;
     };
     let handshake = tokio_rustls::TlsAcceptor::from(tls).accept(stream);
     // A stopping server waits for requests, and here there is none yet.
@@ -55,7 +55,13 @@ pub(crate) async fn serve(
         Err(elapsed) => Err(elapsed),
     };
     match handshake {
-        Ok(Ok(stream)) => drive(stream, peer, router, options, signal).await,
+        Ok(Ok(stream)) => {
+            let chain = stream.get_ref().1.peer_certificates();
+            let verified = chain.filter(|_| options.verifies_clients);
+            let names = verified.and_then(<[_]>::first).map(crate::tls::names);
+            let names = names.unwrap_or_default().into();
+            drive(stream, peer, names, router, options, signal).await;
+        }
         Ok(Err(error)) => {
             tracing::debug!(%error, %peer, server = options.name, "TLS handshake failed");
             cut(&options, "tls_handshake");
@@ -104,6 +110,7 @@ fn builder(options: &ServerOptions) -> auto::Builder<ShardExecutor> {
 async fn drive<S>(
     stream: S,
     peer: SocketAddr,
+    certificate_names: Rc<[String]>,
     router: Rc<Router>,
     options: Rc<ServerOptions>,
     signal: shutdown::Signal,
@@ -124,6 +131,7 @@ async fn drive<S>(
                     .transpose(),
                 request: request.map(|body| Body::incoming(body, progress)),
                 peer,
+                certificate_names: Rc::clone(&certificate_names),
                 open: activity.request(has_body),
                 class: options.class,
             };

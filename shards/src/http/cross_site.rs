@@ -1,14 +1,15 @@
 //! Protection against cross-site request forgery: a page of another site must not change anything through an operator's browser.
 
 use http::header::{HOST, ORIGIN};
-use http::request::Parts;
+
+use super::request::RequestContext;
 
 pub(super) const REFUSAL: &str =
     "cross-site request refused: Sec-Fetch-Site or Origin names another site";
 
 /// Whether a browser sends this request for a page of another origin, with a method that may change state. Clients that are no
 /// browsers send neither header.
-pub(super) fn is_forged(request: &Parts) -> bool {
+pub(super) fn is_forged(request: &RequestContext) -> bool {
     if request.method.is_safe() {
         return false;
     }
@@ -60,8 +61,9 @@ mod tests {
             for (name, value) in headers {
                 request = request.header(*name, *value);
             }
-            let (parts, ()) = request.body(()).unwrap().into_parts();
-            assert_eq!(is_forged(&parts), want, "{method} {headers:?}");
+            let request = request.body(crate::http::Body::empty()).unwrap();
+            let request = RequestContext::new(request, ([127, 0, 0, 1], 1).into());
+            assert_eq!(is_forged(&request), want, "{method} {headers:?}");
         }
     }
 }

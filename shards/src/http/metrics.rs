@@ -218,6 +218,10 @@ impl Observation {
         self.received = counter;
     }
 
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received.get()
+    }
+
     /// Keeps the connection's mark of an open request until the answer is complete.
     pub(crate) fn hold(&mut self, open: OpenRequest) {
         self.open = Some(open);

@@ -1,6 +1,6 @@
 //! HTTP/1.1 and HTTP/2 servers and clients on a shard: hyper over [`crate::net`].
 //!
-//! [`serve`] runs a listener; a [`Router`] finds the handler of a path. Handlers are `async Fn(RequestContext) -> Response` and
+//! [`serve`] runs a listener; a [`Router`] finds the handler of a path and asks its [`Gate`]. Handlers are `async Fn(RequestContext) -> Response` and
 //! need not be `Send`: a request is handled on the shard that accepted it. Dropping a handler's future is how it learns
 //! that its client has gone.
 //!
@@ -14,6 +14,7 @@ pub mod client;
 pub mod compression;
 mod connection;
 mod cross_site;
+pub(crate) mod gate;
 mod guard;
 mod head;
 pub(crate) mod metrics;
@@ -30,11 +31,12 @@ pub use answer_log::{AnswerLog, Answered};
 pub use body::{Body, BodyError, MinimumProgress};
 pub use charged::charged_bytes;
 pub(crate) use charged::{ChargedBuf, Refused};
-pub(crate) use guard::OpenRequest;
+pub use gate::{Asking, Check, Gate, Pass, Refusal, Watch};
 pub use options::{Http2Options, ServerOptions};
 pub use path::{TemplateError, percent_decode, route_label};
 pub use request::{Params, RequestContext};
 pub use response::{FrameSource, Response, ResponseBody};
+pub(crate) use router::{Handler, Incoming, boxed};
 pub use router::{Methods, Route, Router};
 pub(crate) use rt::current_stream;
 pub use server::{Error, serve};

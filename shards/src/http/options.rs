@@ -48,6 +48,8 @@ pub struct ServerOptions {
     pub name: &'static str,
     /// TLS, if the listener speaks it.
     pub tls: Option<Arc<rustls::ServerConfig>>,
+    /// Whether `tls` verifies the certificates of clients. Only then does the gate see their names.
+    pub verifies_clients: bool,
     /// The class of connections, and of handlers without one of their own.
     pub class: Class,
     /// Whether HTTP/1 is spoken (HTTP/2 only otherwise).
@@ -86,6 +88,7 @@ impl Default for ServerOptions {
         Self {
             name: "http",
             tls: None,
+            verifies_clients: false,
             class: Class::Ingest,
             http1: true,
             http2: true,

@@ -1,11 +1,14 @@
 //! What a handler gets.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use http::{HeaderMap, Method, Uri, Version};
 
 use super::body::Body;
+use super::gate::{self, Refusal};
 use super::head::LongQuery;
 
 /// The values of a template's variables, percent-decoded.
@@ -40,9 +43,30 @@ pub struct RequestContext {
     /// The body, not read yet.
     pub body: Body,
     pub(super) long_query: Option<LongQuery>,
+    pub(crate) grant: Option<Rc<dyn Any>>,
 }
 
 impl RequestContext {
+    pub(crate) fn new(request: http::Request<Body>, peer: SocketAddr) -> Self {
+        let (parts, body) = request.into_parts();
+        Self {
+            method: parts.method,
+            uri: parts.uri,
+            version: parts.version,
+            params: Params::default(),
+            headers: parts.headers,
+            peer,
+            body,
+            long_query: None,
+            grant: None,
+        }
+    }
+
+    /// What the gate has granted. A handler that needs a grant and has none refuses the request.
+    pub fn grant<G: 'static>(&self) -> Result<Rc<G>, Refusal> {
+        gate::grant(self.grant.as_ref())
+    }
+
     /// The path as it was sent.
     pub fn path(&self) -> &str {
         self.uri.path()

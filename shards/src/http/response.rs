@@ -9,9 +9,12 @@ use http::header::{self, HeaderValue};
 use http::{HeaderMap, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 
+use super::body::Body;
+use super::gate::Watch;
 use super::metrics::Observation;
 use super::rt::StreamControl;
 use crate::BoxError;
+use crate::grpc::{Code, Status};
 
 /// An answer.
 pub type Response = http::Response<ResponseBody>;
@@ -30,6 +33,42 @@ enum Source {
     Frames(Box<dyn FrameSource>),
 }
 
+struct Relayed<K> {
+    /// None after its end.
+    body: Option<Body>,
+    is_grpc: bool,
+    _kept: K,
+}
+
+impl<K> FrameSource for Relayed<K> {
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        let Some(body) = &mut self.body else {
+            return Poll::Ready(None);
+        };
+        let last = match std::task::ready!(body.poll_data(cx)) {
+            Some(Ok(data)) => return Poll::Ready(Some(Ok(Frame::data(data)))),
+            None => body.trailers().cloned().map(Frame::trailers).map(Ok),
+            Some(Err(_)) if self.is_grpc => {
+                let mut trailers = HeaderMap::new();
+                Status::new(Code::Unavailable, "the upstream response was interrupted")
+                    .write_to(&mut trailers);
+                Some(Ok(Frame::trailers(trailers)))
+            }
+            Some(Err(error)) => Some(Err(error.into())),
+        };
+        self.body = None;
+        Poll::Ready(last)
+    }
+}
+
+/// Shows an answer to the gate's watch, which then lives as long as its body.
+pub(crate) fn watched(response: &mut Response, watch: Option<Box<dyn Watch>>, received: u64) {
+    if let Some(mut watch) = watch {
+        watch.answered(response, received);
+        response.body_mut().watch = Some(watch);
+    }
+}
+
 /// The largest piece handed to HTTP/2 at once. What it is given it holds until the client takes it, however long that is; so
 /// large answers wait here, where the stall is seen and ended.
 const PIECE: usize = 64 * 1024;
@@ -41,6 +80,8 @@ pub struct ResponseBody {
     rest: Bytes,
     observation: Option<Observation>,
     control: Option<Rc<StreamControl>>,
+    /// Of the gate, until the answer ends.
+    watch: Option<Box<dyn Watch>>,
     /// Length announced for a body that is not sent (HEAD).
     announced: Option<u64>,
 }
@@ -52,6 +93,7 @@ impl ResponseBody {
             rest: Bytes::new(),
             observation: None,
             control: None,
+            watch: None,
             announced: None,
         }
     }
@@ -69,6 +111,16 @@ impl ResponseBody {
     /// A body that is made while it is sent.
     pub fn frames(source: impl FrameSource + 'static) -> Self {
         Self::new(Source::Frames(Box::new(source)))
+    }
+
+    /// The answer of another server with its trailers, passed on as the client takes it. `kept` is dropped with it.
+    /// A gRPC answer that breaks off ends with `Unavailable`, which clients retry.
+    pub fn relayed(body: Body, is_grpc: bool, kept: impl Sized + 'static) -> Self {
+        Self::frames(Relayed {
+            body: Some(body),
+            is_grpc,
+            _kept: kept,
+        })
     }
 
     /// The bytes, if the body is whole.

@@ -10,6 +10,7 @@ use http::{HeaderMap, Method, StatusCode, Version};
 
 use super::answer_log::{AnswerLog, Answered};
 use super::body::Body;
+use super::gate::{self, Gate, Refusal};
 use super::head::{HeadError, LongQuery};
 use super::metrics::{RouteMetrics, StatusLabel};
 use super::path::{self, Template, TemplateError};
@@ -22,7 +23,8 @@ use crate::{Class, grpc};
 /// Answers smaller than this are not worth compressing.
 const GZIP_FROM: usize = 1400;
 
-type Handler = Rc<dyn Fn(RequestContext) -> Pin<Box<dyn Future<Output = Response>>>>;
+pub(crate) type Handler = Rc<dyn Fn(RequestContext) -> Pin<Box<dyn Future<Output = Response>>>>;
+type Refuse = Box<dyn Fn(&Refusal, &RequestContext) -> Response>;
 
 /// The methods a route takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +53,10 @@ impl Methods {
 pub struct Route {
     methods: Methods,
     template: Template,
+    /// Under which the gate knows it, and the gate's number for that.
+    endpoint: (String, usize),
     handler: Handler,
+    refuse: Option<Refuse>,
     metrics: RouteMetrics,
     class: Option<Class>,
     compress: bool,
@@ -69,13 +74,30 @@ impl Route {
         Ok(Self {
             methods,
             template: Template::parse(template)?,
+            endpoint: (template.to_owned(), 0),
             handler: boxed(handler),
+            refuse: None,
             metrics: RouteMetrics::new(&path::route_label(template)),
             class: None,
             compress: true,
             vary: false,
             is_same_origin: false,
         })
+    }
+
+    /// The path under which the gate knows the route, if that is not its template.
+    pub fn endpoint(mut self, path: &str) -> Self {
+        self.endpoint.0 = path.to_owned();
+        self
+    }
+
+    /// How the gate's refusals are answered, if not in plain text. The router adds the challenge and the retry hint.
+    pub fn refuse(
+        mut self,
+        answer: impl Fn(&Refusal, &RequestContext) -> Response + 'static,
+    ) -> Self {
+        self.refuse = Some(Box::new(answer));
+        self
     }
 
     /// Another metrics label.
@@ -103,7 +125,7 @@ impl Route {
     }
 }
 
-fn boxed<H>(handler: H) -> Handler
+pub(crate) fn boxed<H>(handler: H) -> Handler
 where
     H: AsyncFn(RequestContext) -> Response + 'static,
 {
@@ -116,6 +138,7 @@ where
 
 /// The routes of one server.
 pub struct Router {
+    gate: Rc<dyn Gate>,
     routes: Vec<Route>,
     /// Routes without variables, by path: indices into `routes`, in order of registration.
     literal: HashMap<String, Vec<usize>>,
@@ -130,18 +153,14 @@ pub struct Router {
     is_same_origin: bool,
 }
 
-impl Default for Router {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 /// Where a request came in.
 pub(crate) struct Incoming {
     pub(crate) request: http::Request<Body>,
     /// The whole query string, if hyper has a part of it only; or why the head was refused.
     pub(crate) long_query: Result<Option<LongQuery>, HeadError>,
     pub(crate) peer: std::net::SocketAddr,
+    /// Of a verified client certificate.
+    pub(crate) certificate_names: Rc<[String]>,
     pub(crate) open: OpenRequest,
     pub(crate) class: Class,
 }
@@ -153,9 +172,10 @@ enum Found<'r> {
 }
 
 impl Router {
-    /// A router that answers 404 to everything.
-    pub fn new() -> Self {
+    /// A router that answers 404 to everything. Each request for a route or a gRPC method that is added passes `gate`.
+    pub fn new(gate: Rc<dyn Gate>) -> Self {
         Self {
+            gate,
             routes: Vec::new(),
             literal: HashMap::new(),
             patterns: Vec::new(),
@@ -168,8 +188,27 @@ impl Router {
         }
     }
 
+    /// A router that checks nothing and grants nothing, for the servers of tests.
+    pub fn open() -> Self {
+        Self::new(Rc::new(gate::Open))
+    }
+
+    fn endpoint(&self, path: &str) -> usize {
+        let endpoint = self.gate.endpoint(path);
+        endpoint.unwrap_or_else(|| panic!("{path} is not in the table of endpoints"))
+    }
+
+    /// The paths of its routes as the gate knows them.
+    pub fn endpoints(&self) -> impl Iterator<Item = &str> {
+        self.routes.iter().map(|route| route.endpoint.0.as_str())
+    }
+
     /// Adds a route; of several that match, the first with a literal path wins, then the first.
+    ///
+    /// # Panics
+    /// If the gate does not know the route: routes are program text.
     pub fn add_route(mut self, mut route: Route) -> Self {
+        route.endpoint.1 = self.endpoint(&route.endpoint.0);
         route.is_same_origin = self.is_same_origin;
         let index = self.routes.len();
         match route.template.as_literal() {
@@ -200,7 +239,7 @@ impl Router {
         self
     }
 
-    /// Answers everything that no route matches, instead of 404.
+    /// Answers everything that no route matches, instead of 404. It is not an endpoint: the gate is not asked and grants nothing.
     pub fn fallback<H>(mut self, handler: H) -> Self
     where
         H: AsyncFn(RequestContext) -> Response + 'static,
@@ -225,7 +264,11 @@ impl Router {
     }
 
     /// Sends HTTP/2 requests with a content type `application/grpc…` to this server.
-    pub fn mount_grpc(mut self, server: grpc::Server) -> Self {
+    ///
+    /// # Panics
+    /// If the gate does not know one of its methods.
+    pub fn mount_grpc(mut self, mut server: grpc::Server) -> Self {
+        server.bind(|path| self.endpoint(path));
         self.grpc = Some(Rc::new(server));
         self
     }
@@ -267,70 +310,80 @@ impl Router {
     }
 
     pub(crate) async fn dispatch(self: Rc<Self>, incoming: Incoming) -> Response {
+        if incoming.request.version() == Version::HTTP_2
+            && grpc::is_grpc(incoming.request.headers())
+            && let Some(server) = &self.grpc
+        {
+            return server.handle(&*self.gate, incoming).await;
+        }
         let Incoming {
             request,
             long_query,
             peer,
+            certificate_names,
             open,
             class,
         } = incoming;
-        if request.version() == Version::HTTP_2
-            && grpc::is_grpc(request.headers())
-            && let Some(server) = &self.grpc
-        {
-            return Rc::clone(server).handle(request, peer, open, class).await;
-        }
-        let (parts, body) = request.into_parts();
-        let (long_query, refused) = match long_query {
-            Ok(query) => (query, None),
-            Err(error) => (None, Some(error.answer())),
+        let mut request = RequestContext::new(request, peer);
+        let refused = match long_query {
+            Ok(query) => {
+                request.long_query = query;
+                None
+            }
+            Err(error) => Some(error.answer()),
         };
-        let found = self.find(&parts.method, parts.uri.path());
+        let found = self.find(&request.method, request.path());
         let (metrics, route) = match &found {
             Found::Route(route, _) => (&route.metrics, Some(*route)),
             Found::WrongMethod(route) => (&route.metrics, None),
             Found::Nothing => (&self.other, None),
         };
-        let mut observation = metrics.begin(parts.method.as_str());
+        let mut observation = metrics.begin(request.method.as_str());
         observation.hold(open);
-        observation.received(body.counter());
+        observation.received(request.body.counter());
         // hyper drops this future when the client goes away: the observation then counts as cancelled.
-        let head = parts.method == Method::HEAD;
-        let gzip = compression::accepts_gzip(&parts.headers);
+        let head = request.method == Method::HEAD;
+        let gzip = compression::accepts_gzip(&request.headers);
         let is_forged =
-            route.is_some_and(|route| route.is_same_origin) && cross_site::is_forged(&parts);
+            route.is_some_and(|route| route.is_same_origin) && cross_site::is_forged(&request);
         let forged = is_forged.then(|| response::error(StatusCode::FORBIDDEN, cross_site::REFUSAL));
-        let instead = refused.or(forged).or_else(|| {
-            let query = long_query.as_ref().map(LongQuery::as_str);
-            path::clean(parts.uri.path()).map(|path| moved(&path, query.or(parts.uri.query())))
+        let mut instead = refused.or(forged).or_else(|| {
+            let query = request.long_query.as_ref().map(LongQuery::as_str);
+            path::clean(request.path()).map(|path| moved(&path, query.or(request.uri.query())))
         });
+        let mut watch = None;
+        match route.filter(|_| instead.is_none()) {
+            Some(route) => {
+                let (gate, endpoint) = (&*self.gate, route.endpoint.1);
+                match gate::pass(gate, endpoint, &mut request, &certificate_names).await {
+                    Ok(own) => watch = own,
+                    Err(refusal) => {
+                        instead = Some(match &route.refuse {
+                            Some(refuse) => refusal.with_headers(refuse(&refusal, &request)),
+                            None => refusal.to_response(),
+                        });
+                    }
+                }
+            }
+            None => self.gate.strip(&mut request.headers),
+        }
         let told = self.log.as_ref().map(|log| {
-            let headers = log.wants_headers().then(|| parts.headers.clone());
-            let (method, uri) = (parts.method.clone(), parts.uri.clone());
+            let headers = log.wants_headers().then(|| request.headers.clone());
+            let (method, uri) = (request.method.clone(), request.uri.clone());
             (log, method, uri, headers.unwrap_or_default())
         });
-        let context = |params| RequestContext {
-            method: parts.method,
-            uri: parts.uri,
-            version: parts.version,
-            params,
-            headers: parts.headers,
-            peer,
-            body,
-            long_query,
-        };
         let mut response = match (found, instead, &self.fallback) {
             (Found::Route(route, params), None, _) => {
-                let handler = (route.handler)(context(params));
+                request.params = params;
                 let handler_class = route.class.unwrap_or(class);
-                match run::run(handler, handler_class, class).await {
+                match run::run((route.handler)(request), handler_class, class).await {
                     Ok(response) => response,
                     Err(HandlerPanicked) => panicked(route.metrics.label()),
                 }
             }
             (Found::WrongMethod(route), None, _) => wrong_method(&route.methods),
             (Found::Nothing, None, Some(fallback)) => {
-                match run::run(fallback(context(Params::default())), class, class).await {
+                match run::run(fallback(request), class, class).await {
                     Ok(response) => response,
                     Err(HandlerPanicked) => panicked(self.other.label()),
                 }
@@ -358,6 +411,7 @@ impl Router {
                 response = gzipped(response).await;
             }
         }
+        response::watched(&mut response, watch, observation.received_bytes());
         observation.status(StatusLabel::Http(response.status().as_u16()));
         if head {
             response = response.map(ResponseBody::without_bytes);

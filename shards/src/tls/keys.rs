@@ -8,7 +8,7 @@ use rustls::crypto::ring::sign::{any_ecdsa_type, any_supported_type};
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, SubjectPublicKeyInfoDer,
 };
-use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
+use rustls::sign::{CertifiedKey, SigningKey};
 use rustls::{Error, InconsistentKeys};
 
 use super::p521::P521Key;
@@ -46,7 +46,7 @@ fn second_tag(der: &[u8]) -> Option<u8> {
 pub(super) fn pair(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
-) -> Result<Arc<SingleCertAndKey>, Error> {
+) -> Result<CertifiedKey, Error> {
     let key = Keys.load_private_key(key)?;
     let is_certified = |public: SubjectPublicKeyInfoDer<'_>| {
         let own = chain.first().map_or(&[][..], |own| own.as_ref());
@@ -56,7 +56,7 @@ pub(super) fn pair(
     if !key.public_key().is_none_or(is_certified) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }
-    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
+    Ok(CertifiedKey::new(chain, key))
 }
 
 /// Makes keys for signatures.

@@ -1,12 +1,14 @@
 //! TLS configuration for servers and clients, from the keys of Tempo's YAML (configuration.md section 12) to rustls.
 //!
-//! Files are read when a configuration is built, at start, before there is traffic: plain blocking reads. TLS 1.2 and 1.3
+//! Files are read when a configuration is built, at start, before there is traffic: plain blocking reads. They are read again
+//! when they change (`reload.rs`). TLS 1.2 and 1.3
 //! are spoken; older versions, which Tempo's settings can name, are not, and a `min_version` of 1.0 or 1.1 means 1.2.
 
 mod client;
 mod keys;
 mod p521;
 mod pem;
+mod reload;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +18,6 @@ use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     ClientConfig, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig,
@@ -24,8 +25,9 @@ use rustls::{
 };
 
 pub use client::{Client, ClientKeys, KeyError};
+use pem::system_roots;
 pub use pem::{Pem, plain};
-use pem::{certificates, key, roots, system_roots};
+use reload::{ClientCa, Pair, ServerCa};
 
 /// What a server asks of its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -167,6 +169,15 @@ pub fn provider() -> CryptoProvider {
     }
 }
 
+/// The DNS and URI names of a certificate.
+pub(crate) fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let Ok(parsed) = webpki::EndEntityCert::try_from(certificate) else {
+        return Vec::new();
+    };
+    let names = parsed.valid_dns_names().chain(parsed.valid_uri_names());
+    names.map(str::to_owned).collect()
+}
+
 /// Versions and suites, the same on both sides.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Protocol {
@@ -227,18 +238,11 @@ impl ServerTls {
             ClientAuth::RequireAny => builder.with_client_cert_verifier(any(true)),
             ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify => {
                 let ca = self.client_ca.as_ref().ok_or(Error::NoClientCa)?;
-                let roots = Arc::new(roots(ca, "client CA")?);
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
-                let verifier = if self.client_auth == ClientAuth::VerifyIfGiven {
-                    verifier.allow_unauthenticated()
-                } else {
-                    verifier
-                };
-                builder.with_client_cert_verifier(verifier.build()?)
+                let is_mandatory = self.client_auth == ClientAuth::RequireAndVerify;
+                builder.with_client_cert_verifier(ClientCa::new(ca, is_mandatory, provider)?)
             }
         };
-        let pair = keys::pair(certificates(&self.cert, "certificate")?, key(&self.key)?)?;
-        let mut config = builder.with_cert_resolver(pair);
+        let mut config = builder.with_cert_resolver(Pair::new(&self.cert, &self.key)?);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
     }
@@ -249,26 +253,25 @@ impl ClientTls {
     pub fn build(&self) -> Result<Arc<ClientConfig>, Error> {
         let provider = self.protocol.provider()?;
         let algorithms = provider.signature_verification_algorithms;
-        let builder = ClientConfig::builder_with_provider(provider)
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(self.protocol.min_version.versions())?;
         let builder = if self.insecure_skip_verify {
             builder
                 .dangerous()
                 .with_custom_certificate_verifier(Arc::new(AnyServer { algorithms }))
+        } else if let Some(ca) = &self.ca {
+            builder
+                .dangerous()
+                .with_custom_certificate_verifier(ServerCa::new(ca, provider)?)
         } else {
-            let roots = match &self.ca {
-                Some(ca) => roots(ca, "CA")?,
-                None if self.trusts_system => system_roots()?,
-                None => RootCertStore::empty(),
-            };
-            builder.with_root_certificates(roots)
+            builder.with_root_certificates(match self.trusts_system {
+                true => system_roots()?,
+                false => RootCertStore::empty(),
+            })
         };
         let config = match (&self.cert, &self.key) {
             (None, None) => builder.with_no_client_auth(),
-            (Some(cert), Some(private)) => {
-                let pair = keys::pair(certificates(cert, "certificate")?, key(private)?)?;
-                builder.with_client_cert_resolver(pair)
-            }
+            (Some(cert), Some(key)) => builder.with_client_cert_resolver(Pair::new(cert, key)?),
             (Some(_), None) => return Err(Error::Missing("key")),
             (None, Some(_)) => return Err(Error::Missing("certificate")),
         };

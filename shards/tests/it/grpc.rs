@@ -217,7 +217,9 @@ fn a_stream_that_nobody_reads_is_reset_and_the_connection_goes_on() {
         write_timeout: Duration::from_millis(300),
         ..ServerOptions::default()
     };
-    let server = TestServer::start(options, move || Router::new().mount_grpc(methods(&counter)));
+    let server = TestServer::start(options, move || {
+        Router::open().mount_grpc(methods(&counter))
+    });
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

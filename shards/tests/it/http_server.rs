@@ -17,7 +17,7 @@ use crate::support::{self, TestServer, read_all, read_until};
 const LIMIT: usize = 1 << 20;
 
 fn routes() -> Router {
-    Router::new()
+    Router::open()
         .route(Methods::Any, "/hello", "hello", async |_| {
             text(StatusCode::OK, "hello")
         })
@@ -505,7 +505,7 @@ fn slow_clients_are_cut_and_fast_ones_do_not_notice() {
 fn a_client_that_does_not_read_is_cut() {
     let options = impatient();
     let server = TestServer::start(options, || {
-        Router::new().route(Methods::Any, "/big", "big", async |_| {
+        Router::open().route(Methods::Any, "/big", "big", async |_| {
             text(StatusCode::OK, Bytes::from(vec![b'x'; 64 << 20]))
         })
     });

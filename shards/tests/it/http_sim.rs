@@ -26,7 +26,7 @@ fn routes() -> Router {
             sleep(Duration::from_secs(3600)).await;
             Ok(Bytes::new())
         });
-    Router::new()
+    Router::open()
         .route(
             Methods::Any,
             "/echo",

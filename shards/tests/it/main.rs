@@ -1,6 +1,7 @@
 //! The runtime, on real shards and in the simulated world.
 
 mod fallback;
+mod gate;
 mod grpc;
 mod grpc_services;
 mod http_server;

@@ -40,7 +40,7 @@ fn message(text: &str) -> Bytes {
 }
 
 fn echo() -> Router {
-    Router::new().mount_grpc(peer::server(1..=1, async |message| Ok(message)))
+    Router::open().mount_grpc(peer::server(1..=1, async |message| Ok(message)))
 }
 
 /// Answers after as many milliseconds as the message says; `started` and `ended` count its futures.
@@ -78,7 +78,7 @@ impl Slow {
             sleep(MS * text.parse().expect("a number")).await;
             Ok(message)
         };
-        Router::new().mount_grpc(peer::server(1..=1, answer))
+        Router::open().mount_grpc(peer::server(1..=1, answer))
     }
 }
 
@@ -367,7 +367,7 @@ fn a_connection_on_which_nothing_comes_is_given_up() {
 fn over_real_sockets() {
     let server = TestServer::start(ServerOptions::default(), || {
         let answer = async |message: Bytes| Ok(message.iter().rev().copied().collect());
-        Router::new().mount_grpc(peer::server(1..=2, answer))
+        Router::open().mount_grpc(peer::server(1..=2, answer))
     });
     let address: SocketAddr = server.address;
     on_a_shard(move || async move {

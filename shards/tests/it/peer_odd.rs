@@ -112,7 +112,7 @@ fn odd_answers_are_one_error_and_the_next_request_works() {
         ("overloaded", Some(Code::Unavailable), "503"),
     ];
     for seed in 0..10 {
-        let router = || Router::new().route(Methods::Any, peer::METHOD, "ask", odd);
+        let router = || Router::open().route(Methods::Any, peer::METHOD, "ask", odd);
         world(&Sim::new(seed), router, move || async move {
             let peer = connection();
             for (how, code, what) in rows {
@@ -145,7 +145,7 @@ fn messages_over_the_limit_are_refused_at_once() {
             b"huge" => Ok(huge()),
             _ => Ok(message),
         };
-        Router::new().mount_grpc(peer::server(1..=1, answer))
+        Router::open().mount_grpc(peer::server(1..=1, answer))
     };
     world(&Sim::new(1), router, move || async move {
         let peer = connection();
@@ -166,7 +166,7 @@ fn messages_over_the_limit_are_refused_at_once() {
 
 #[test]
 fn without_memory_nothing_is_sent() {
-    let router = || Router::new().mount_grpc(peer::server(1..=1, async |message| Ok(message)));
+    let router = || Router::open().mount_grpc(peer::server(1..=1, async |message| Ok(message)));
     let sim = Sim::new(1).memory_limit(1 << 20);
     world(&sim, router, || async {
         let peer = connection();

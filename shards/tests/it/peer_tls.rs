@@ -72,7 +72,7 @@ impl Authority {
         };
         let answer = async |_| Ok(Bytes::from_static(b"data"));
         Ok(TestServer::start(options, move || {
-            Router::new().mount_grpc(peer::server(1..=1, answer))
+            Router::open().mount_grpc(peer::server(1..=1, answer))
         }))
     }
 }
@@ -128,7 +128,7 @@ fn a_dual_stack_server_is_asked_by_any_form_of_its_address() -> Result {
                 TcpListener::bind((all_interfaces(), 0).into(), ListenOptions::default())?;
             let port = listener.local_addr()?.port();
             let caller = async |call: Call| Ok(Bytes::from(call.peer.ip().to_string()));
-            let router = Router::new().mount_grpc(Server::new().unary(peer::METHOD, caller));
+            let router = Router::open().mount_grpc(Server::new().unary(peer::METHOD, caller));
             let serving = serve(listener, Rc::new(router), options, Signal::new());
             let _serving = spawn(Class::Query, serving);
             for (ip, seen) in [

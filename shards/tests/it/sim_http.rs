@@ -16,7 +16,7 @@ const SERVER: &str = "10.0.0.1:3200";
 
 async fn server() -> Result<(), BoxError> {
     let listener = TcpListener::bind(SERVER.parse()?, ListenOptions::default())?;
-    let router = Router::new().route(Methods::Any, "/echo", "echo", async |context| {
+    let router = Router::open().route(Methods::Any, "/echo", "echo", async |context| {
         let mut context: RequestContext = context;
         match context.body.collect(1 << 20).await {
             Ok(body) => text(StatusCode::OK, body),

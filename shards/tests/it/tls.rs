@@ -11,7 +11,9 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use vivace_shards::http::client::{Client, ClientOptions, Error, Version};
 use vivace_shards::http::response::text;
-use vivace_shards::http::{Methods, RequestContext, Router, ServerOptions};
+use vivace_shards::http::{
+    Asking, Check, Gate, Methods, Refusal, RequestContext, Router, ServerOptions,
+};
 use vivace_shards::tls::{ClientAuth, ClientTls, MinVersion, Pem, Protocol, ServerTls};
 
 use crate::support::{TestServer, on_a_shard};
@@ -39,7 +41,7 @@ impl Authority {
 }
 
 fn routes() -> Router {
-    Router::new().route(
+    Router::open().route(
         Methods::Any,
         "/version",
         "version",
@@ -324,4 +326,108 @@ fn keys_that_cannot_be_used_say_why() {
     assert!(error.contains("unsupported private key type"), "{error}");
     let error = refused(file!("p521.pem"), file!("rsa.key"));
     assert!(error.contains("invalid TLS configuration"), "{error}");
+}
+
+/// Refuses everybody, with the names that it sees.
+struct TellsNames;
+
+impl Gate for TellsNames {
+    fn endpoint(&self, _: &str) -> Option<usize> {
+        Some(0)
+    }
+
+    fn check<'a>(&'a self, _: usize, request: &'a Asking<'a>) -> Check<'a> {
+        let names = request.certificate_names.join(" ");
+        Check::Now(Err(Refusal::forbidden("names", names)))
+    }
+}
+
+#[test]
+fn the_gate_sees_the_names_of_verified_certificates_only() {
+    let authority = Authority::new();
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(vec!["cart.example".to_owned()]).unwrap();
+    let spiffe = rcgen::SanType::URI("spiffe://shop/cart".try_into().unwrap());
+    params.subject_alt_names.push(spiffe);
+    let client = ClientTls {
+        ca: Some(authority.pem()),
+        cert: Some(Pem::Inline(
+            params.signed_by(&key, &authority.0).unwrap().pem(),
+        )),
+        key: Some(Pem::Inline(key.serialize_pem())),
+        ..ClientTls::default()
+    };
+    for (client_auth, want) in [
+        (
+            ClientAuth::VerifyIfGiven,
+            "cart.example spiffe://shop/cart\n",
+        ),
+        (ClientAuth::RequireAny, "\n"),
+    ] {
+        let (cert, key) = authority.issue("localhost");
+        let tls = ServerTls {
+            cert,
+            key,
+            client_ca: Some(authority.pem()),
+            client_auth,
+            protocol: Protocol::default(),
+        };
+        let options = ServerOptions {
+            tls: Some(tls.build().unwrap()),
+            verifies_clients: client_auth == ClientAuth::VerifyIfGiven,
+            ..ServerOptions::default()
+        };
+        let server = TestServer::start(options, || {
+            let never = async |_| text(StatusCode::OK, "passed");
+            Router::new(std::rc::Rc::new(TellsNames)).route(Methods::Any, "/version", "v", never)
+        });
+        assert_eq!(ask(&server, Version::Http2, &client).unwrap(), want);
+    }
+}
+
+#[test]
+fn certificates_and_authorities_are_reloaded_on_both_sides() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name: &str| Pem::File(folder.path().join(name));
+    let write = |authority: &Authority| {
+        let (cert, key) = authority.issue("localhost");
+        for (name, pem) in [("ca", authority.pem()), ("cert", cert), ("key", key)] {
+            let Pem::Inline(text) = pem else {
+                unreachable!()
+            };
+            std::fs::write(folder.path().join(name), text).unwrap();
+        }
+    };
+    let (old, new) = (Authority::new(), Authority::new());
+    write(&old);
+    let following = start(&ServerTls {
+        cert: file("cert"),
+        key: file("key"),
+        client_ca: Some(file("ca")),
+        client_auth: ClientAuth::RequireAndVerify,
+        protocol: Protocol::default(),
+    });
+    let follower = ClientTls {
+        ca: Some(file("ca")),
+        cert: Some(file("cert")),
+        key: Some(file("key")),
+        ..ClientTls::default()
+    };
+    let follower = follower.build().unwrap();
+    let fixed = server(&new, ClientAuth::RequireAndVerify, Protocol::default());
+    let works = |authority: &Authority| {
+        let (cert, key) = authority.issue("client");
+        let client = ClientTls {
+            ca: Some(authority.pem()),
+            cert: Some(cert),
+            key: Some(key),
+            ..ClientTls::default()
+        };
+        ask(&following, Version::Http2, &client).is_ok()
+    };
+    let follows = || ask_with(&fixed, Version::Http2, Arc::clone(&follower)).is_ok();
+    assert!(works(&old) && !works(&new) && !follows());
+    write(&new);
+    vivace_testkit::eventually(Duration::from_secs(60), || Ok(works(&new) && follows())).unwrap();
+    assert!(!works(&old));
 }

@@ -177,7 +177,7 @@ impl Store {
         let grpc = Server::new()
             .max_recv_message_bytes(MAX_BODY)
             .unary(export, async move |request: Call| call.call(request).await);
-        let router = Router::new()
+        let router = Router::open()
             .route(Methods::Any, "/v1/traces", "traces", async move |context| {
                 post.post(context).await
             })

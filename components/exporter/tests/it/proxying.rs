@@ -168,7 +168,7 @@ fn responses_of_proxies_and_web_servers() {
     ];
     simulate(async |_| {
         for &(status, media, retry_after, code, wait) in CASES {
-            let router = Router::new().fallback(async move |_| {
+            let router = Router::open().fallback(async move |_| {
                 let (status, body) = (StatusCode::from_u16(status), vec![b'x'; 200_000]);
                 let mut response = response::with_type(status.unwrap(), media, Bytes::from(body));
                 let header =

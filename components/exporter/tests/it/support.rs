@@ -165,7 +165,7 @@ impl Backend {
             };
             for_grpc.take(request).await.map_err(|(_, status)| status)
         };
-        let router = Router::new()
+        let router = Router::open()
             .mount_grpc(grpc::Server::new().unary(EXPORT, export))
             .fallback(async move |context| for_http.http(context).await);
         let (address, _server) = listen(address, options, router);

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use reqwest::{Client, RequestBuilder, StatusCode, Url};
+use reqwest::{RequestBuilder, StatusCode, Url};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep_until};
 use vivace_config::blocks::ring::Consul as Settings;
@@ -20,7 +20,7 @@ use crate::limits::{CONNECT, WATCH};
 
 /// A key of Consul.
 pub struct Consul {
-    client: Client,
+    client: http::Client,
     url: Url,
     settings: Settings,
     /// Where the next blocking query begins.
@@ -97,7 +97,7 @@ impl Consul {
         if self.settings.consistent_reads {
             url.query_pairs_mut().append_key_only("consistent");
         }
-        let response = http::send(self.with_token(self.client.get(url))).await?;
+        let response = http::send(self.with_token(self.client.get().get(url))).await?;
         let index = response.headers().get("X-Consul-Index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok());
         let status = response.status();
@@ -155,7 +155,7 @@ impl Store for Consul {
         url.query_pairs_mut()
             .append_pair("cas", &version.to_string());
         let put = async {
-            let request = self.with_token(self.client.put(url)).body(value);
+            let request = self.with_token(self.client.get().put(url)).body(value);
             let response = http::send(request).await?;
             let status = response.status();
             let body = http::body(response).await?;

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use reqwest::header::AUTHORIZATION;
-use reqwest::{Client, Response, StatusCode};
+use reqwest::{Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -21,7 +21,7 @@ use crate::limits::{ANSWER, RETRY_PAUSE, WATCH};
 
 /// A key of etcd.
 pub struct Etcd {
-    client: Client,
+    client: http::Client,
     /// With their schemes.
     endpoints: Vec<String>,
     /// The one in use.
@@ -110,7 +110,7 @@ impl Etcd {
     async fn send(&self, at: usize, path: &str, body: &Value) -> Result<Response, String> {
         let token = self.authenticate(at).await?;
         let url = format!("{}/v3/{path}", self.endpoints[at]);
-        let mut request = self.client.post(url).body(body.to_string());
+        let mut request = self.client.get().post(url).body(body.to_string());
         if let Some(token) = &token {
             request = request.header(AUTHORIZATION, token);
         }
@@ -137,7 +137,7 @@ impl Etcd {
         if token.is_none() {
             let url = format!("{}/v3/auth/authenticate", self.endpoints[at]);
             let body = json!({ "name": name, "password": password }).to_string();
-            let request = self.client.post(url).body(body).timeout(ANSWER);
+            let request = self.client.get().post(url).body(body).timeout(ANSWER);
             let response = http::send(request).await?;
             let status = response.status();
             let body = http::body(response).await?;

@@ -1,23 +1,41 @@
 //! The HTTP client of etcd and Consul.
 
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use reqwest::{Client, RequestBuilder, Response, StatusCode};
+use reqwest::{RequestBuilder, Response, StatusCode};
 use vivace_config::blocks::tls::{SwitchedTls, TlsVersion};
+use vivace_shards::watch::Watched;
 
 use crate::error::Error;
 use crate::limits::{ANSWER_BYTES, ANSWER_TEXT_BYTES};
 
+/// Made again when the files of its certificates change.
+pub type Client = Arc<Watched<reqwest::Client>>;
+
 /// A client that speaks TLS as configured. `key` is that of the TLS settings, for errors.
 pub fn client(key: &str, tls: &SwitchedTls, connect: Duration) -> Result<Client, Error> {
+    let paths = [
+        &tls.client.tls_ca_path,
+        &tls.client.tls_cert_path,
+        &tls.client.tls_key_path,
+    ];
+    let paths = paths
+        .into_iter()
+        .filter(|path| tls.tls_enabled && !path.is_empty());
+    let files = paths.map(Into::into).collect();
+    let (key, tls) = (key.to_owned(), tls.clone());
+    Watched::new(files, move || build(&key, &tls, connect))
+}
+
+fn build(key: &str, tls: &SwitchedTls, connect: Duration) -> Result<reqwest::Client, Error> {
     static PROVIDER: Once = Once::new();
     PROVIDER.call_once(|| {
         // Fails if the process has one already, which serves as well.
         let _ = vivace_shards::tls::provider().install_default();
     });
-    let mut builder = Client::builder()
+    let mut builder = reqwest::Client::builder()
         .connect_timeout(connect)
         .redirect(reqwest::redirect::Policy::none())
         .tls_version_min(reqwest::tls::Version::TLS_1_2)
@@ -48,7 +66,6 @@ fn with_tls(
             return Err(refused(name, "is not supported here".to_owned()));
         }
     }
-    // Read once, before the shards start.
     let read = |name: &str, path: &str| {
         let read = std::fs::read(path);
         let read = read.map_err(|error| refused(name, format!("cannot read {path}: {error}")))?;

@@ -2,11 +2,15 @@
 
 use std::sync::{Arc, Once};
 
+use async_trait::async_trait;
 use http::Uri;
-use object_store::client::{HttpClient, HttpConnector};
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
+};
 use object_store::{ClientOptions, Error as StoreError};
 use tokio::sync::Semaphore;
 use vivace_config::blocks::tls::{ClientTls, TlsVersion};
+use vivace_shards::watch::Watched;
 
 use super::failure::chain;
 use super::gcs_emulator::JsonOnly;
@@ -33,20 +37,30 @@ impl Connector {
             // Fails if the process has one already, which serves as well.
             let _ = vivace_shards::tls::provider().install_default();
         });
-        let build = |builder: reqwest::ClientBuilder| {
-            let builder = match tls {
-                Some(tls) => with_tls(builder, tls)?,
-                None => builder,
+        let paths = tls
+            .iter()
+            .flat_map(|tls| [&tls.tls_ca_path, &tls.tls_cert_path, &tls.tls_key_path]);
+        let files = paths
+            .filter(|path| !path.is_empty())
+            .map(Into::into)
+            .collect();
+        let (tls, own, is_plain) = (tls.cloned(), patience.clone(), store.starts_with("http://"));
+        let client = Watched::new(files, move || {
+            let build = |builder: reqwest::ClientBuilder| {
+                let builder = match &tls {
+                    Some(tls) => with_tls(builder, tls)?,
+                    None => builder,
+                };
+                builder.build().map_err(|error| chain(&error))
             };
-            builder.build().map_err(|error| chain(&error))
-        };
-        let client = match build(plain(&patience)) {
-            // An image without authorities can ask where no TLS is spoken.
-            Err(_) if store.starts_with("http://") => build(plain(&patience).tls_certs_only([]))?,
-            client => client?,
-        };
+            match build(plain(&own)) {
+                // An image without authorities can ask where no TLS is spoken.
+                Err(_) if is_plain => build(plain(&own).tls_certs_only([])),
+                client => client,
+            }
+        })?;
         let service = Service {
-            client: HttpClient::new(client),
+            client: HttpClient::new(Reloaded(client)),
             patience,
             requests: Requests::new(),
             at_once: Arc::new(Semaphore::new(REQUESTS_AT_ONCE)),
@@ -81,6 +95,17 @@ impl Connector {
     /// The options that builders of stores get.
     pub(super) fn options(&self) -> ClientOptions {
         ClientOptions::new().with_allow_http(true)
+    }
+}
+
+/// A client that is made again when the files of its certificates change.
+#[derive(Debug)]
+struct Reloaded(Arc<Watched<reqwest::Client>>);
+
+#[async_trait]
+impl HttpService for Reloaded {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        self.0.get().call(request).await
     }
 }
 

@@ -182,7 +182,7 @@ mod tests {
         let listener = TcpListener::bind(address, ListenOptions::default())?;
         let serving = serve(
             listener,
-            Rc::new(Router::new().mount_grpc(server)),
+            Rc::new(Router::open().mount_grpc(server)),
             ServerOptions::default(),
             Signal::new(),
         );

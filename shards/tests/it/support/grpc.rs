@@ -160,7 +160,7 @@ pub fn server_with(health: Health, cancelled: Cancelled) -> TestServer {
     TestServer::start(options, move || {
         let server = methods(&cancelled).health(health.clone());
         let server = server.reflection(&descriptors()).expect("a descriptor set");
-        Router::new().mount_grpc(server)
+        Router::open().mount_grpc(server)
     })
 }
 

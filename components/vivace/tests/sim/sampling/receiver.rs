@@ -46,7 +46,7 @@ impl Receiver {
             let tenant = request.header("x-scope-orgid").unwrap_or_default();
             self.answer(&books.borrow(), tenant, &body)
         };
-        let router = Router::new().route(Methods::Any, "/v1/traces", "traces", handler);
+        let router = Router::open().route(Methods::Any, "/v1/traces", "traces", handler);
         let options = ServerOptions::default();
         Ok(serve(listener, Rc::new(router), options, shutdown::signal()).await?)
     }
