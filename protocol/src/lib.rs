@@ -1,6 +1,7 @@
 //! What crosses a process border: OTLP, Tempo's protobuf API and its JSON, the ingest record, and what parts of Vivace ask each other.
 //! See README.md.
 
+pub mod access;
 #[cfg(test)]
 mod arbitrary;
 pub mod backend_work;

@@ -23,7 +23,6 @@ pub struct SpanMetric {
 
 #[derive(Clone, Debug)]
 pub struct Config {
-    pub multitenancy: bool,
     /// Believe requests that say that a sampler has kept their spans.
     pub trust_sampler_header: bool,
     pub max_attribute_bytes: u64,
@@ -44,7 +43,6 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Self {
-            multitenancy: false,
             trust_sampler_header: false,
             max_attribute_bytes: 2048,
             retry_after_on_resource_exhausted: Duration::from_secs(5),

@@ -3,13 +3,13 @@
 use crate::http::{is_sampled, skips_metrics};
 use crate::metrics::Transport;
 use crate::service::{Arrival, Service};
-use crate::tenant;
 use bytes::Bytes;
+use vivace_protocol::access::{Grant, table};
 use vivace_shards::grpc::{Call, Server, Status};
 use vivace_shards::time::Instant;
 
 /// The method's full path.
-pub const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+pub const EXPORT: &str = table::OTLP_GRPC;
 
 /// The gRPC server of the OTLP listener, with the configured message limit.
 pub fn grpc_server(service: &Service) -> Server {
@@ -25,16 +25,17 @@ pub fn add_methods(server: Server, service: &Service) -> Server {
 
 async fn export(service: &Service, call: Call) -> Result<Bytes, Status> {
     let at = Instant::now();
-    let tenant = tenant::of_request(&call.metadata, service.inner.config.multitenancy)
-        .map_err(|e| e.to_grpc())?;
-    service.has_room(&tenant).map_err(|e| e.to_grpc())?;
+    let grant = call.grant::<Grant>()?;
+    let tenant = grant.tenant();
+    service.has_room(tenant).map_err(|e| e.to_grpc())?;
     let arrival = Arrival {
         transport: Transport::Grpc,
         at,
         skip_metrics_generation: skips_metrics(&call.metadata),
         is_sampled: is_sampled(service, &call.metadata),
+        write_attributes: grant.write_attributes.as_ref(),
     };
-    match service.export(&tenant, call.message, arrival).await {
+    match service.export(tenant, call.message, arrival).await {
         Ok(accepted) => Ok(accepted.to_protobuf().into()),
         Err(refusal) => Err(refusal.to_grpc()),
     }

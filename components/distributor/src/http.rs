@@ -5,13 +5,16 @@ use crate::metrics::Transport;
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
 use crate::service::{Arrival, Service};
-use crate::tenant;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use std::rc::Rc;
+use vivace_protocol::access::{Grant, table};
 use vivace_protocol::otlp::json_to_protobuf;
 use vivace_shards::grpc::Code;
 use vivace_shards::http::compression::{DecodeError, Encoding, decompress};
-use vivace_shards::http::{BodyError, Methods, RequestContext, Response, Router, response};
+use vivace_shards::http::{
+    BodyError, Gate, Methods, RequestContext, Response, Route, Router, TemplateError, response,
+};
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::side;
 use vivace_shards::time::{Instant, timeout};
@@ -62,53 +65,82 @@ pub(crate) fn is_sampled(service: &Service, headers: &HeaderMap) -> bool {
 }
 
 /// The routes of the OTLP/HTTP listener.
-pub fn router(service: &Service) -> Router {
-    add_routes(Router::new(), service)
+pub fn router(service: &Service, gate: Rc<dyn Gate>) -> Result<Router, TemplateError> {
+    let own = service.clone();
+    let export = async move |context| handle(&own, context).await;
+    service.inner.config.http.router(gate, export)
 }
 
-/// Adds the OTLP/HTTP route to a router.
-pub fn add_routes(router: Router, service: &Service) -> Router {
-    let (traces, others) = (service.clone(), service.clone());
-    let path = service.inner.config.http.traces_path.clone();
-    let dressed = |service: &Service, origin: Option<HeaderValue>, mut response: Response| {
-        let receiver = &service.inner.config.http;
-        receiver.dress(origin.as_ref(), &mut response);
-        response
-    };
-    router
-        .route(
-            Methods::Any,
-            &path,
-            "v1_traces",
-            async move |context: RequestContext| {
-                let origin = context.headers.get(header::ORIGIN).cloned();
-                let response = match traces.inner.config.http.preflight(&context) {
-                    Some(answer) => answer,
-                    None => handle(&traces, context).await,
-                };
-                dressed(&traces, origin, response)
-            },
-        )
-        .fallback(async move |context: RequestContext| {
+impl HttpReceiver {
+    /// A listener with this receiver alone. `export`: see [`Self::route`].
+    pub fn router(
+        &self,
+        gate: Rc<dyn Gate>,
+        export: impl AsyncFn(RequestContext) -> Response + 'static,
+    ) -> Result<Router, TemplateError> {
+        let receiver = self.clone();
+        let router = Router::new(gate).add_route(self.route(&self.traces_path, export)?);
+        Ok(router.fallback(async move |context: RequestContext| {
+            let mut response = response::not_found();
+            receiver.dress(context.headers.get(header::ORIGIN), &mut response);
+            response
+        }))
+    }
+
+    /// Answers preflights and refusals in this receiver's form. `export` gets POST requests of protobuf or JSON that have passed the gate.
+    pub fn route(
+        &self,
+        path: &str,
+        export: impl AsyncFn(RequestContext) -> Response + 'static,
+    ) -> Result<Route, TemplateError> {
+        let (serving, refusing) = (self.clone(), self.clone());
+        let route = Route::new(Methods::Any, path, async move |context: RequestContext| {
             let origin = context.headers.get(header::ORIGIN).cloned();
-            dressed(&others, origin, response::not_found())
-        })
+            let mut response = match serving.preflight(&context).or_else(|| not_otlp(&context)) {
+                Some(answer) => answer,
+                None => export(context).await,
+            };
+            serving.dress(origin.as_ref(), &mut response);
+            response
+        })?;
+        let route = route.endpoint(table::OTLP_HTTP).label("v1_traces");
+        Ok(route.refuse(move |refusal, context| {
+            let refused = || refusal_response(refusal, context);
+            let mut response = not_otlp(context).unwrap_or_else(refused);
+            refusing.dress(context.headers.get(header::ORIGIN), &mut response);
+            response
+        }))
+    }
+}
+
+/// The answer to a request with another method or content type.
+fn not_otlp(context: &RequestContext) -> Option<Response> {
+    if context.method != Method::POST {
+        return Some(plain(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "405 method not allowed, supported: [POST]",
+        ));
+    }
+    Form::of(&context.headers).is_none().then(|| {
+        plain(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "415 unsupported media type, supported: [application/json, application/x-protobuf]",
+        )
+    })
+}
+
+/// A refusal of a gate as an OTLP status, in the encoding of the request.
+pub fn refusal_response(
+    refusal: &vivace_shards::http::Refusal,
+    context: &RequestContext,
+) -> Response {
+    let form = Form::of(&context.headers).unwrap_or(Form::Protobuf);
+    refusal.with_headers(refused(form, &refusal.into()))
 }
 
 async fn handle(service: &Service, mut context: RequestContext) -> Response {
     let at = Instant::now();
-    if context.method != Method::POST {
-        return plain(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "405 method not allowed, supported: [POST]",
-        );
-    }
-    let Some(form) = Form::of(&context.headers) else {
-        return plain(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "415 unsupported media type, supported: [application/json, application/x-protobuf]",
-        );
-    };
+    let form = Form::of(&context.headers).unwrap_or(Form::Protobuf);
     match export(service, &mut context, form, at).await {
         Ok(accepted) => answer(
             StatusCode::OK,
@@ -128,8 +160,10 @@ async fn export(
 ) -> Result<Accepted, Refusal> {
     let receiver = &service.inner.config.http;
     let encoding = encoding_of(&context.headers, receiver)?;
-    let tenant = tenant::of_request(&context.headers, service.inner.config.multitenancy)?;
-    service.has_room(&tenant)?;
+    let grant = context.grant::<Grant>();
+    let grant = grant.map_err(|refusal| Refusal::from(&refusal))?;
+    let tenant = grant.tenant();
+    service.has_room(tenant)?;
     let limit = service.inner.config.http_max_body_bytes;
     let reading = context.body.collect(limit);
     let body = match receiver.read_timeout {
@@ -140,7 +174,7 @@ async fn export(
     };
     let body = body.map_err(|error| match error {
         BodyError::TooLarge { .. } | BodyError::Malformed(_) => Refusal::invalid(error.to_string()),
-        BodyError::OverBudget => service.out_of_memory(&tenant),
+        BodyError::OverBudget => service.out_of_memory(tenant),
         BodyError::Timeout => Refusal::new(Code::DeadlineExceeded, error.to_string()),
         BodyError::Disconnected(_) => Refusal::new(Code::Cancelled, error.to_string()),
     })?;
@@ -152,13 +186,13 @@ async fn export(
                 Refusal::invalid(BodyError::TooLarge { limit }.to_string())
             }
             DecodeError::Corrupt { .. } => Refusal::invalid(error.to_string()),
-            DecodeError::OverBudget => service.out_of_memory(&tenant),
+            DecodeError::OverBudget => service.out_of_memory(tenant),
         })?;
     let (request, _charge) = match form {
         Form::Protobuf => (body, None),
         Form::Json => {
             let charge = try_charge(body.len() as u64, Kind::Ingest)
-                .map_err(|_| service.out_of_memory(&tenant))?;
+                .map_err(|_| service.out_of_memory(tenant))?;
             (from_json(body).await?, Some(charge))
         }
     };
@@ -167,8 +201,9 @@ async fn export(
         at,
         skip_metrics_generation: skips_metrics(&context.headers),
         is_sampled: is_sampled(service, &context.headers),
+        write_attributes: grant.write_attributes.as_ref(),
     };
-    service.export(&tenant, request, arrival).await
+    service.export(tenant, request, arrival).await
 }
 
 async fn from_json(body: Bytes) -> Result<Bytes, Refusal> {

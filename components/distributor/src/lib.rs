@@ -12,14 +12,13 @@ mod service;
 mod sink;
 mod spans;
 mod split;
-mod tenant;
 mod tenants;
 mod walk;
 
 pub use answer::Accepted;
 pub use config::{Config, SpanLog, SpanMetric, TenantLimits};
 pub use grpc::{EXPORT, add_methods, grpc_server};
-pub use http::{add_routes, router};
+pub use http::{refusal_response, router};
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
 pub use service::Service;

@@ -106,6 +106,12 @@ impl Refusal {
     }
 }
 
+impl From<&vivace_shards::http::Refusal> for Refusal {
+    fn from(refusal: &vivace_shards::http::Refusal) -> Self {
+        Self::new(refusal.code, refusal.text.as_str()).with_retry(refusal.retry_after)
+    }
+}
+
 const RETRY_INFO: &str = "type.googleapis.com/google.rpc.RetryInfo";
 
 /// Seconds with no, three, six or nine decimals.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::{HeaderName, StatusCode};
 use regex::Regex;
+use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
 use vivace_shards::http::response;
 use vivace_shards::http::{BodyError, RequestContext, Response};
@@ -37,7 +38,7 @@ pub struct Deps {
     pub log_headers: Vec<HeaderName>,
     /// Finds pieces of traces.
     pub traces: Rc<dyn TraceSource>,
-    /// Who asks, and limits.
+    /// The limits of tenants.
     pub tenants: Rc<dyn Tenants>,
     /// Search, tags and metrics; None: only traces by id are served.
     pub queries: Option<Queries>,
@@ -85,10 +86,11 @@ impl Api {
         mut request: RequestContext,
         answer: impl AsyncFn(&Question, &[Caller]) -> Response,
     ) -> Response {
-        let callers = match self.deps.tenants.of_request(&request.headers) {
-            Ok(callers) => callers,
-            Err(refusal) => return response::error(refusal.status, &refusal.text),
+        let grant = match request.grant::<Grant>() {
+            Ok(grant) => grant,
+            Err(refusal) => return refusal.to_response(),
         };
+        let callers = &grant.callers;
         let started = Instant::now();
         let url = match query::target(&mut request).await {
             Ok(url) => url,
@@ -102,10 +104,10 @@ impl Api {
             );
             response::text(StatusCode::BAD_REQUEST, text)
         } else {
-            answer(&question, &callers).await
+            answer(&question, callers).await
         };
         if tracing::enabled!(tracing::Level::INFO) {
-            self.log(&question.request, &url, &callers, &response, started);
+            self.log(&question.request, &url, callers, &response, started);
         }
         response
     }

@@ -6,7 +6,7 @@ use vivace_shards::grpc::{Code, Gone, Status};
 
 use crate::params::{BadMetrics, BadParameter};
 use crate::run::QueueFull;
-use crate::source::{SourceError, TenantRefusal};
+use crate::source::SourceError;
 
 /// Why a query has no answer. The text goes to the client as it is.
 #[derive(Debug, Error)]
@@ -17,9 +17,6 @@ pub enum QueryError {
     /// A metrics query that can't be read; 400 as well, but streams have another code for it.
     #[error("{0}")]
     Text(String),
-    /// The tenant can't be told.
-    #[error(transparent)]
-    Tenant(#[from] TenantRefusal),
     /// The tenant has too many jobs waiting.
     #[error("job queue full")]
     QueueFull,
@@ -70,12 +67,7 @@ impl QueryError {
     /// Whether the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Bad(_)
-            | Self::Text(_)
-            | Self::Tenant(_)
-            | Self::NoQueue
-            | Self::Math
-            | Self::Gone => false,
+            Self::Bad(_) | Self::Text(_) | Self::NoQueue | Self::Math | Self::Gone => false,
             Self::QueueFull | Self::Timeout => true,
             Self::Source(error) => error.is_retryable(),
         }
@@ -85,7 +77,6 @@ impl QueryError {
     pub fn status(&self) -> StatusCode {
         match self {
             Self::Bad(_) | Self::Text(_) => StatusCode::BAD_REQUEST,
-            Self::Tenant(refusal) => refusal.status,
             Self::QueueFull | Self::NoQueue => StatusCode::TOO_MANY_REQUESTS,
             Self::Math => StatusCode::INTERNAL_SERVER_ERROR,
             Self::Timeout => StatusCode::SERVICE_UNAVAILABLE,
@@ -100,8 +91,6 @@ impl QueryError {
         let code = match self {
             Self::Bad(_) => Code::InvalidArgument,
             Self::Text(_) => Code::Unknown,
-            Self::Tenant(refusal) if refusal.status == StatusCode::UNAUTHORIZED => Code::Unknown,
-            Self::Tenant(_) => Code::InvalidArgument,
             Self::QueueFull | Self::NoQueue | Self::Source(SourceError::Busy(_)) => {
                 Code::ResourceExhausted
             }

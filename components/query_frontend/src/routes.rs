@@ -26,6 +26,10 @@ pub fn routes(deps: Deps) -> Result<Vec<Route>, TemplateError> {
     Frontend::new(deps).routes()
 }
 
+fn only_post() -> Response {
+    response::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")
+}
+
 impl Frontend {
     pub fn new(deps: Deps) -> Self {
         Self(Rc::new(Api::new(deps)))
@@ -88,7 +92,7 @@ impl Frontend {
             &path,
             async move |mut request: RequestContext| {
                 if request.method != Method::POST {
-                    return response::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+                    return only_post();
                 }
                 let body = request.body.collect_as(DIFF_REQUEST_BYTES, Kind::Query);
                 let body = body.await.map_err(|error| error.to_string());
@@ -99,6 +103,10 @@ impl Frontend {
                 .await
             },
         )?;
+        let route = route.refuse(|refusal, request| match request.method {
+            Method::POST => refusal.to_response(),
+            _ => only_post(),
+        });
         Ok(route.class(Class::Query).vary())
     }
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use http::{HeaderMap, StatusCode};
+use http::StatusCode;
 use thiserror::Error;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps, Unmasked};
 use vivace_protocol::trace::Fragment;
 
 /// A lookup that failed.
@@ -30,6 +30,12 @@ pub enum SourceError {
     /// Data could not be read.
     #[error("{0}")]
     Failed(String),
+}
+
+impl From<Unmasked> for SourceError {
+    fn from(error: Unmasked) -> Self {
+        Self::Failed(error.to_string())
+    }
 }
 
 impl SourceError {
@@ -69,6 +75,8 @@ pub struct Recent {
 ///
 /// Spans move from recent data to blocks, never back. Whoever wants all of a trace asks for recent data first and, after that
 /// answer, for blocks: then nothing is missed that moves in between.
+///
+/// The pieces are as they are stored, so a restricted caller is refused: ask with `Caller::before_mask`, and mask them.
 pub trait TraceSource {
     /// All pieces of the trace of one tenant that are acknowledged and not yet in listed blocks; empty when it is not known.
     fn find_recent<'a>(
@@ -95,14 +103,9 @@ pub trait TraceSource {
     }
 }
 
-/// A request whose tenant can't be told.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{text}")]
-pub struct TenantRefusal {
-    /// 401 or 400.
-    pub status: StatusCode,
-    /// The body, without a line end.
-    pub text: String,
+/// Whether any tenant of a request has spans that the reader must not learn of.
+pub(crate) fn is_restricted(callers: &[Caller]) -> bool {
+    callers.iter().any(|caller| caller.policy.is_restricted())
 }
 
 /// The tenants of a request as logs, metrics and the queue name them: `a|b`.
@@ -111,11 +114,8 @@ pub(crate) fn tenant_label(callers: &[Caller]) -> String {
     tenants.join("|")
 }
 
-/// Who asks, and what they may have.
+/// What tenants may have.
 pub trait Tenants {
-    /// A caller for each tenant of a request, sorted, each once; several for `a|b` (configuration.md §9).
-    fn of_request(&self, headers: &HeaderMap) -> Result<Vec<Caller>, TenantRefusal>;
-
     /// Largest trace in bytes of protobuf; 0 = no limit.
     fn max_bytes_per_trace(&self, tenant: &str) -> u64;
 

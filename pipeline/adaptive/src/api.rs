@@ -5,6 +5,7 @@ use std::rc::Rc;
 use http::{Method, StatusCode};
 use vivace_model::TraceId;
 use vivace_policies::{PREFIX, Refusal};
+use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
 use vivace_query::Samplers as _;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
@@ -19,11 +20,13 @@ pub fn decisions_route(client: Rc<Client>) -> Result<Route, TemplateError> {
         Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
         Err(refusal) => Response::from(refusal),
     };
-    Route::new(Methods::only(&[Method::GET]), &path, handler)
+    let route = Route::new(Methods::only(&[Method::GET]), &path, handler)?;
+    Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
 }
 
 async fn decision(client: &Client, request: RequestContext) -> Result<String, Refusal> {
-    let caller = Caller::unrestricted(vivace_policies::tenant(&client.shared.config, &request)?);
+    // The gate refuses readers with label policies: a decision tells of all spans.
+    let caller = Caller::unrestricted(request.grant::<Grant>()?.tenant());
     let id = TraceId::from_hex(request.params.get("id").unwrap_or_default());
     let id = id
         .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, "bad_request", error.to_string()))?;

@@ -20,7 +20,7 @@ pub struct Defaults(Value);
 
 impl Defaults {
     pub fn of(config: &Config) -> Self {
-        let below = config.adaptive_traces.set.document();
+        let below = with_defaults(config, config.adaptive_traces.set.document());
         Self(overlay(below, &config.overrides.defaults.adaptive_traces))
     }
 
@@ -32,6 +32,17 @@ impl Defaults {
         }
         (Cow::Owned(overlay(self.0.clone(), own)), Source::Overrides)
     }
+}
+
+/// With the gateway on, `at.policy` is stamped only if a set asks for it: the winning policy may have matched a span that the reader
+/// must not see.
+pub fn with_defaults(config: &Config, mut document: Value) -> Value {
+    if config.gateway.enabled
+        && let Value::Object(keys) = &mut document
+    {
+        keys.entry("annotate").or_insert("none".into());
+    }
+    document
 }
 
 fn overlay(mut below: Value, layer: &SamplingSet) -> Value {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use uuid::Uuid;
 use vivace_sampling::{Code, Policy, PolicySet, Problem};
 
-use crate::configured::merge;
+use crate::configured::{merge, with_defaults};
 use crate::current::{Current, policy_etag};
 use crate::effective::{self, Source};
 use crate::limits::SET_BYTES;
@@ -79,7 +79,10 @@ impl Change {
                 set.policies.remove(current.policy(id)?.0);
                 (set, None)
             }
-            Edit::Replace(document) => (self.replace(current, document, now)?, None),
+            Edit::Replace(document) => {
+                let document = with_defaults(policies.config(), document.clone());
+                (self.replace(current, &document, now)?, None)
+            }
             Edit::Configure(settings) => {
                 let mut document = current.usable()?.to_value();
                 merge(&mut document, settings.clone());

@@ -20,7 +20,7 @@ mod refusal;
 mod snapshot;
 mod write;
 
-pub use api::{PREFIX, routes, tenant};
+pub use api::{PREFIX, routes};
 pub use configured::{check_config, check_overrides};
 pub use effective::{Effective, Source};
 pub use object::StoreError;

@@ -63,6 +63,12 @@ impl Refusal {
     }
 }
 
+impl From<vivace_shards::http::Refusal> for Refusal {
+    fn from(refusal: vivace_shards::http::Refusal) -> Self {
+        Self::new(refusal.status, refusal.reason, refusal.text)
+    }
+}
+
 impl From<StoreError> for Refusal {
     fn from(error: StoreError) -> Self {
         Self::unavailable(error.to_string())

@@ -85,8 +85,6 @@ pub fn frontend(
             .collect::<Result<_, _>>()?,
         traces: Rc::new(late.clone()),
         tenants: Rc::new(QueryTenants {
-            multitenancy: config.is_multitenant(),
-            several: frontend.multi_tenant_queries_enabled,
             limits: Rc::clone(limits),
             is_sampled: Box::new(is_sampled),
         }),

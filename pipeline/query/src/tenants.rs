@@ -1,19 +1,12 @@
-//! Who asks: the tenant rules of queries (configuration.md §9), for the query frontend.
+//! The limits of tenants, for the query frontend.
 
 use std::rc::Rc;
 
-use http::{HeaderMap, StatusCode};
-use vivace_config::tenant::{self, TenantError};
-use vivace_protocol::internal::Caller;
-use vivace_query_frontend::{QueryLimits, TenantRefusal, Tenants};
-use vivace_tenants::{ShardLimits, of_headers};
+use vivace_query_frontend::{QueryLimits, Tenants};
+use vivace_tenants::ShardLimits;
 
 /// The tenants of one process.
 pub struct QueryTenants {
-    /// Whether requests carry their tenant.
-    pub multitenancy: bool,
-    /// Whether `a|b` is allowed.
-    pub several: bool,
     /// Limits.
     pub limits: Rc<ShardLimits>,
     /// Whether a tenant has or had sampling policies.
@@ -21,17 +14,6 @@ pub struct QueryTenants {
 }
 
 impl Tenants for QueryTenants {
-    fn of_request(&self, headers: &HeaderMap) -> Result<Vec<Caller>, TenantRefusal> {
-        if !self.multitenancy {
-            return Ok(vec![Caller::unrestricted(tenant::SINGLE_TENANT)]);
-        }
-        match of_headers(headers, self.several) {
-            Ok(Some(tenants)) => Ok(tenants.into_iter().map(Caller::unrestricted).collect()),
-            Ok(None) => Err(refusal(StatusCode::UNAUTHORIZED, &TenantError::NoOrgId)),
-            Err(error) => Err(refusal(StatusCode::BAD_REQUEST, &error)),
-        }
-    }
-
     fn max_bytes_per_trace(&self, tenant: &str) -> u64 {
         self.limits.of(tenant).max_bytes_per_trace
     }
@@ -48,12 +30,5 @@ impl Tenants for QueryTenants {
             unsafe_query_hints: read.unsafe_query_hints,
             is_sampled: (self.is_sampled)(tenant),
         }
-    }
-}
-
-fn refusal(status: StatusCode, error: &TenantError) -> TenantRefusal {
-    TenantRefusal {
-        status,
-        text: error.to_string(),
     }
 }

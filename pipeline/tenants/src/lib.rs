@@ -1,8 +1,10 @@
 //! Tenants at run time: who a request names, and each tenant's limits and block layout; see README.md.
 
 mod columns;
+mod gate;
 mod header;
 mod limits;
 
-pub use header::of_headers;
+pub use gate::{Authority, TableGate};
+pub use header::TenantHeader;
 pub use limits::{ExtraCheck, LimitsError, ShardLimits, SharedLimits, check};

@@ -41,6 +41,14 @@ impl Client {
         Self { grpc, options }
     }
 
+    /// For a scheduler behind the gateway.
+    #[must_use]
+    pub fn with_authorization(mut self, value: Option<HeaderValue>) -> Self {
+        let header = value.map(|value| (http::header::AUTHORIZATION, value));
+        self.options.metadata.extend(header);
+        self
+    }
+
     /// A job for this worker. None: the scheduler has none now.
     pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, Status> {
         let request = NextJobRequest {

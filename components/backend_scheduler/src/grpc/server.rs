@@ -5,8 +5,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use http::HeaderMap;
 use prost::Message;
+use vivace_protocol::access::Grant;
 use vivace_protocol::backend_work::Outcome;
 use vivace_protocol::tempopb::backend_scheduler::{
     JobStatus, JobType, NextJobRequest, RedactionMode, SubmitRedactionRequest,
@@ -39,14 +39,10 @@ enum Method {
     SubmitRedaction,
 }
 
-/// Adds the methods. `tenant` says for whom a redaction is submitted, or why that can't be said.
-pub fn add(
-    scheduler: &Scheduler,
-    server: Server,
-    tenant: impl Fn(&HeaderMap) -> Result<String, Status> + 'static,
-) -> Server {
+/// Adds the methods. A redaction is for the tenant of its grant.
+pub fn add(scheduler: &Scheduler, server: Server) -> Server {
     let scheduler = scheduler.clone();
-    add_with(server, tenant, move |request| {
+    add_with(server, move |request| {
         let scheduler = scheduler.clone();
         async move { answer(&scheduler, &request).await }.boxed_local()
     })
@@ -55,10 +51,9 @@ pub fn add(
 /// As [`add`], where the scheduler is on another shard: `ask` brings it the request, for [`answer`].
 pub fn add_with(
     server: Server,
-    tenant: impl Fn(&HeaderMap) -> Result<String, Status> + 'static,
     ask: impl Fn(Request) -> LocalBoxFuture<'static, Result<Bytes, Status>> + 'static,
 ) -> Server {
-    let (tenant, ask) = (Rc::new(tenant), Rc::new(ask));
+    let ask = Rc::new(ask);
     let methods = [
         (NEXT, Method::Next),
         (UPDATE_JOB, Method::Update),
@@ -66,13 +61,13 @@ pub fn add_with(
     ];
     let server = server.run_in(Class::Background);
     methods.into_iter().fold(server, |server, (path, method)| {
-        let (tenant, ask) = (Rc::clone(&tenant), Rc::clone(&ask));
+        let ask = Rc::clone(&ask);
         server.unary(path, async move |call: Call| {
             let request = Request {
                 method,
                 merges_any: call.metadata.contains_key(MERGES_ANY),
                 tenant: match method {
-                    Method::SubmitRedaction => tenant(&call.metadata)?,
+                    Method::SubmitRedaction => call.grant::<Grant>()?.tenant().to_owned(),
                     Method::Next | Method::Update => String::new(),
                 },
                 message: call.message,

@@ -230,14 +230,8 @@ fn workers_ask_over_grpc() {
         async move {
             let scheduler = scheduler(&world, config("a"));
             spawn(Class::Background, scheduler.clone().run(pending())).detach();
-            let tenant = |headers: &http::HeaderMap| {
-                let name = headers
-                    .get("x-scope-orgid")
-                    .and_then(|name| name.to_str().ok());
-                let missing = || Status::new(Code::Unauthenticated, "no org id");
-                name.map(str::to_owned).ok_or_else(missing)
-            };
-            let router = Router::new().mount_grpc(add(&scheduler, Server::new(), tenant));
+            let gate = vivace_tenants::TenantHeader::new(true, false).gate("");
+            let router = Router::new(gate).mount_grpc(add(&scheduler, Server::new()));
             let address: SocketAddr = "10.0.0.1:9095".parse()?;
             let listener = TcpListener::bind(address, ListenOptions::default())?;
             let options = ServerOptions::default();

@@ -22,11 +22,10 @@ fn with_tenant(tenant: &str) -> CallOptions {
 fn export() {
     on_a_shard(|| async {
         let config = Config {
-            multitenancy: true,
             grpc_max_message_bytes: 10_000,
             ..Config::default()
         };
-        let rig = Rig::start(config, |tenant| TenantLimits {
+        let rig = Rig::start_with(true, config, |tenant| TenantLimits {
             burst_size_bytes: if tenant == "limited" { 10 } else { 1_000_000 },
             ..TenantLimits::default()
         });

@@ -310,11 +310,7 @@ fn bad_ids() {
 #[test]
 fn tenants() {
     on_a_shard(|| async {
-        let config = Config {
-            multitenancy: true,
-            ..Config::default()
-        };
-        let rig = Rig::start(config, |_| TenantLimits::default());
+        let rig = Rig::start_with(true, Config::default(), |_| TenantLimits::default());
         let client = rig.client().await;
         let body = || request(vec![span(1, 1)]);
         let answer = post(&client, &[("content-type", JSON)], JSON_SPAN).await;
@@ -367,11 +363,7 @@ fn tenants() {
 #[test]
 fn rate_limit() {
     on_a_shard(|| async {
-        let config = Config {
-            multitenancy: true,
-            ..Config::default()
-        };
-        let rig = Rig::start(config, |tenant| TenantLimits {
+        let rig = Rig::start_with(true, Config::default(), |tenant| TenantLimits {
             rate_limit_bytes: 100,
             burst_size_bytes: if tenant == "limited" { 100 } else { 1000 },
             retry_info_enabled: tenant != "permanent",

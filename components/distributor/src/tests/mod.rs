@@ -3,3 +3,4 @@
 mod grpc;
 mod http;
 mod support;
+mod write_attributes;

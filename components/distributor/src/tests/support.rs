@@ -98,6 +98,15 @@ pub struct Rig {
 
 impl Rig {
     pub fn start(config: Config, limits: impl Fn(&str) -> TenantLimits + 'static) -> Self {
+        Self::start_with(false, config, limits)
+    }
+
+    pub fn start_with(
+        multitenancy: bool,
+        config: Config,
+        limits: impl Fn(&str) -> TenantLimits + 'static,
+    ) -> Self {
+        let gate = vivace_tenants::TenantHeader::new(multitenancy, false).gate("");
         let shared = Shared::new(3, "single-tenant");
         let sink = Rc::new(Sink::default());
         let route = crate::Route::Partitions(sink.clone());
@@ -115,9 +124,9 @@ impl Rig {
             spawn(Class::Ingest, serving).detach();
             address
         };
-        let http = listen(crate::router(&service));
+        let http = listen(crate::router(&service, gate.clone()).unwrap());
         let grpc =
-            listen(vivace_shards::http::Router::new().mount_grpc(crate::grpc_server(&service)));
+            listen(vivace_shards::http::Router::new(gate).mount_grpc(crate::grpc_server(&service)));
         Self {
             shared,
             sink,

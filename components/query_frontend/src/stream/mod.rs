@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::Message;
+use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
 use vivace_protocol::tempopb::{
     QueryInstantRequest, QueryRangeRequest, SearchRequest, SearchTagValuesRequest,
@@ -89,19 +90,14 @@ fn method<M: Message + Default>(
     let api = Rc::clone(api);
     let path = format!("/tempopb.StreamingQuerier/{name}");
     server.server_streaming(&path, async move |call: Call, sender: Sender| {
-        let refusal = |refusal| QueryError::Tenant(refusal).grpc();
-        let callers = api
-            .deps
-            .tenants
-            .of_request(&call.metadata)
-            .map_err(refusal)?;
+        let grant = call.grant::<Grant>()?;
         let message = M::decode(call.message).map_err(|error| {
             Status::new(
                 Code::Internal,
                 format!("grpc: error unmarshalling request: {error}"),
             )
         })?;
-        let work = run(&api, &callers, message, &sender);
+        let work = run(&api, &grant.callers, message, &sender);
         api.in_time(work).await.map_err(|error| error.grpc())
     })
 }

@@ -4,9 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::HeaderMap;
 use vivace_backend_scheduler::{Refused, Status, grpc};
-use vivace_config::tenant::{self, TenantError};
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::grpc::{Code, Server, Status as Refusal};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender, oneshot};
@@ -69,19 +67,9 @@ impl Desk {
 }
 
 /// Adds the methods that Tempo's workers and command line call, on every shard.
-pub fn add_methods(desk: &Arc<Desk>, is_multitenant: bool, server: Server) -> Server {
-    let tenant = move |headers: &HeaderMap| {
-        if !is_multitenant {
-            return Ok(tenant::SINGLE_TENANT.to_owned());
-        }
-        let unknown = |why: String| Refusal::new(Code::Unauthenticated, why);
-        let one = vivace_tenants::of_headers(headers, false);
-        let one = one.and_then(|one| one.ok_or(TenantError::NoOrgId));
-        let one = one.map_err(|error| unknown(error.to_string()))?;
-        Ok(one.concat())
-    };
+pub fn add_methods(desk: &Arc<Desk>, server: Server) -> Server {
     let desk = Arc::clone(desk);
-    grpc::add_with(server, tenant, move |request| {
+    grpc::add_with(server, move |request| {
         let desk = Arc::clone(&desk);
         async move {
             let answer = desk.ask(|reply| Question::Call { request, reply });

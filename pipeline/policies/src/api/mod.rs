@@ -7,13 +7,13 @@ use std::rc::Rc;
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
+use vivace_protocol::access::Grant;
 use vivace_sampling::Code;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError};
 use vivace_shards::time::timeout;
 use vivace_shards::{rand, side};
 use vivace_storage::Storage;
 
-pub use self::request::tenant;
 use self::response::Reply;
 use crate::current::Current;
 use crate::edit::{Change, Edit};
@@ -68,11 +68,9 @@ pub fn routes(policies: &Policies, storage: &Storage) -> Result<Vec<Route>, Temp
     let route = |(path, resource, methods): (&str, Resource, &[Method])| {
         let api = Rc::clone(&api);
         let handler = async move |request| api.serve(resource, request).await;
-        Route::new(
-            Methods::only(methods),
-            &format!("{prefix}{PREFIX}{path}"),
-            handler,
-        )
+        let path = format!("{prefix}{PREFIX}{path}");
+        let route = Route::new(Methods::only(methods), &path, handler)?;
+        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
     };
     ROUTES.into_iter().map(route).collect()
 }
@@ -85,7 +83,7 @@ struct Api {
 impl Api {
     async fn serve(&self, resource: Resource, mut request: RequestContext) -> Response {
         let reply = timeout(REQUEST_TIMEOUT, async {
-            let tenant = request::tenant(self.policies.config(), &request)?;
+            let tenant = request.grant::<Grant>()?.tenant().to_owned();
             match request.method.is_safe() {
                 true => self.read(resource, tenant, &request).await,
                 false => self.write(resource, tenant, &mut request).await,

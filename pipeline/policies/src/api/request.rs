@@ -1,12 +1,11 @@
-//! What a request says: tenant, `If-Match`, `dry_run`, and the body as JSON or YAML.
+//! What a request says: `If-Match`, `dry_run`, and the body as JSON or YAML.
 
 use std::borrow::Cow;
 
 use http::{StatusCode, header};
 use serde_json::Value;
 use vivace_config::blocks::adaptive_traces::policy_json;
-use vivace_config::tenant::{SINGLE_TENANT, TenantError};
-use vivace_config::{Config, text, yaml};
+use vivace_config::{text, yaml};
 use vivace_sampling::Code;
 use vivace_shards::http::{BodyError, RequestContext};
 use vivace_shards::memory::Kind;
@@ -17,25 +16,6 @@ use crate::refusal::Refusal;
 
 fn bad_request(message: impl Into<String>) -> Refusal {
     Refusal::new(StatusCode::BAD_REQUEST, "bad_request", message)
-}
-
-pub fn tenant(config: &Config, request: &RequestContext) -> Result<String, Refusal> {
-    if !config.is_multitenant() {
-        return Ok(SINGLE_TENANT.to_owned());
-    }
-    let tenants = vivace_tenants::of_headers(&request.headers, false);
-    let mut tenants = tenants
-        .map_err(|error| bad_request(error.to_string()))?
-        .unwrap_or_default();
-    match (tenants.pop(), tenants.is_empty()) {
-        (Some(tenant), true) => Ok(tenant),
-        (Some(_), false) => Err(bad_request(TenantError::Multiple.to_string())),
-        (None, _) => Err(Refusal::new(
-            StatusCode::UNAUTHORIZED,
-            "unauthorized",
-            TenantError::NoOrgId.to_string(),
-        )),
-    }
 }
 
 /// Weak tags count too: proxies that compress make them weak.

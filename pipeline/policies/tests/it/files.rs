@@ -159,3 +159,21 @@ fn head_sampling_turns_on_weights_in_the_metrics_generator() {
         );
     });
 }
+
+#[test]
+fn behind_the_gateway_policies_are_stamped_only_on_request() {
+    simulate(1, async |_| {
+        let server = Frontend::start(&format!("{DEFAULTS}gateway: {{enabled: true}}"));
+        server.policies.until_known().await;
+        let annotate = async || server.get("/policy-set").await.body["annotate"].take();
+        assert_eq!(annotate().await, "none");
+        let mut set = json!({"annotate": "root", "policies": [floor("a", 1)]});
+        for expected in ["root", "none"] {
+            let before = server.get("/policy-set").await;
+            let put = server.call_if("PUT", "/policy-set", before.etag(), set.clone());
+            assert_eq!(put.await.status, 200);
+            assert_eq!(annotate().await, expected);
+            set.as_object_mut().unwrap().remove("annotate");
+        }
+    });
+}

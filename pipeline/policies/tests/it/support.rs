@@ -97,6 +97,7 @@ impl Frontend {
     }
 
     pub fn with(config: Config) -> Self {
+        let gate = vivace_tenants::TenantHeader::of(&config).gate(&config.http_api_prefix);
         let storage = Storage::open(&config.storage.trace).unwrap();
         let limits =
             Arc::new(SharedLimits::start_with(Arc::new(config), false, check_overrides).unwrap());
@@ -105,7 +106,7 @@ impl Frontend {
             TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
         let address = listener.local_addr().unwrap();
         let routes = routes(&policies, &storage).unwrap().into_iter();
-        let router = Rc::new(routes.fold(Router::new().same_origin(), Router::add_route));
+        let router = Rc::new(routes.fold(Router::new(gate).same_origin(), Router::add_route));
         let (polled, store) = (policies.clone(), storage.clone());
         let tasks = vec![
             spawn(Class::Query, async move {

@@ -372,18 +372,6 @@ impl TraceSource for Script {
 }
 
 impl Tenants for Script {
-    fn of_request(&self, headers: &HeaderMap) -> Result<Vec<Caller>, TenantRefusal> {
-        let header = headers.get("x-scope-orgid");
-        let text = header.and_then(|value| value.to_str().ok());
-        match text {
-            Some(text) => Ok(text.split('|').map(Caller::unrestricted).collect()),
-            None => Err(TenantRefusal {
-                status: StatusCode::UNAUTHORIZED,
-                text: "no org id".into(),
-            }),
-        }
-    }
-
     fn max_bytes_per_trace(&self, _: &str) -> u64 {
         0
     }
@@ -450,7 +438,7 @@ impl World {
         let address: SocketAddr = ADDRESS.parse().unwrap();
         let listener = TcpListener::bind(address, ListenOptions::default()).unwrap();
         let frontend = Frontend::new(deps);
-        let mut router = Router::new();
+        let mut router = Router::new(vivace_tenants::TenantHeader::new(true, true).gate(""));
         for route in frontend.routes().unwrap() {
             router = router.add_route(route);
         }
