@@ -277,10 +277,10 @@ run_soak() {
 
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
-    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler
+    nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler -p vivace-access
 
   step "sampling: collector, weights" 30
-  nextest -p vivace-sampling -p vivace-sampler --run-ignored only --no-capture
+  nextest -p vivace-sampling -p vivace-sampler -p vivace-forwarder --run-ignored only --no-capture
   VIVACE_SIM_SEEDS=2000 nextest -p vivace-sampler whole::
 
   step "measurements" 30

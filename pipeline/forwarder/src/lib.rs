@@ -1,0 +1,18 @@
+//! The gateway as a process of its own: forwarding to the components behind it, and the signed assertion that they verify. See README.md.
+
+mod addresses;
+pub mod assertion;
+mod forward;
+mod keys;
+mod limits;
+mod request;
+mod routes;
+mod signer;
+mod upstream;
+mod verifier;
+
+pub use addresses::{SettingsError, Upstreams};
+pub use forward::Forwarder;
+pub use keys::{ClusterKeys, KeyError};
+pub use signer::sign_calls;
+pub use verifier::Verifier;
