@@ -19,7 +19,7 @@ pub mod types;
 pub mod yaml;
 
 pub use blocks::root::Config;
-pub use check::{TARGETS, Warning};
+pub use check::{TARGETS, Warning, is_secure_url};
 pub use effect::{Effect, Mode, effect_of};
 pub use error::{Error, Problem, Problems};
 pub use field::{Block, Field, KeyInfo, Reader, Secrets};

@@ -15,8 +15,9 @@ pub const MAX_QUERY_TENANTS: usize = 1000;
 pub const UNFINISHED_PREFIX: &str = ".unfinished-";
 
 /// Objects at the root of the bucket. Those that are added need no entry if their names have a `=`, which no tenant has.
-const ROOT_OBJECTS: [&str; 5] = [
+const ROOT_OBJECTS: [&str; 6] = [
     "tempo_cluster_seed.json",
+    "vivace_gateway.json",
     "vivace_redactions.json",
     "vivace_policies.json",
     "vivace_scheduler_lease.json",

@@ -6,6 +6,7 @@ pub mod block_builder;
 pub mod cache;
 pub mod distributor;
 pub mod forwarders;
+pub mod gateway;
 pub mod generator;
 pub mod grpc_client;
 pub mod ingest;

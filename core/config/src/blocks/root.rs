@@ -5,6 +5,7 @@ use super::backend_work::{BackendScheduler, BackendWorker};
 use super::block_builder::BlockBuilder;
 use super::cache::Caches;
 use super::distributor::Distributor;
+use super::gateway::Gateway;
 use super::generator::MetricsGenerator;
 use super::grpc_client::{PooledClient, SchedulerClient};
 use super::ingest::Ingest;
@@ -22,11 +23,11 @@ use crate::effect::{own, unsupported, unused, why};
 use crate::types::Duration;
 
 block! {
-    /// The whole configuration, in Tempo's order; Vivace's own blocks (`shards`, `runtime`, `ingest_log`, `explorer`, `adaptive_traces`) at the end.
+    /// The whole configuration, in Tempo's order; Vivace's own blocks (`shards`, `runtime`, `ingest_log`, `explorer`, `adaptive_traces`, `gateway`) at the end.
     pub struct Config {
         /// Component to run: `all` (monolithic mode), `distributor`, `live-store`, `block-builder`, `metrics-generator`,
         /// `metrics-generator-no-local-blocks`, `querier`, `query-frontend`, `backend-scheduler`, `backend-worker`,
-        /// `sampler-gateway` or `sampler`.
+        /// `sampler-gateway`, `sampler` or `gateway`.
         target: String = "all".into();
         /// Deprecated alias of `multitenancy_enabled`.
         auth_enabled: bool;
@@ -82,6 +83,7 @@ block! {
         #[effect(own())]
         explorer: Explorer;
         adaptive_traces: AdaptiveTraces;
+        gateway: Gateway;
     }
 }
 
@@ -101,6 +103,15 @@ impl Config {
             )
         } else {
             own.clone()
+        }
+    }
+
+    /// Folder of the gateway's copy of its tokens and policies.
+    pub fn gateway_cache_path(&self) -> String {
+        let wal = self.storage.trace.wal.path.trim_end_matches('/');
+        match &*self.gateway.store.cache_path {
+            "" => format!("{wal}/gateway"),
+            own => own.to_owned(),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::blocks::cache::CacheRole;
+use crate::blocks::gateway::StateBackend;
 use crate::blocks::ingest_log::LogBackend;
 use crate::blocks::object_stores::StoreKind;
 use crate::blocks::root::Config;
@@ -12,7 +13,7 @@ use crate::error::Problem;
 use crate::types::Duration;
 use crate::yaml::Mark;
 
-/// The targets of Tempo 3, and those of sampling.
+/// The targets of Tempo 3, those of sampling, and the gateway.
 pub const TARGETS: &[&str] = &[
     "all",
     "distributor",
@@ -26,10 +27,11 @@ pub const TARGETS: &[&str] = &[
     "backend-worker",
     "sampler-gateway",
     "sampler",
+    "gateway",
 ];
 
 /// Those that work without a Kafka topic.
-const WITHOUT_KAFKA: &[&str] = &["all", "backend-scheduler", "backend-worker"];
+const WITHOUT_KAFKA: &[&str] = &["all", "backend-scheduler", "backend-worker", "gateway"];
 
 /// Those that neither read nor write blocks.
 const WITHOUT_STORE: &[&str] = &[
@@ -82,6 +84,7 @@ pub fn fatal(config: &Config) -> Vec<Problem> {
     super::ports::clashes(config, &mut found);
     ingest_log(config, &mut found);
     super::adaptive_traces::adaptive_traces(config, &mut found);
+    super::gateway::gateway(config, &mut found);
     let mut problems = found.0;
     let defaults = &config.overrides.defaults;
     problems.extend(super::retention_policies("overrides.defaults", defaults));
@@ -146,6 +149,9 @@ fn storage(config: &Config, found: &mut Found) {
     let empty = |text: &str| text.is_empty();
     match trace.backend {
         StoreKind::Unset if WITHOUT_STORE.contains(&config.target.as_str()) => {}
+        StoreKind::Unset
+            if config.target == "gateway" && config.gateway.store.backend == StateBackend::File => {
+        }
         StoreKind::Unset => found.add(
             "storage.trace.backend",
             "failed to create store: unknown backend : it must be one of local, s3, gcs, azure",

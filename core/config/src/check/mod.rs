@@ -2,6 +2,7 @@
 
 mod adaptive_traces;
 mod fatal;
+mod gateway;
 mod ports;
 mod receivers;
 mod retention;
@@ -9,6 +10,7 @@ mod unavailable;
 mod warnings;
 
 pub use fatal::{TARGETS, fatal, target};
+pub use gateway::is_secure_url;
 pub(crate) use retention::{cut_short, retention_policies};
 pub use warnings::Warning;
 pub(crate) use warnings::warnings;

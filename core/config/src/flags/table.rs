@@ -250,6 +250,9 @@ const NAMED: &[(&str, &str)] = &[
     ("adaptive-traces.instance-id", "adaptive_traces.instance_id"),
     ("adaptive-traces.replicas", "adaptive_traces.replicas"),
     ("adaptive-traces.path", "adaptive_traces.path"),
+    ("gateway.enabled", "gateway.enabled"),
+    ("gateway.enforce", "gateway.enforce"),
+    ("gateway.cluster-key-file", "gateway.cluster_key_file"),
     ("block-builder.instance-id", "block_builder.instance_id"),
     (
         "block-builder.assigned-partitions",

@@ -4,6 +4,7 @@ mod adaptive_traces;
 mod common;
 mod effects;
 mod errors;
+mod gateway;
 mod layouts;
 mod overrides;
 mod properties;
