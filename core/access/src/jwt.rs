@@ -1,0 +1,265 @@
+//! Verifies JSON Web Tokens that are signed with RS256, ES256 or EdDSA (RFC 7515, RFC 7519).
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::signature::{
+    ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents,
+    UnparsedPublicKey,
+};
+use serde_json::{Map, Value};
+
+use crate::Time;
+use crate::limits::{CLOCK_SKEW, CREDENTIAL_BYTES, KEYS};
+
+type Object = Map<String, Value>;
+
+/// Why a JWT is not accepted. No text quotes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    #[error("the credential is not a JWT")]
+    Malformed,
+    #[error("the JWT must be signed with RS256, ES256 or EdDSA, and have no critical extensions")]
+    Algorithm,
+    #[error("the JWT has no key ID, and the provider has several keys")]
+    NoKeyId,
+    /// Newer keys may verify it.
+    #[error("the JWT is signed with a key that the provider does not publish")]
+    UnknownKey,
+    #[error("the signature of the JWT is wrong")]
+    Signature,
+    #[error("the issuer of the JWT is not gateway.oidc.issuer")]
+    Issuer,
+    #[error("the audience or authorized party of the JWT is not in gateway.oidc.audience")]
+    Audience,
+    #[error("the JWT lacks the claim {0}, or it has the wrong type")]
+    Claim(&'static str),
+    #[error("the JWT has expired")]
+    Expired,
+    #[error("the JWT is not valid yet; check the clocks")]
+    Early,
+    #[error("a logout or security event token is not a credential")]
+    Event,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Public {
+    Rsa { n: Vec<u8>, e: Vec<u8> },
+    P256(Vec<u8>),
+    Ed25519(Vec<u8>),
+}
+
+impl Public {
+    fn of(key: &Value) -> Option<Self> {
+        let bytes = |name: &str| {
+            URL_SAFE_NO_PAD
+                .decode(key[name].as_str()?.trim_end_matches('='))
+                .ok()
+        };
+        let number = |name| {
+            Some(
+                bytes(name)?
+                    .into_iter()
+                    .skip_while(|byte| *byte == 0)
+                    .collect(),
+            )
+        };
+        let public = match (key["kty"].as_str()?, key["crv"].as_str()) {
+            ("RSA", _) => Self::Rsa {
+                n: number("n")?,
+                e: number("e")?,
+            },
+            ("EC", Some("P-256")) => Self::P256([vec![4], bytes("x")?, bytes("y")?].concat()),
+            ("OKP", Some("Ed25519")) => Self::Ed25519(bytes("x")?),
+            _ => return None,
+        };
+        let signs = key["use"].as_str().is_none_or(|purpose| purpose == "sig");
+        (signs && key["alg"].as_str().is_none_or(|alg| public.is_for(alg))).then_some(public)
+    }
+
+    /// A key has one algorithm: a JWT can't choose another.
+    fn is_for(&self, algorithm: &str) -> bool {
+        matches!(
+            (self, algorithm),
+            (Self::Rsa { .. }, "RS256")
+                | (Self::P256(_), "ES256")
+                | (Self::Ed25519(_), "EdDSA" | "Ed25519")
+        )
+    }
+
+    fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
+        match self {
+            Self::Rsa { n, e } => RsaPublicKeyComponents { n, e }.verify(
+                &RSA_PKCS1_2048_8192_SHA256,
+                message,
+                signature,
+            ),
+            Self::P256(key) => {
+                UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, key).verify(message, signature)
+            }
+            Self::Ed25519(key) => UnparsedPublicKey::new(&ED25519, key).verify(message, signature),
+        }
+        .is_ok()
+    }
+}
+
+/// The signing keys of a provider, by ID.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeySet(Vec<(Option<String>, Public)>);
+
+impl KeySet {
+    /// Keys of other types and purposes are skipped.
+    pub fn parse(document: &Value) -> Result<Self, &'static str> {
+        let keys = document["keys"]
+            .as_array()
+            .ok_or("the response is not a JSON Web Key Set")?;
+        let key = |key: &Value| Some((key["kid"].as_str().map(str::to_owned), Public::of(key)?));
+        let keys: Vec<_> = keys.iter().filter_map(key).take(KEYS).collect();
+        match keys.is_empty() {
+            true => Err("the provider has no key for RS256, ES256 or EdDSA"),
+            false => Ok(Self(keys)),
+        }
+    }
+}
+
+/// What the claims must say.
+#[derive(Clone, Copy)]
+pub struct Expected<'a> {
+    pub issuer: &'a str,
+    pub audience: &'a [String],
+    /// Zero means no limit.
+    pub max_age: Duration,
+}
+
+/// The claims of a verified JWT.
+pub struct Claims {
+    claims: Object,
+    /// The first second at which it is no longer accepted.
+    pub expires: Time,
+}
+
+impl Claims {
+    /// The strings of a claim. A name with dots is that of a claim, else a path into nested objects.
+    pub fn strings(&self, name: &str) -> impl Iterator<Item = &str> {
+        let nested = || {
+            let mut path = name.split('.');
+            let first = self.claims.get(path.next()?)?;
+            path.try_fold(first, |value, key| value.get(key))
+        };
+        strings(self.claims.get(name).or_else(nested))
+    }
+}
+
+fn strings(value: Option<&Value>) -> impl Iterator<Item = &str> {
+    let values = match value {
+        Some(Value::Array(values)) => values.as_slice(),
+        Some(value) => std::slice::from_ref(value),
+        None => &[],
+    };
+    values.iter().filter_map(Value::as_str)
+}
+
+/// Whether a text has the outline of a JWT. It is cheap, and decides nothing else.
+pub fn has_shape(text: &str) -> bool {
+    // Base64 of `{` and of what can follow it in JSON.
+    text.starts_with('e')
+        && text.len() <= CREDENTIAL_BYTES
+        && text.bytes().filter(|byte| *byte == b'.').count() == 2
+}
+
+/// A JWT with acceptable claims, whose signature is not checked yet.
+pub struct Unverified {
+    algorithm: String,
+    key_id: Option<String>,
+    signed: String,
+    signature: Vec<u8>,
+    claims: Claims,
+}
+
+impl Unverified {
+    /// Checks all that needs no key, so a JWT of another provider never causes a fetch of keys.
+    pub fn parse(text: &str, expected: Expected<'_>, now: Time) -> Result<Self, Invalid> {
+        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| Invalid::Malformed);
+        let object =
+            |part| serde_json::from_slice::<Object>(&decode(part)?).map_err(|_| Invalid::Malformed);
+        let (signed, signature) = text
+            .rsplit_once('.')
+            .filter(|_| has_shape(text))
+            .ok_or(Invalid::Malformed)?;
+        let (header, claims) = signed.split_once('.').ok_or(Invalid::Malformed)?;
+        let (header, claims) = (object(header)?, object(claims)?);
+        let field = |name| header.get(name).and_then(Value::as_str);
+        let algorithm = field("alg").unwrap_or_default();
+        if !matches!(algorithm, "RS256" | "ES256" | "EdDSA" | "Ed25519")
+            || header.contains_key("crit")
+        {
+            return Err(Invalid::Algorithm);
+        }
+        let kind = field("typ").unwrap_or_default().to_ascii_lowercase();
+        if kind.ends_with("logout+jwt") || claims.contains_key("events") {
+            return Err(Invalid::Event);
+        }
+        if claims.get("iss").and_then(Value::as_str) != Some(expected.issuer) {
+            return Err(Invalid::Issuer);
+        }
+        let is_ours = |name: &str| expected.audience.iter().any(|ours| ours == name);
+        // In an access token (RFC 9068) `azp` is any client that was given access to this audience.
+        let party = claims.get("azp").filter(|_| !kind.ends_with("at+jwt"));
+        if !strings(claims.get("aud")).any(is_ours)
+            || party.is_some_and(|party| !party.as_str().is_some_and(is_ours))
+        {
+            return Err(Invalid::Audience);
+        }
+        Ok(Self {
+            algorithm: algorithm.to_owned(),
+            key_id: field("kid").map(str::to_owned),
+            signed: signed.to_owned(),
+            signature: decode(signature)?,
+            claims: Claims {
+                expires: expiry(&claims, expected.max_age, now)?,
+                claims,
+            },
+        })
+    }
+
+    pub fn verify(&self, keys: &KeySet) -> Result<&Claims, Invalid> {
+        if self.key_id.is_none() && keys.0.len() > 1 {
+            return Err(Invalid::NoKeyId);
+        }
+        let is_named = |id: &Option<String>| self.key_id.is_none() || *id == self.key_id;
+        let mut named = keys.0.iter().filter(|(id, _)| is_named(id)).peekable();
+        named.peek().ok_or(Invalid::UnknownKey)?;
+        let (_, key) = named
+            .find(|(_, key)| key.is_for(&self.algorithm))
+            .ok_or(Invalid::Signature)?;
+        match key.verifies(self.signed.as_bytes(), &self.signature) {
+            true => Ok(&self.claims),
+            // Without an ID, a new key looks like a wrong signature.
+            false if self.key_id.is_none() => Err(Invalid::UnknownKey),
+            false => Err(Invalid::Signature),
+        }
+    }
+}
+
+fn expiry(claims: &Object, max_age: Duration, now: Time) -> Result<Time, Invalid> {
+    let time = |name| {
+        let seconds = claims
+            .get(name)
+            .map(|value| value.as_f64().ok_or(Invalid::Claim(name)));
+        Ok(seconds.transpose()?.map(|seconds| Time(seconds as i64)))
+    };
+    let (issued, mut expires) = (time("iat")?, time("exp")?.ok_or(Invalid::Claim("exp"))?);
+    if !max_age.is_zero() {
+        expires = expires.min(issued.ok_or(Invalid::Claim("iat"))?.after(max_age));
+    }
+    if issued.max(time("nbf")?) > Some(now.after(CLOCK_SKEW)) {
+        return Err(Invalid::Early);
+    }
+    let expires = expires.after(CLOCK_SKEW);
+    if now < expires {
+        Ok(expires)
+    } else {
+        Err(Invalid::Expired)
+    }
+}

@@ -1,0 +1,5 @@
+mod chain;
+mod changes;
+mod credentials;
+mod jwt;
+mod support;
