@@ -11,6 +11,7 @@ pub mod limits;
 mod parse;
 mod query;
 pub mod regex;
+mod selector;
 pub mod tag_filter;
 pub mod text;
 pub mod types;
@@ -26,6 +27,7 @@ pub use ast::{
 pub use error::ParseError;
 pub use hints::{Exemplars, Hints, Sample};
 pub use parse::parse;
+pub use selector::{AccessFilter, AllowedAttribute, LabelRules, Selector, SelectorError};
 pub use tag_filter::{Condition, TagFilter, TooManyGroups, tag_filter};
 pub use types::Type;
 pub use validate::{ValidationError, validate};

@@ -54,3 +54,10 @@ pub const MAX_REPAIRED_DEPTH: usize = 64;
 
 /// Conditions of all groups of a tag filter together; with more the request is answered unfiltered.
 pub const MAX_TAG_CONDITIONS: usize = 20_000;
+
+/// Conditions of one selector of an access policy, and bytes of a regular expression in it.
+pub const MAX_SELECTOR_CONDITIONS: usize = 10;
+pub const MAX_SELECTOR_REGEX_BYTES: usize = 512;
+
+/// Bytes of the filter that all selectors of a reader make together. Every job of the reader's queries carries it.
+pub const MAX_ACCESS_FILTER_BYTES: usize = 16 << 10;

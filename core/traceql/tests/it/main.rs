@@ -6,5 +6,6 @@ mod language;
 mod limits;
 mod random;
 mod regex;
+mod selector;
 mod support;
 mod tag_filter;
