@@ -32,3 +32,9 @@ pub const TRUNCATION_LINES_PER_SECOND: u32 = 1;
 
 /// Longest message of a client's error, in bytes: texts quote outside data.
 pub const MAX_MESSAGE_BYTES: usize = 1024;
+
+/// A proxied request may grow to twice its size and so many bytes more when write attributes are added to its resources.
+pub const REWRITE_GROWTH_BYTES: usize = 1 << 20;
+
+/// Larger requests get their write attributes beside the shard.
+pub const REWRITE_ON_SHARD: usize = 256 << 10;

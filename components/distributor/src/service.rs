@@ -2,7 +2,10 @@
 
 use crate::answer::Accepted;
 use crate::config::{Config, TenantLimits};
-use crate::limits::{FAILURE_LINES_PER_SECOND, IDLE_SCANNERS, TRUNCATION_LINES_PER_SECOND};
+use crate::limits::{
+    FAILURE_LINES_PER_SECOND, IDLE_SCANNERS, REWRITE_GROWTH_BYTES, REWRITE_ON_SHARD,
+    TRUNCATION_LINES_PER_SECOND,
+};
 use crate::metrics::{self, Metrics, Transport};
 use crate::refusal::Refusal;
 use crate::sink::{PartitionSink, Proxy, Push, PushError, Route};
@@ -19,9 +22,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use vivace_limits::{RateLimit, Throttle};
 use vivace_model::SpanBatch;
-use vivace_protocol::otlp::{ScanOptions, Scanned, Scanner};
+use vivace_protocol::otlp::{ScanOptions, Scanned, Scanner, WriteAttributes};
 use vivace_shards::grpc::Code;
 use vivace_shards::memory::{Charge, Kind, Pressure, pressure, try_charge};
+use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
 
 const ZERO_LIMIT: &str = " ingestion.rate_limit_bytes or ingestion.burst_size_bytes is 0 for this tenant, which refuses every span. \
@@ -48,11 +52,13 @@ pub(crate) struct Inner {
 
 /// What a receiver knows of a request besides its bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Arrival {
+pub(crate) struct Arrival<'a> {
     pub transport: Transport,
     pub at: Instant,
     pub skip_metrics_generation: bool,
     pub is_sampled: bool,
+    /// What the writer's access policy sets on every resource.
+    pub write_attributes: Option<&'a WriteAttributes>,
 }
 
 impl Service {
@@ -103,7 +109,7 @@ impl Service {
         &self,
         tenant: &str,
         request: Bytes,
-        arrival: Arrival,
+        arrival: Arrival<'_>,
     ) -> Result<Accepted, Refusal> {
         let limits = (self.inner.limits)(tenant);
         let result = self.run(tenant, &limits, request, arrival).await;
@@ -128,7 +134,7 @@ impl Service {
         tenant: &str,
         limits: &TenantLimits,
         request: Bytes,
-        arrival: Arrival,
+        arrival: Arrival<'_>,
     ) -> Result<Accepted, Refusal> {
         let inner = &*self.inner;
         let now = Instant::now();
@@ -159,9 +165,9 @@ impl Service {
             return Err(Refusal::new(Code::ResourceExhausted, message).with_retry(hint));
         }
         let (spans, result) = match (inner.route)(tenant) {
-            Route::Proxy(proxy) => Self::proxy(&*proxy, &known, request, arrival).await,
+            Route::Proxy(proxy) => self.proxy(&*proxy, &known, request, arrival).await,
             Route::Partitions(sink) => {
-                let scanned = self.scan(&*sink, tenant, limits, &request).await;
+                let scanned = self.scan(&*sink, tenant, limits, &request, arrival).await;
                 let (scanned, _charge) = scanned.inspect_err(|refusal| {
                     // No active partition, or no memory. A malformed request has no spans to count.
                     if refusal.is_retryable() {
@@ -192,16 +198,47 @@ impl Service {
 
     /// Returns the spans of the request besides the result.
     async fn proxy(
+        &self,
         proxy: &dyn Proxy,
         known: &Known,
         request: Bytes,
-        arrival: Arrival,
+        arrival: Arrival<'_>,
     ) -> (u64, Result<Accepted, Refusal>) {
         let (spans, size) = (count_spans(&request), request.len() as u64);
         known.shared.bytes_received.fetch_add(size, Relaxed);
         known.shared.spans_received.fetch_add(spans, Relaxed);
+        let (request, _charge) = match arrival.write_attributes {
+            None => (request, None),
+            Some(forced) => match self.rewrite(&known.name, request, forced).await {
+                Ok((request, charge)) => (request, Some(charge)),
+                Err(refusal) => return (spans, Err(refusal)),
+            },
+        };
         let sent = proxy.send(&known.name, request, arrival.skip_metrics_generation);
         (spans, sent.await)
+    }
+
+    /// Puts write attributes into a request that is not scanned here.
+    async fn rewrite(
+        &self,
+        tenant: &str,
+        request: Bytes,
+        forced: &WriteAttributes,
+    ) -> Result<(Bytes, Charge), Refusal> {
+        let (size, forced) = (request.len(), forced.clone());
+        let max_bytes = 2 * size + REWRITE_GROWTH_BYTES;
+        let charge = try_charge(max_bytes as u64, Kind::Ingest);
+        let mut charge = charge.map_err(|_| self.out_of_memory(tenant))?;
+        let rewrite = move || forced.rewrite(&request, max_bytes);
+        let rewritten = match size {
+            ..=REWRITE_ON_SHARD => rewrite(),
+            _ => side::blocking(rewrite)
+                .await
+                .map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))?,
+        };
+        let rewritten = rewritten.map_err(|error| Refusal::invalid(error.to_string()))?;
+        charge.shrink_to(rewritten.len() as u64);
+        Ok((rewritten.into(), charge))
     }
 
     async fn scan(
@@ -210,6 +247,7 @@ impl Service {
         tenant: &str,
         limits: &TenantLimits,
         request: &Bytes,
+        arrival: Arrival<'_>,
     ) -> Result<(Scanned, Charge), Refusal> {
         let inner = &*self.inner;
         let partitions = sink.partitions(tenant);
@@ -222,7 +260,8 @@ impl Service {
             .map_err(|_| self.out_of_memory(tenant))?;
         let mut scanner = inner.scanners.borrow_mut().pop().unwrap_or_default();
         let breathe = vivace_shards::breathe;
-        let scanned = scanner.scan_pausing(tenant, request, &options, breathe);
+        let scanned =
+            scanner.scan_with(tenant, request, &options, arrival.write_attributes, breathe);
         let scanned = inner.metrics.scan.polls(scanned).await;
         let mut idle = inner.scanners.borrow_mut();
         if idle.len() < IDLE_SCANNERS {
@@ -245,7 +284,7 @@ impl Service {
         known: &Known,
         scanned: Scanned,
         size: u64,
-        arrival: Arrival,
+        arrival: Arrival<'_>,
     ) -> (u64, Result<Accepted, Refusal>) {
         let inner = &*self.inner;
         let spans = scanned.spans;

@@ -6,7 +6,10 @@ mod size;
 mod write;
 
 pub use json::{JsonError, json_to_protobuf};
-pub use scan::{Rejected, ScanError, ScanOptions, Scanned, Scanner, Truncated};
+pub use scan::{
+    BadWriteAttributes, Rejected, ScanError, ScanOptions, Scanned, Scanner, Truncated,
+    WriteAttributes,
+};
 pub use size::Sizes;
 pub use write::write_request;
 pub(crate) use write::write_trace;

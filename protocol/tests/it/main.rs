@@ -7,6 +7,7 @@ mod memory;
 mod otlp;
 mod rewrite;
 mod rules;
+mod write_attributes;
 
 #[global_allocator]
 static ALLOCATOR: vivace_allocations::Counting = vivace_allocations::Counting;

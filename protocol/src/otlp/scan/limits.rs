@@ -21,3 +21,8 @@ pub(super) const MAX_PATH_DEPTH: usize = 24;
 
 /// How much of a span's name an error quotes.
 pub(super) const MAX_NAME_IN_MESSAGE: usize = 60;
+
+/// Write attributes of one access policy, and bytes of a key and of a value.
+pub(super) const WRITE_ATTRIBUTES: usize = 16;
+pub(super) const WRITE_KEY_BYTES: usize = 128;
+pub(super) const WRITE_VALUE_BYTES: usize = 256;

@@ -4,6 +4,7 @@
 //! It is a protobuf parser: fields in any order, unknown ones skipped, the last value of a scalar and of a oneof wins,
 //! messages given twice are merged. Unlike one it repairs text that is not UTF-8, and refuses groups.
 
+mod forced;
 mod layout;
 mod limits;
 mod locate;
@@ -17,6 +18,7 @@ use vivace_model::{Partitions, ResourceId, ScopeId, SpanBatch, SpanBatchBuilder}
 
 use crate::pause::{Pause, finish};
 
+pub use self::forced::{BadWriteAttributes, WriteAttributes};
 use self::layout::{Group, Layout, Router, Span, State, Walk};
 use self::limits::{BATCH_CUT_BYTES, MAX_REQUEST_BYTES, MAX_SPREAD, MAX_SPREAD_FREE_BYTES};
 pub use self::rejected::Rejected;
@@ -73,6 +75,10 @@ pub enum ScanError {
         "the request's resources are too large to copy to every partition that receives its spans"
     )]
     TooSpread,
+    #[error(
+        "with write_attributes in each of its resources the request exceeds {max_bytes} bytes: send fewer resources at once"
+    )]
+    TooManyResources { max_bytes: usize },
 }
 
 fn at_path(path: &str) -> String {
@@ -125,6 +131,7 @@ impl Scanner {
             max_attribute_bytes: 0,
             counts: Counts::default(),
             is_reordered: false,
+            forced: None,
         };
         Self {
             layout: Layout::default(),
@@ -158,6 +165,19 @@ impl Scanner {
         options: &ScanOptions,
         pause: impl AsyncFn(),
     ) -> Result<Scanned, ScanError> {
+        self.scan_with(tenant, request, options, None, pause).await
+    }
+
+    /// [`Scanner::scan_pausing`] for a writer whose access policy may set resource attributes.
+    pub async fn scan_with(
+        &mut self,
+        tenant: &str,
+        request: &[u8],
+        options: &ScanOptions,
+        forced: Option<&WriteAttributes>,
+        pause: impl AsyncFn(),
+    ) -> Result<Scanned, ScanError> {
+        self.sink.forced = forced.cloned();
         let mut pause = Pause::new(pause);
         if request.len() > MAX_REQUEST_BYTES {
             return Err(ScanError::TooLarge {

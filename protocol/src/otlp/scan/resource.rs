@@ -1,6 +1,6 @@
 //! Resources and scopes.
 
-use vivace_model::{BatchFull, Owner, ResourceId, ScopeId};
+use vivace_model::{BatchFull, Owner, ResourceId, ScopeId, Value};
 
 use super::rejected::Reason;
 use super::values::Sink;
@@ -19,19 +19,28 @@ impl Sink {
     ) -> Result<Stored<ResourceId>> {
         let mut dropped = 0;
         let mut entity_refs = Vec::new();
+        let forced = self.forced.clone();
         for &payload in payloads {
             let mut fields = Reader::range(request, payload);
             while let Some(key) = fields.key()? {
                 match key {
                     0x0a => {
                         let message = fields.message()?;
-                        self.attribute(Owner::Resource, message)?;
+                        match &forced {
+                            None => self.attribute(Owner::Resource, message)?,
+                            Some(forced) => self.attribute_unless(forced, message)?,
+                        }
                     }
                     0x10 => dropped = fields.varint()? as u32,
                     0x1a => self.entity_ref(fields.message()?, &mut entity_refs)?,
                     _ => fields.skip(key, 3)?,
                 }
             }
+        }
+        for (key, value) in forced.iter().flat_map(|forced| forced.iter()) {
+            let (key, value) = (self.builder.intern(key), self.builder.intern(value));
+            self.builder
+                .attribute(Owner::Resource, key, Value::string(value));
         }
         let schema_url = self.string(schema_url.of(request));
         let stored = self.builder.resource(dropped, schema_url, &entity_refs);

@@ -3,6 +3,7 @@
 use vivace_model::limits::MAX_VALUE_DEPTH;
 use vivace_model::{ListMark, Owner, SpanBatchBuilder, StringId, Value, ValueType};
 
+use super::forced::WriteAttributes;
 use super::wire::{Reader, Result};
 
 /// Keys and values cut to `max_attribute_bytes`, by the owner of the attribute.
@@ -58,6 +59,8 @@ pub(super) struct Sink {
     pub(super) counts: Counts,
     /// A span had an id or its start behind an attribute, where `Layout` looks only when it is told to.
     pub(super) is_reordered: bool,
+    /// What every resource gets.
+    pub(super) forced: Option<WriteAttributes>,
 }
 
 /// An AnyValue as far as it has been read. It is a oneof, so that the last field wins; equal lists are merged.
@@ -157,6 +160,27 @@ impl Sink {
             other => self.value(other),
         };
         self.builder.attribute(owner, key, value);
+        Ok(())
+    }
+
+    /// Adds a KeyValue to the resource, unless its key is one of `forced`. Keys are compared as they would be stored: cut and repaired.
+    #[cold]
+    pub(super) fn attribute_unless(
+        &mut self,
+        forced: &WriteAttributes,
+        fields: Reader<'_>,
+    ) -> Result {
+        let (key, mut value) = self.key_value(fields, 0)?;
+        let key = self.text(key, Owner::Resource);
+        if forced.iter().any(|one| self.builder.intern(one.0) == key) {
+            self.replace(&mut value, Any::Empty);
+            return Ok(());
+        }
+        let value = match value {
+            Any::String(text) => Value::string(self.text(text, Owner::Resource)),
+            other => self.value(other),
+        };
+        self.builder.attribute(Owner::Resource, key, value);
         Ok(())
     }
 
