@@ -14,7 +14,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
 use vivace_limits::Throttle;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps, Policy};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
@@ -64,8 +64,9 @@ impl Querier {
         caller: &Caller,
         lookup: &BlockLookup,
     ) -> Result<FromBlocks, Error> {
-        let Policy::Unrestricted = caller.policy;
-        let tenant = &caller.tenant;
+        let tenant = caller.whole_tenant().map_err(|error| Error::Internal {
+            why: error.to_string(),
+        })?;
         let mut lists = 1;
         loop {
             let metas = self.listed(tenant)?;

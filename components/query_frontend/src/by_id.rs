@@ -17,11 +17,12 @@ use crate::answer;
 use crate::api::Api;
 use crate::error::QueryError;
 use crate::limits::ANSWER_FACTOR;
+use crate::mask::Redactor;
 use crate::metrics::Op;
 use crate::params::{Mode, TraceByIdParams, TraceFilter, parse_trace_by_id};
 use crate::partial;
 use crate::query::Question;
-use crate::source::{SourceError, tenant_label};
+use crate::source::{Recent, SourceError, is_restricted, tenant_label};
 use crate::trace_filter::{self, SpanIds};
 
 /// In a second.
@@ -80,15 +81,20 @@ impl Api {
         let running = self.metrics.begin(joined, Op::Traces);
         let found = self.find(callers, params, v2).await?;
         let answer = if v2 {
-            let metrics = TraceByIdMetrics {
-                inspected_bytes: found.inspected_bytes,
-                backend_reads: found.reads,
-                backend_bytes: found.read_bytes,
-                ..TraceByIdMetrics::default()
+            // Counters would tell a hidden trace from an absent one, and a cut that a trace has more spans.
+            let metrics = match is_restricted(callers) {
+                true => TraceByIdMetrics::default(),
+                false => TraceByIdMetrics {
+                    inspected_bytes: found.inspected_bytes,
+                    backend_reads: found.reads,
+                    backend_bytes: found.read_bytes,
+                    ..TraceByIdMetrics::default()
+                },
             };
             let is_cut = !found.combined.is_empty()
                 && callers
                     .iter()
+                    .filter(|caller| !caller.policy.is_restricted())
                     .any(|caller| self.deps.traces.is_cut(caller, params.trace_id));
             let mut whole = found.combined.into_response(metrics);
             if is_cut {
@@ -152,7 +158,7 @@ impl Api {
         has_status: bool,
     ) -> Result<Found, QueryError> {
         let mut fragments: Vec<Fragment> = Vec::new();
-        let mut unsampled = Vec::new();
+        let (mut unsampled, mut outlines, mut charges) = (Vec::new(), Vec::new(), Vec::new());
         let (mut reads, mut read_bytes) = (0, 0);
         let (mut gaps, mut outage) = (Gaps::default(), None);
         let mut max_bytes = 0;
@@ -169,23 +175,37 @@ impl Api {
                 (_, 0) => u64::MAX,
                 (so_far, limit) => limit.max(so_far),
             };
+            let (whole, mut own) = (caller.before_mask(), Recent::default());
             if matches!(params.mode, Mode::All | Mode::Recent) {
-                let recent = self.deps.traces.find_recent(caller, params.trace_id);
-                let recent = recent.await?;
-                fragments.extend(recent.fragments);
-                unsampled.extend(recent.unsampled);
-                gaps.merge(&recent.gaps);
-                outage = outage.or(recent.outage);
+                own = self
+                    .deps
+                    .traces
+                    .find_recent(&whole, params.trace_id)
+                    .await?;
             }
             if matches!(params.mode, Mode::All | Mode::Blocks) {
-                let found = self.deps.traces.find_in_blocks(caller, &lookup).await?;
-                fragments.extend(found.fragments);
-                gaps.merge(&found.gaps);
+                let found = self.deps.traces.find_in_blocks(&whole, &lookup).await?;
+                own.fragments.extend(found.fragments);
+                own.gaps.merge(&found.gaps);
                 reads += found.reads;
                 read_bytes += found.read_bytes;
             }
+            if let Some(restriction) = caller.policy.restriction() {
+                let mut redactor = Redactor::new(restriction)?;
+                own.fragments = redactor.visible(own.fragments).await?;
+                own.unsampled = redactor.visible(own.unsampled).await?;
+                own.gaps.forget_limited();
+                let (hidden, charge) = redactor.into_outlines();
+                outlines.extend(hidden);
+                charges.push(charge);
+            }
+            fragments.extend(own.fragments);
+            unsampled.extend(own.unsampled);
+            gaps.merge(&own.gaps);
+            outage = outage.or(own.outage);
         }
         add_missing(&mut fragments, unsampled).await;
+        add_missing(&mut fragments, outlines).await;
         if let Some(error) = outage
             && self.needs_live_data(params, &fragments, has_status)
         {

@@ -17,7 +17,7 @@ use crate::params::{
     plan_metrics, plan_names, plan_search, plan_values,
 };
 use crate::run::{MetricsRun, Rules, Runner, SearchRun, TagBounds, TagsRun};
-use crate::source::{QueryLimits, SourceError, tenant_label};
+use crate::source::{QueryLimits, SourceError, is_restricted, tenant_label};
 
 /// Which of the tag endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +224,7 @@ impl Api {
         };
         let runner = Runner::new(&self.queue, &tenant_label(callers), jobs, rules)?;
         self.metrics.cut(op, runner.progress().total_jobs);
-        Ok(runner)
+        Ok(runner.restricted(is_restricted(callers)))
     }
 }
 

@@ -51,7 +51,8 @@ impl Api {
             progress = progress.and(runner.progress());
             match page.next_round() {
                 Some(next) => from = Some(next),
-                None => break runner.newest_left().is_some(),
+                // Jobs that are left may have hidden spans only. So a restricted reader gets a cursor with every full page.
+                None => break progress.is_restricted || runner.newest_left().is_some(),
             }
         };
         let next = page.next_page(is_left).map(|(after, from)| Cursor {

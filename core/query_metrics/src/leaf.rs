@@ -26,6 +26,8 @@ pub struct MetricsLeaf {
     is_trivially_false: bool,
     pub(crate) extrapolates: bool,
     pub(crate) has_exemplars: bool,
+    /// See `MetricsPlan::masked`.
+    pub(crate) is_masked: bool,
 }
 
 impl MetricsLeaf {
@@ -59,6 +61,7 @@ impl MetricsLeaf {
             query,
             extrapolates: extrapolates && !is_extreme,
             has_exemplars,
+            is_masked: false,
         }
     }
 

@@ -229,6 +229,8 @@ pub(crate) struct Examples<'c, C> {
     pub(crate) is_on: bool,
     /// The trace of the last span, and its hash.
     trace: (u32, u64),
+    /// Those of a span's position that count for its rank: all or none.
+    position_bits: u32,
     /// What exemplars show, with names; made for the first one.
     readers: Option<Vec<(Arc<str>, FieldReader<'c>)>>,
 }
@@ -243,6 +245,7 @@ impl<'c, C: Chunk> Examples<'c, C> {
             leaf,
             is_on: leaf.has_exemplars,
             trace: (u32::MAX, 0),
+            position_bits: if leaf.is_masked { 0 } else { u32::MAX },
             readers: None,
         })
     }
@@ -262,7 +265,7 @@ impl<'c, C: Chunk> Examples<'c, C> {
             let id = ids.and_then(|ids| ids.get(trace as usize));
             self.trace = (trace, id.map_or(0, |id| trace_hash(&id.0)));
         }
-        let rank = mix(self.trace.1 ^ mix(seen.unix_nano ^ u64::from(span) << 32));
+        let rank = mix(self.trace.1 ^ mix(seen.unix_nano ^ u64::from(span & self.position_bits) << 32));
         if !reservoir.wants(seen.unix_nano, rank) {
             return;
         }

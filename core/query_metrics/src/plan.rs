@@ -144,6 +144,16 @@ impl MetricsPlan {
         self
     }
 
+    /// For chunks with spans that the reader must not learn of: exemplars are chosen whatever the position of a span in its chunk, which
+    /// counts those spans.
+    #[must_use]
+    pub fn masked(mut self, is_masked: bool) -> Self {
+        for leaf in &mut self.leaves {
+            leaf.is_masked = is_masked;
+        }
+        self
+    }
+
     /// Each distinct metrics query of the expression.
     pub fn leaves(&self) -> &[MetricsLeaf] {
         &self.leaves

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_model::{Partitions, SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, Gap, Gaps, Policy, SearchQuestion};
+use vivace_protocol::internal::{Caller, Gap, Gaps, SearchQuestion};
 use vivace_protocol::trace::Fragment;
 use vivace_query::{Connections, Samplers, addresses_of, host_of};
 use vivace_shards::time::timeout;
@@ -53,11 +53,11 @@ impl Client {
         trace: TraceId,
         question: fn(Vec<u8>) -> Question,
     ) -> (u32, Result<Response, BoxError>) {
-        let Caller {
-            tenant,
-            policy: Policy::Unrestricted,
-        } = caller;
-        let partition = Partitions::new(self.partitions()).of_trace(tenant, trace);
+        let partition = Partitions::new(self.partitions()).of_trace(&caller.tenant, trace);
+        let tenant = match caller.whole_tenant() {
+            Ok(tenant) => tenant,
+            Err(refused) => return (partition, Err(refused.into())),
+        };
         let question = question(trace.0.to_vec());
         (
             partition,

@@ -14,8 +14,7 @@ use vivace_live_store::{
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{
-    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, Policy, QueryJob, Question, Request,
-    Source, wire,
+    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Operation, Querier, RequestMetrics, RequestTimer};
@@ -120,7 +119,7 @@ impl Inner {
             if self.shortfalls.lags() != lags {
                 gaps.add(gap, "its live store lags behind Kafka");
             } else if self.shortfalls.is_limited(&tenant, trace, range.from) {
-                gaps.add(gap, "spans beyond max_traces_per_user or max_bytes_per_trace are found only once they are in blocks");
+                gaps.add(gap, Gaps::LIMITED);
             }
         }
         Ok(answer.and_then(|answer| wire::with_gaps(answer, &gaps)))
@@ -155,7 +154,7 @@ impl Inner {
                 Ok(wire::encode_gathered(&found))
             }
             Request::ListLive { caller, live } => {
-                let Policy::Unrestricted = caller.policy;
+                caller.whole_tenant()?;
                 let held = self.live(&caller, live, SEARCH_ROUTE).await?;
                 Ok(wire::encode_ids(&ids_of(&held.batches).await))
             }
@@ -164,7 +163,7 @@ impl Inner {
                 live,
                 traces,
             } => {
-                let Policy::Unrestricted = caller.policy;
+                caller.whole_tenant()?;
                 let held = self.live(&caller, live, SEARCH_ROUTE).await?;
                 let mut batches = Vec::new();
                 for batch in &held.batches {

@@ -98,6 +98,7 @@ impl TraceSource for Traces {
         trace_id: TraceId,
     ) -> LocalBoxFuture<'a, Result<Recent, SourceError>> {
         async move {
+            caller.whole_tenant()?;
             // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
             if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
                 return Ok(Recent::default());

@@ -27,6 +27,14 @@ pub struct Gaps {
 }
 
 impl Gaps {
+    /// The cause of a gap for spans that a live store has left out at a tenant's limit.
+    pub const LIMITED: &str = "spans beyond max_traces_per_user or max_bytes_per_trace are found only once they are in blocks";
+
+    /// Forgets the gaps of that cause. In a lookup by ID they tell that the trace exists.
+    pub fn forget_limited(&mut self) {
+        self.named.retain(|_, cause| !cause.contains(Self::LIMITED));
+    }
+
     /// Records a gap. The first cause is kept.
     pub fn add(&mut self, gap: Gap, cause: &str) {
         let cause = || cause[..cause.floor_char_boundary(GAP_REASON_BYTES)].to_owned();

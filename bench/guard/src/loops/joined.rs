@@ -21,7 +21,7 @@ pub fn join() -> Result<Ready, Failure> {
     let round = move || {
         let (joining, pause) = (Joining::new(&ids, &Looked::default()), async || {});
         for batch in &batches {
-            now(joining.add(0, &mut BatchChunk::new(batch, pause), false, &pause))?;
+            now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, &pause))?;
         }
         check(
             "spans",

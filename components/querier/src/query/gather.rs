@@ -6,15 +6,16 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
-use vivace_columns::{BatchChunk, Chunk, Column, Joining, Looked, in_both};
+use vivace_columns::{BatchChunk, Bitmap, Chunk, Column, Joining, Looked, in_both};
 use vivace_engine::{Dedicated, Scope, find};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::Cost;
+use vivace_protocol::internal::{Cost, Mask};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::breathe;
 use vivace_traceql::{Intrinsic, Query};
 
 use super::found::FoundMemory;
+use super::plan::QueryPlan;
 use super::room::chunk_spans;
 use super::search::pipeline_plan;
 use super::view::View;
@@ -28,17 +29,18 @@ use crate::lookup::Querier;
 
 impl Querier {
     /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of spans with the same
-    /// id and kind the first is taken.
+    /// id and kind the first is taken; for a restricted reader, the first visible one.
     pub(super) async fn walk_traces<V: Visitor>(
         &self,
         view: &View,
         mut ids: Vec<TraceId>,
-        looked: &Looked,
+        plan: &QueryPlan,
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         ids.sort_unstable();
         ids.dedup();
+        let looked = plan.looked();
         // Each range finds the columns that the first has decoded, if they can stay until then.
         let for_all = ids.len() >= LISTED_TRACES && self.caches().has_room_for(view.block_bytes());
         let (mut rest, mut count) = (&ids[..], FIRST_JOINED_TRACES);
@@ -46,22 +48,13 @@ impl Querier {
             .split_off(..count.min(rest.len()))
             .filter(|ids| !ids.is_empty())
         {
-            let gathering = Gathering::new(ids, looked, for_all);
+            let gathering = Gathering::new(ids, &looked, for_all, plan.mask.as_ref());
             gathering.add_live(view.live.iter()).await?;
             self.add_blocks(view, &gathering, cost).await?;
-            let of_trace = gathering.joining.memory_bytes() / ids.len() + 1;
-            let mut chunk = gathering.joining.finish(breathe).await;
-            cost.inspected_bytes += chunk.bytes_read();
-            if visitor
-                .visit(&mut chunk)
-                .await
-                .map_err(live_error)?
-                .is_break()
-            {
-                break;
+            match gathering.show(visitor, cost).await? {
+                ControlFlow::Continue(next) => count = next,
+                ControlFlow::Break(()) => break,
             }
-            let fitting = chunk_spans() as usize * JOINED_BYTES_PER_SPAN / of_trace;
-            count = fitting.clamp(FIRST_JOINED_TRACES, count * JOINED_GROWTH);
         }
         Ok(())
     }
@@ -155,19 +148,22 @@ impl Querier {
 }
 
 /// Some traces that are being joined, and their memory.
-struct Gathering<'i> {
+pub(super) struct Gathering<'i> {
     ids: &'i [TraceId],
     joining: Joining<'i>,
     for_all: bool,
+    /// Only spans that pass it are taken.
+    mask: Option<&'i Mask>,
     memory: RefCell<FoundMemory>,
 }
 
 impl<'i> Gathering<'i> {
-    fn new(ids: &'i [TraceId], looked: &Looked, for_all: bool) -> Self {
+    pub fn new(ids: &'i [TraceId], looked: &Looked, for_all: bool, mask: Option<&'i Mask>) -> Self {
         Self {
             ids,
             joining: Joining::new(ids, looked),
             for_all,
+            mask,
             memory: RefCell::default(),
         }
     }
@@ -188,7 +184,27 @@ impl<'i> Gathering<'i> {
     }
 
     async fn add<C: Chunk>(&self, place: u32, chunk: &mut C) -> Result<(), VisitError<C::Error>> {
-        let added = self.joining.add(place, chunk, self.for_all, &breathe);
+        let Some(mask) = self.mask else {
+            return self.add_among(place, chunk, None).await;
+        };
+        chunk.load_trace_ids().await.map_err(VisitError::load)?;
+        let own = chunk.trace_ids().unwrap_or_default();
+        if in_both(own, self.ids).next().is_none() {
+            return Ok(());
+        }
+        let visible = mask.visible(chunk, &breathe).await?;
+        self.add_among(place, chunk, Some(&visible)).await
+    }
+
+    pub async fn add_among<C: Chunk>(
+        &self,
+        place: u32,
+        chunk: &mut C,
+        among: Option<&Bitmap>,
+    ) -> Result<(), VisitError<C::Error>> {
+        let added = self
+            .joining
+            .add(place, chunk, among, self.for_all, &breathe);
         added.await.map_err(VisitError::load)?;
         let bytes = self.joining.memory_bytes();
         if bytes > JOINED_BYTES {
@@ -202,6 +218,21 @@ impl<'i> Gathering<'i> {
             .borrow_mut()
             .is_now(2 * bytes)
             .map_err(VisitError::Other)
+    }
+
+    /// Shows a visitor the joined traces. Unless it has enough: how many traces the next range should have.
+    pub async fn show<V: Visitor>(
+        self,
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<ControlFlow<(), usize>, Error> {
+        let of_trace = self.joining.memory_bytes() / self.ids.len().max(1) + 1;
+        let mut chunk = self.joining.finish(breathe).await;
+        cost.inspected_bytes += chunk.bytes_read();
+        let flow = visitor.visit(&mut chunk).await.map_err(live_error)?;
+        let fitting = chunk_spans() as usize * JOINED_BYTES_PER_SPAN / of_trace;
+        let next = fitting.min(self.ids.len() * JOINED_GROWTH);
+        Ok(flow.map_continue(|()| next.max(FIRST_JOINED_TRACES)))
     }
 }
 
@@ -235,7 +266,7 @@ pub async fn matching_spans(query: &Query, fragments: &[Fragment]) -> Result<Vec
     let trace = fragments
         .first()
         .map(|first| first.batch.view().trace_id(first.rows.start));
-    let gathering = Gathering::new(trace.as_slice(), &plan.looked(), false);
+    let gathering = Gathering::new(trace.as_slice(), &plan.looked(), false, None);
     gathering
         .add_live(fragments.iter().map(|fragment| &fragment.batch))
         .await?;

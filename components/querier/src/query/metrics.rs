@@ -2,14 +2,15 @@
 
 use std::ops::ControlFlow;
 
-use vivace_columns::{Bitmap, Chunk, Selection};
+use vivace_columns::{Bitmap, Chunk, Column, Level, Selection};
 use vivace_engine::{Compiler, Dedicated, Filter, Keep, Met, Part, Plan, Scope, find, select};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Found, MetricsQuestion, Partial, TraceSet};
-use vivace_query_metrics::{CompareError, MetricsPlan, Partials, Sampler, Sampling};
+use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
 use vivace_traceql::parse;
 
 use super::found::FoundMemory;
+use super::masked::{InPlace, Shortcut};
 use super::run::Answer;
 use super::walk::{VisitError, Visitor};
 use crate::error::Error;
@@ -20,25 +21,39 @@ pub(super) struct CountPlan {
     plans: Vec<Plan>,
     /// By leaf: what `compare` sets apart.
     compared: Vec<Option<Filter>>,
+    /// Columns that several leaves read. The first of them would load one only for its own traces.
+    shared: Vec<Column>,
+    /// It is for a restricted reader.
+    is_masked: bool,
 }
 
 impl CountPlan {
-    pub fn new(question: &MetricsQuestion, dedicated: &Dedicated) -> Result<Self, Error> {
+    pub fn new(
+        question: &MetricsQuestion,
+        dedicated: &Dedicated,
+        is_masked: bool,
+    ) -> Result<Self, Error> {
         let MetricsQuestion {
             query,
             request,
             allow_unsafe_hints,
         } = question;
         let metrics = MetricsPlan::new(&parse(query)?, *request, *allow_unsafe_hints)?;
-        let metrics = metrics.with_dedicated(|field| dedicated.has(field));
+        let metrics = metrics
+            .with_dedicated(|field| dedicated.has(field))
+            .masked(is_masked);
         let mut plans = Vec::new();
         let mut compared = Vec::new();
+        let (mut read, mut shared) = (Vec::new(), Vec::new());
         for leaf in metrics.leaves() {
             plans.push(Plan::new(
                 leaf.pipeline(),
                 &leaf.fields_of_function(),
                 dedicated,
             )?);
+            let own = columns_of(leaf);
+            shared.extend(own.iter().filter(|one| read.contains(*one)).cloned());
+            read.extend(own);
             let filter = leaf.compare_filter();
             let compiled = filter.map(|filter| Compiler::default().filter(filter));
             compared.push(compiled.transpose()?);
@@ -47,6 +62,8 @@ impl CountPlan {
             metrics,
             plans,
             compared,
+            shared,
+            is_masked,
         })
     }
 
@@ -61,6 +78,25 @@ impl CountPlan {
     }
 }
 
+/// Of all fields that it names.
+fn columns_of(leaf: &MetricsLeaf) -> Vec<Column> {
+    leaf.fields().iter().flat_map(Column::of_field).collect()
+}
+
+/// Exemplars show the fields of a query that are loaded. Which ones are depends on dictionaries, and these have the values of hidden spans.
+async fn load_labels<C: Chunk>(leaf: &MetricsLeaf, chunk: &mut C) -> Result<(), C::Error> {
+    let columns = columns_of(leaf);
+    chunk.load(&columns, None).await?;
+    let has = |level| columns.iter().any(|column| column.level() == level);
+    if has(Level::Event) {
+        chunk.load_events().await?;
+    }
+    if has(Level::Link) {
+        chunk.load_links().await?;
+    }
+    Ok(())
+}
+
 /// Spans of one source, counted.
 pub(super) struct Counting<'j> {
     plan: &'j CountPlan,
@@ -69,6 +105,8 @@ pub(super) struct Counting<'j> {
     partials: Partials,
     parts: Vec<Part>,
     sampler: Option<Sampler>,
+    /// It is for a restricted reader, and has met no visible span.
+    is_blank: bool,
     /// Of `partials` and `parts`.
     memory: FoundMemory,
 }
@@ -83,11 +121,16 @@ impl<'j> Counting<'j> {
             partials: plan.metrics.new_partials(),
             parts: Vec::new(),
             sampler: (sampling != Sampling::None && is_part).then(|| Sampler::new(sampling)),
+            is_blank: plan.is_masked,
             memory: FoundMemory::default(),
         }
     }
 
     pub fn answer(mut self) -> Answer {
+        if self.is_blank {
+            // A job that has run makes series of zeros, which would tell that there are hidden spans.
+            self.partials = self.plan.metrics.no_partials();
+        }
         if let Some(sampler) = &self.sampler {
             self.partials.multiply(sampler.factor());
         }
@@ -107,8 +150,38 @@ impl Visitor for Counting<'_> {
         &mut self,
         chunk: &mut C,
     ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
-        let plans = &self.plan.plans;
         let sampled = self.sample(chunk);
+        self.count_among(chunk, sampled.as_ref()).await
+    }
+}
+
+impl Shortcut for Counting<'_> {
+    async fn in_place<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+        visible: Bitmap,
+    ) -> Result<InPlace, VisitError<C::Error>> {
+        // A sample is drawn by position, which hidden spans would shift.
+        if self.sampler.is_some() {
+            return Ok(InPlace::Join(visible));
+        }
+        let flow = self.count_among(chunk, Some(&visible)).await?;
+        Ok(InPlace::Done(flow))
+    }
+}
+
+impl Counting<'_> {
+    /// Counts those of some spans (None: all) that match.
+    async fn count_among<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+        among: Option<&Bitmap>,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        self.is_blank = false;
+        let CountPlan { plans, shared, .. } = self.plan;
+        if !shared.is_empty() {
+            chunk.load(shared, None).await.map_err(VisitError::load)?;
+        }
         let apart = self.apart;
         let is_elsewhere = |id: TraceId| apart.is_some_and(|apart| apart.contains(&id));
         let mut all_matched = Bitmap::empty(chunk.shape().spans());
@@ -116,7 +189,7 @@ impl Visitor for Counting<'_> {
             let scope = Scope {
                 window: None,
                 enough: None,
-                among: sampled.as_ref(),
+                among,
                 elsewhere: match apart {
                     Some(_) => Some(&is_elsewhere),
                     None => None,
@@ -141,9 +214,7 @@ impl Visitor for Counting<'_> {
         self.memory.is_now(bytes).map_err(VisitError::Other)?;
         Ok(ControlFlow::Continue(()))
     }
-}
 
-impl Counting<'_> {
     /// Spans of the chunk that are read; None: all.
     fn sample<C: Chunk>(&mut self, chunk: &C) -> Option<Bitmap> {
         let sampler = self.sampler.as_mut()?;
@@ -168,7 +239,10 @@ impl Counting<'_> {
                 why: error.to_string(),
             })
         };
-        let load = VisitError::load;
+        let (leaf, load) = (&metrics.leaves()[number], VisitError::load);
+        if self.plan.is_masked && leaf.needs_trace_ids() {
+            load_labels(leaf, chunk).await.map_err(load)?;
+        }
         if let Some(filter) = &self.plan.compared[number] {
             // Columns that the filter needs and nobody has loaded yet are loaded for all traces: another leaf may need them.
             let mut keep = Keep::all();
@@ -187,7 +261,6 @@ impl Counting<'_> {
                 error => internal(&error),
             });
         }
-        let leaf = &metrics.leaves()[number];
         let mut keep = Keep::all();
         if metrics.leaves().len() == 1 {
             keep.set(chunk.shape(), &selection.spans);

@@ -2,6 +2,7 @@
 
 mod found;
 mod gather;
+mod masked;
 mod metrics;
 mod overlap;
 mod plan;

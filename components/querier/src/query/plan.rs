@@ -2,7 +2,7 @@
 
 use vivace_columns::Looked;
 use vivace_engine::Met;
-use vivace_protocol::internal::{QueryJob, Question};
+use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
 use super::metrics::CountPlan;
@@ -11,7 +11,11 @@ use super::tags::TagsPlan;
 use crate::error::Error;
 
 /// What follows from a question. Shards that work on one query make the same plan, each its own.
-pub struct QueryPlan(pub(super) Kind);
+pub struct QueryPlan {
+    pub(super) kind: Kind,
+    /// Of a restricted reader.
+    pub(super) mask: Option<Mask>,
+}
 
 pub(super) enum Kind {
     Search(SearchPlan),
@@ -22,16 +26,20 @@ pub(super) enum Kind {
 impl QueryPlan {
     pub(super) fn new(job: &QueryJob) -> Result<Self, Error> {
         let dedicated = &job.dedicated;
-        Ok(Self(match &job.question {
+        let mask = job.caller.policy.restriction().map(Mask::new).transpose()?;
+        let kind = match &job.question {
             Question::Search(question) => Kind::Search(SearchPlan::new(question, dedicated)?),
-            Question::Metrics(question) => Kind::Metrics(CountPlan::new(question, dedicated)?),
+            Question::Metrics(question) => {
+                Kind::Metrics(CountPlan::new(question, dedicated, mask.is_some())?)
+            }
             Question::Tags(question) => Kind::Tags(TagsPlan::new(question)?),
-        }))
+        };
+        Ok(Self { kind, mask })
     }
 
     /// Nothing can match, so no job is needed.
     pub fn is_never(&self) -> bool {
-        match &self.0 {
+        match &self.kind {
             Kind::Search(plan) => plan.plan.is_never(),
             Kind::Metrics(plan) => plan.metrics.is_trivially_false(),
             Kind::Tags(_) => false,
@@ -40,7 +48,7 @@ impl QueryPlan {
 
     /// Whether traces must be seen with all of their spans at once.
     pub fn needs_whole_traces(&self) -> bool {
-        match &self.0 {
+        match &self.kind {
             Kind::Search(plan) => plan.needs_whole_traces(),
             Kind::Metrics(plan) => plan.needs_whole_traces(),
             Kind::Tags(plan) => plan.needs_whole_traces(),
@@ -49,7 +57,7 @@ impl QueryPlan {
 
     /// Whether a trace whose parts have met these filters can match.
     pub fn may_match(&self, met: Met) -> bool {
-        match &self.0 {
+        match &self.kind {
             Kind::Search(plan) => plan.plan.may_match(met),
             Kind::Metrics(plan) => plan.may_match(met),
             Kind::Tags(_) => true,
@@ -58,19 +66,16 @@ impl QueryPlan {
 
     /// What it looks at, so that whole traces need no more.
     pub(super) fn looked(&self) -> Looked {
-        match &self.0 {
+        match &self.kind {
             Kind::Search(plan) => plan.plan.looked(),
             Kind::Metrics(plan) => plan.metrics.looked(),
-            Kind::Tags(plan) => Looked {
-                columns: plan.filtered.clone(),
-                tables: Vec::new(),
-            },
+            Kind::Tags(plan) => plan.looked(),
         }
     }
 
     /// What merges the partial results of a metrics query, and reads those of other processes.
     pub fn metrics(&self) -> Option<&MetricsPlan> {
-        match &self.0 {
+        match &self.kind {
             Kind::Metrics(plan) => Some(&plan.metrics),
             Kind::Search(_) | Kind::Tags(_) => None,
         }

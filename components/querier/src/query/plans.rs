@@ -51,7 +51,7 @@ impl Plans {
             job: Arc::downgrade(job),
             question: job.question.clone(),
             dedicated: Arc::clone(&job.dedicated),
-            policy: job.caller.policy,
+            policy: job.caller.policy.clone(),
             plan: Rc::clone(&plan),
         });
         Ok(plan)

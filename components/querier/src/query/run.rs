@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use vivace_protocol::internal::{Cost, Partial, Policy, QueryJob, Source};
+use vivace_protocol::internal::{Cost, Partial, QueryJob, Source};
 
 use super::found::FoundMemory;
+use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
 use super::search::Search;
@@ -28,7 +29,7 @@ impl Querier {
         let is_part = !matches!(source, Source::Traces { .. });
         let apart = (is_part && !job.apart.is_empty()).then_some(&job.apart);
         let mut cost = Cost::default();
-        let mut answer = match &plan.0 {
+        let mut answer = match &plan.kind {
             Kind::Search(search) => {
                 let mut search = Search::new(search, apart);
                 self.look(job, source, &plan, &mut search, &mut cost)
@@ -51,7 +52,8 @@ impl Querier {
         Ok(answer)
     }
 
-    async fn look<V: Visitor>(
+    /// The one place where the chunks of a job meet its visitor.
+    async fn look<V: Shortcut>(
         &self,
         job: &QueryJob,
         source: Source,
@@ -59,7 +61,33 @@ impl Querier {
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
-        let Policy::Unrestricted = job.caller.policy;
+        match &plan.mask {
+            // Whole traces are masked as they are gathered.
+            Some(mask) if !matches!(source, Source::Traces { .. }) => {
+                let looked = &plan.looked();
+                let has_shortcut =
+                    job.apart.is_empty() && !plan.needs_whole_traces() && reads_own_values(looked);
+                let mut masked = Masked {
+                    mask,
+                    looked,
+                    has_shortcut,
+                    visitor,
+                };
+                // Boxed, so that the jobs of other readers stay as small as they are.
+                Box::pin(self.walk(job, source, plan, &mut masked, cost)).await
+            }
+            _ => self.walk(job, source, plan, visitor, cost).await,
+        }
+    }
+
+    async fn walk<V: Visitor>(
+        &self,
+        job: &QueryJob,
+        source: Source,
+        plan: &QueryPlan,
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<(), Error> {
         match source {
             Source::Live(batches) => self.walk_live(&batches, visitor, cost).await,
             Source::Block { meta, part, parts } => {
@@ -72,8 +100,7 @@ impl Querier {
                     live,
                     blocks,
                 };
-                self.walk_traces(&view, ids, &plan.looked(), visitor, cost)
-                    .await
+                self.walk_traces(&view, ids, plan, visitor, cost).await
             }
         }
     }

@@ -3,15 +3,16 @@
 use std::collections::HashSet;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use vivace_columns::Chunk;
+use vivace_columns::{Bitmap, Chunk};
 use vivace_engine::{
-    AnswerOptions, Dedicated, Order, Part, Place, Plan, Scope, TraceResult, answer, find,
+    AnswerOptions, Dedicated, Order, Part, Place, Plan, Scope, TraceResult, answer, find, traces_of,
 };
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Found, Partial, SearchQuestion, TraceSet};
-use vivace_traceql::{Query, parse};
+use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, UnaryOp, parse};
 
 use super::found::FoundMemory;
+use super::masked::{InPlace, Shortcut};
 use super::run::Answer;
 use super::walk::{VisitError, Visitor};
 use crate::error::Error;
@@ -21,6 +22,8 @@ pub(super) struct SearchPlan {
     /// Unix nanoseconds: traces that overlap.
     window: RangeInclusive<u64>,
     options: AnswerOptions,
+    /// It has only filters that no value makes fail.
+    never_fails: bool,
 }
 
 impl SearchPlan {
@@ -30,11 +33,35 @@ impl SearchPlan {
     }
 
     pub fn new(question: &SearchQuestion, dedicated: &Dedicated) -> Result<Self, Error> {
+        let query = parse(&question.query)?;
+        let mut elements = query
+            .search_pipeline()
+            .into_iter()
+            .flat_map(|one| &one.elements);
         Ok(Self {
-            plan: pipeline_plan(&parse(&question.query)?, dedicated)?,
+            never_fails: elements.all(|element| match element {
+                Element::Spanset(SpansetExpr::Filter(expr)) => never_fails(expr),
+                element => matches!(element, Element::Select(_)),
+            }),
+            plan: pipeline_plan(&query, dedicated)?,
             window: question.window.clone(),
             options: question.options,
         })
+    }
+}
+
+/// Arithmetic and comparisons of two fields can fail.
+fn never_fails(expr: &Expr) -> bool {
+    match expr {
+        Expr::Static(_) | Expr::Field(_) => true,
+        Expr::Unary { op, inner } => *op == UnaryOp::Not && never_fails(inner),
+        Expr::Exists(inner) | Expr::NotExists(inner) => never_fails(inner),
+        Expr::Binary { op, left, right } => match (op, &**left, &**right) {
+            (BinaryOp::And | BinaryOp::Or, ..) => never_fails(left) && never_fails(right),
+            (BinaryOp::Compare(_), Expr::Field(_), Expr::Static(_))
+            | (BinaryOp::Compare(_), Expr::Static(_), Expr::Field(_)) => true,
+            _ => false,
+        },
     }
 }
 
@@ -99,6 +126,31 @@ impl<'j> Search<'j> {
     }
 }
 
+impl Shortcut for Search<'_> {
+    /// Runs the filters in place: only traces that pass are joined, and searched as any others.
+    async fn in_place<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+        visible: Bitmap,
+    ) -> Result<InPlace, VisitError<C::Error>> {
+        // Here the filters also meet traces that only hidden spans bring into the window. An error would tell that.
+        if !self.plan.never_fails {
+            return Ok(InPlace::Join(visible));
+        }
+        let scope = Scope {
+            // The visible spans of a trace end no later than all of its spans.
+            window: Some(*self.plan.window.start()..=u64::MAX),
+            among: Some(&visible),
+            ..Scope::default()
+        };
+        let matches = find(&self.plan.plan, chunk, &scope, &vivace_shards::breathe).await?;
+        let traces = traces_of(chunk.shape(), &matches.selection.spans);
+        let mut needed = chunk.shape().spans_of_all(&traces);
+        needed.and(&visible);
+        Ok(InPlace::Join(needed))
+    }
+}
+
 impl Visitor for Search<'_> {
     async fn visit<C: Chunk>(
         &mut self,
@@ -108,6 +160,7 @@ impl Visitor for Search<'_> {
             plan,
             window,
             options,
+            ..
         } = self.plan;
         let apart = self.apart;
         let is_elsewhere = |id: TraceId| apart.is_some_and(|apart| apart.contains(&id));

@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use vivace_columns::{Bitmap, Chunk, Column, Level};
+use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
 use vivace_engine::{Filter, FoundTags, Met, Part, tag_filters, tag_names, tag_values};
 use vivace_protocol::internal::{Cost, Found, Partial, TagsQuestion, TraceSet, WantedTags};
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
 use super::found::FoundMemory;
+use super::masked::{InPlace, Shortcut};
 use super::run::Answer;
 use super::walk::{VisitError, Visitor};
 use crate::error::Error;
@@ -26,7 +27,7 @@ pub(super) struct TagsPlan {
     /// Spans that pass any of them; None: all.
     filters: Option<Vec<Filter>>,
     /// What the filters look at.
-    pub filtered: Vec<Column>,
+    filtered: Vec<Column>,
 }
 
 impl TagsPlan {
@@ -46,6 +47,19 @@ impl TagsPlan {
             filtered: conditions.flat_map(Column::of_field).collect(),
             filters: groups.as_deref().map(tag_filters).transpose()?,
         })
+    }
+
+    /// What the filters look at, and what is wanted.
+    pub fn looked(&self) -> Looked {
+        let mut columns = self.filtered.clone();
+        let tables = match &self.question.wanted {
+            WantedTags::Names(level) => level.map_or(LEVELS.into(), |level| vec![level]),
+            WantedTags::Values(field) => {
+                columns.extend(Column::of_field(field));
+                Vec::new()
+            }
+        };
+        Looked { columns, tables }
     }
 
     /// Whether traces have to be seen whole, as the values are those of traces.
@@ -98,10 +112,31 @@ impl Visitor for Tags<'_> {
         &mut self,
         chunk: &mut C,
     ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        let whole = self.whole(chunk).await?;
+        self.collect(chunk, whole.as_ref()).await
+    }
+}
+
+impl Shortcut for Tags<'_> {
+    /// Only values get here: names are read off tables.
+    async fn in_place<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+        visible: Bitmap,
+    ) -> Result<InPlace, VisitError<C::Error>> {
+        Ok(InPlace::Done(self.collect(chunk, Some(&visible)).await?))
+    }
+}
+
+impl Tags<'_> {
+    /// Adds the tags of some spans (None: all).
+    async fn collect<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+        among: Option<&Bitmap>,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
         let pause = &vivace_shards::breathe;
         let (question, filters) = (&self.plan.question, self.plan.filters.as_deref());
-        let whole = self.whole(chunk).await?;
-        let among = whole.as_ref();
         match &question.wanted {
             WantedTags::Names(level) => {
                 let levels = level.as_ref().map_or(&LEVELS[..], std::slice::from_ref);
@@ -130,9 +165,7 @@ impl Visitor for Tags<'_> {
             false => ControlFlow::Continue(()),
         })
     }
-}
 
-impl Tags<'_> {
     /// Spans of traces that are not left to the last jobs; None: all. Where values are those of traces, these are judged with them.
     async fn whole<C: Chunk>(&self, chunk: &mut C) -> Result<Option<Bitmap>, VisitError<C::Error>> {
         if self.plan.needs_whole_traces() {

@@ -77,6 +77,7 @@ fn span_set(set: &SpanSetResult) -> SpanSet {
 
 /// What the jobs of a search or of a metrics query cost.
 pub fn search_metrics(progress: &Progress) -> SearchMetrics {
+    let progress = progress.shown();
     SearchMetrics {
         inspected_traces: 0,
         inspected_bytes: progress.cost.inspected_bytes,

@@ -88,6 +88,7 @@ pub fn typed_values(found: &BTreeSet<Tag>) -> Vec<TagValue> {
 
 /// What the jobs cost.
 pub fn metadata_metrics(progress: &Progress) -> MetadataMetrics {
+    let progress = progress.shown();
     MetadataMetrics {
         inspected_bytes: progress.cost.inspected_bytes,
         total_jobs: progress.total_jobs,

@@ -1,5 +1,6 @@
 //! The jobs of one query on their way: begun when there is a permit, tried again when that may help, dropped with the runner.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -30,9 +31,25 @@ pub struct Progress {
     pub cost: Cost,
     /// What could not be read.
     pub gaps: Gaps,
+    /// The reader has a label policy.
+    pub is_restricted: bool,
+    /// More of the answer follows.
+    pub is_interim: bool,
 }
 
 impl Progress {
+    /// The figures that the reader gets. They count hidden spans too, so a restricted reader learns only whether the query is done.
+    pub fn shown(&self) -> Cow<'_, Self> {
+        match self.is_restricted {
+            false => Cow::Borrowed(self),
+            true => Cow::Owned(Self {
+                total_jobs: 1,
+                completed_jobs: u32::from(!self.is_interim),
+                ..Self::default()
+            }),
+        }
+    }
+
     /// With what another round has done. The blocks are the same.
     pub fn and(self, mut next: Self) -> Self {
         next.gaps.merge(&self.gaps);
@@ -124,6 +141,12 @@ impl<T: 'static> Runner<T> {
             progress,
             gaps: all_gaps,
         })
+    }
+
+    /// Says whether the reader has a label policy.
+    pub fn restricted(mut self, is_restricted: bool) -> Self {
+        self.progress.is_restricted = is_restricted;
+        self
     }
 
     pub fn progress(&self) -> Progress {

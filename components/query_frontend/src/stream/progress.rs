@@ -41,6 +41,7 @@ fn next_time() -> Option<Instant> {
 fn interim(progress: Progress) -> Progress {
     Progress {
         gaps: Gaps::default(),
+        is_interim: true,
         ..progress
     }
 }
@@ -74,10 +75,11 @@ impl Api {
             while !run.advance(next_time()).await? {
                 let news = run.news().await?;
                 let progress = interim(run.progress());
-                if news.is_empty() && progress.completed_jobs == told {
+                let completed = progress.shown().completed_jobs;
+                if news.is_empty() && completed == told {
                     continue;
                 }
-                told = progress.completed_jobs;
+                told = completed;
                 let traces = self.traces(callers, &news, plan.legacy).await;
                 let packets = self.search_packets(traces, &progress);
                 run.during(send(to, packets)).await?;
@@ -268,7 +270,7 @@ impl Api {
             let mut sent = Sent::default();
             let mut told = 0;
             while !run.advance(next_time()).await? {
-                let progress = run.progress();
+                let progress = interim(run.progress());
                 if progress.completed_jobs == told {
                     continue;
                 }

@@ -103,11 +103,13 @@ impl<'i> Joining<'i> {
     }
 
     /// Takes what a chunk has of the traces. Of spans with one id and kind that of the lowest `place` stays. `for_all`: columns are loaded
-    /// for all traces of the chunk, as others will be asked for next.
+    /// for all traces of the chunk, as others will be asked for next. `among`: only these spans of the chunk; nothing of the
+    /// others gets into the joined chunk, not even through what is computed for whole traces.
     pub async fn add<C: Chunk>(
         &self,
         place: u32,
         chunk: &mut C,
+        among: Option<&Bitmap>,
         for_all: bool,
         pause: &impl AsyncFn(),
     ) -> Result<(), C::Error> {
@@ -120,7 +122,11 @@ impl<'i> Joining<'i> {
         let mut spans = Vec::new();
         for (old, new) in traces {
             keep.insert(old);
-            spans.extend(chunk.shape().spans_of(old).map(|span| (span, new)));
+            let all = chunk.shape().spans_of(old);
+            match among {
+                None => spans.extend(all.map(|span| (span, new))),
+                Some(among) => spans.extend(among.iter_range(all).map(|span| (span, new))),
+            }
         }
         self.load(chunk, (!for_all).then_some(&keep)).await?;
         let (chunk, nil) = (&*chunk, Cells::nil(Level::Span, 0));

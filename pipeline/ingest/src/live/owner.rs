@@ -14,7 +14,7 @@ use vivace_follower::Follower;
 use vivace_ingest_log::{Error as LogError, Tail};
 use vivace_live_store::{Admission, Error as LiveError, Snapshot, Store, Stored};
 use vivace_model::SpanBatch;
-use vivace_protocol::internal::{Caller, LiveData, Policy};
+use vivace_protocol::internal::LiveData;
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
 use vivace_shards::mailbox::Receiver;
@@ -323,16 +323,16 @@ impl Owner {
                 known,
                 mut reply,
             } => {
-                let Caller {
-                    tenant,
-                    policy: Policy::Unrestricted,
-                } = caller;
                 let find = async move {
+                    // Whoever asks for a restricted reader has to mask what it gets, and asks without the policy.
+                    let Ok(tenant) = caller.whole_tenant() else {
+                        return Ok(Vec::new());
+                    };
                     let Some(known) = known else {
-                        return owner.store.find_trace(&tenant, trace_id).await;
+                        return owner.store.find_trace(tenant, trace_id).await;
                     };
                     owner.has(&known).await?;
-                    let found = owner.store.find_trace(&tenant, trace_id).await;
+                    let found = owner.store.find_trace(tenant, trace_id).await;
                     owner.check_log(&known).and(found)
                 };
                 spawn(Class::Query, async move {

@@ -128,8 +128,9 @@ impl Workers {
         if live.is_empty() {
             return Ok(Vec::new());
         }
+        // The job that gets these spans masks them.
         let request = |live| Request::GatherLive {
-            caller: coverage.caller.clone(),
+            caller: coverage.caller.before_mask(),
             live,
             traces: traces.to_vec(),
         };
@@ -149,8 +150,9 @@ impl Workers {
         if live.is_empty() {
             return Ok(Vec::new());
         }
+        // The IDs only say which traces lie in several places. Jobs report those that they have visible spans of.
         let request = |live| Request::ListLive {
-            caller: coverage.caller.clone(),
+            caller: coverage.caller.before_mask(),
             live,
         };
         let found = self.live_stores()?;
@@ -265,7 +267,7 @@ mod tests {
     /// A querier that knows some versions of messages, and answers in one of them.
     async fn querier(number: u8, known: RangeInclusive<u8>, version: u8) -> Result<(), BoxError> {
         let answer = async move |_| Ok(Bytes::from(vec![version, number]));
-        let router = Router::new().mount_grpc(peer::server(known, answer));
+        let router = Router::open().mount_grpc(peer::server(known, answer));
         let at = (address(number), PORT).into();
         let listener = TcpListener::bind(at, ListenOptions::default())?;
         let (options, stop) = (ServerOptions::default(), shutdown::signal());

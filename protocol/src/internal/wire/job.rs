@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rkyv::string::ArchivedString;
 use rkyv::{Archive, Serialize};
 use vivace_columns::Level;
 use vivace_engine::{AnswerOptions, Order, Place};
 use vivace_model::TraceId;
 use vivace_query_metrics::MetricsRequest;
+use vivace_traceql::AccessFilter;
 use vivace_traceql::wire::{Damage, FieldForm};
 
+use super::{WireError, encode, form_of};
 use crate::internal::{
     Caller, MetricsQuestion, Policy, QueryJob, Question, SearchQuestion, TagsQuestion, WantedTags,
 };
@@ -63,6 +66,12 @@ enum QuestionForm {
         /// A place in the order, or none.
         from: Vec<(u64, [u8; 16])>,
     },
+    /// A question of a restricted reader. Releases that don't know it refuse it. Jobs need only the filter of a policy.
+    Restricted {
+        filter: String,
+        /// A message with one of the other variants.
+        question: Bytes,
+    },
 }
 
 #[derive(Archive, Serialize)]
@@ -72,14 +81,8 @@ enum TagsForm {
     Values(FieldForm),
 }
 
-/// Version 1 carries only the tenant of a caller. Another policy needs a form of its own, which earlier releases refuse.
-pub(super) fn tenant_of(caller: &Caller) -> String {
-    let Policy::Unrestricted = caller.policy;
-    caller.tenant.to_string()
-}
-
-impl From<&QueryJob> for JobForm {
-    fn from(job: &QueryJob) -> Self {
+impl JobForm {
+    pub(super) fn new(job: &QueryJob) -> Result<Self, WireError> {
         let dedicated = job.dedicated.iter();
         let mut dedicated: Vec<_> = dedicated
             .map(|(level, key)| (level.name().to_owned(), key.to_string()))
@@ -87,12 +90,19 @@ impl From<&QueryJob> for JobForm {
         dedicated.sort_unstable();
         let mut apart: Vec<_> = job.apart.iter().map(|id| id.0).collect();
         apart.sort_unstable();
-        Self {
-            tenant: tenant_of(&job.caller),
-            question: QuestionForm::from(&job.question),
+        let question = QuestionForm::from(&job.question);
+        Ok(Self {
+            tenant: job.caller.tenant.to_string(),
+            question: match &job.caller.policy {
+                Policy::Unrestricted => question,
+                Policy::Restricted(restriction) => QuestionForm::Restricted {
+                    filter: restriction.filter.as_str().to_owned(),
+                    question: encode(&question)?,
+                },
+            },
             dedicated,
             apart,
-        }
+        })
     }
 }
 
@@ -161,9 +171,18 @@ impl ArchivedJobForm {
             let key: Arc<str> = column.1.as_str().into();
             Ok((level(&column.0)?, key))
         });
+        let (policy, question) = match &self.question {
+            ArchivedQuestionForm::Restricted { filter, question } => {
+                let filter = AccessFilter::parse(filter).map_err(|_| Damage("invalid policy"))?;
+                let question = form_of(question).map_err(|_| Damage("invalid question"))?;
+                (Policy::only(filter), question)
+            }
+            question => (Policy::Unrestricted, question),
+        };
+        let tenant = self.tenant.as_str().into();
         Ok(QueryJob {
-            caller: Caller::unrestricted(self.tenant.as_str()),
-            question: self.question.read()?,
+            caller: Caller { tenant, policy },
+            question: question.read()?,
             dedicated: Arc::new(dedicated.collect::<Result<_, _>>()?),
             apart: self.apart.iter().map(|id| TraceId(*id)).collect(),
         })
@@ -173,6 +192,7 @@ impl ArchivedJobForm {
 impl ArchivedQuestionForm {
     fn read(&self) -> Result<Question, Damage> {
         Ok(match self {
+            Self::Restricted { .. } => return Err(Damage("nested policies")),
             Self::Search {
                 query,
                 start,

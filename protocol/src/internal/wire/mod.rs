@@ -29,7 +29,7 @@ pub use self::request::{
 };
 use self::source::{ArchivedSourceForm, SourceForm};
 use super::limits::MESSAGE_BYTES;
-use super::{Partial, QueryJob, Source};
+use super::{Partial, QueryJob, Source, Unmasked};
 
 /// The first byte of every message.
 pub const VERSION: u8 = 1;
@@ -44,6 +44,9 @@ pub enum WireError {
     UnknownVersion { found: u8 },
     #[error("malformed message: {why}")]
     Damaged { why: &'static str },
+    /// Only jobs carry a policy.
+    #[error(transparent)]
+    Unmasked(#[from] Unmasked),
 }
 
 impl WireError {
@@ -61,7 +64,7 @@ impl From<Damage> for WireError {
 
 /// A job, and what it looks at.
 pub fn encode_job(job: &QueryJob, source: &Source) -> Result<Bytes, WireError> {
-    encode(&(JobForm::from(job), SourceForm::from(source)))
+    encode(&(JobForm::new(job)?, SourceForm::from(source)))
 }
 
 /// The batches of the source share the message's memory.

@@ -8,7 +8,7 @@ use rkyv::{Archive, Serialize};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_traceql::wire::Damage;
 
-use super::job::{ArchivedJobForm, JobForm, tenant_of};
+use super::job::{ArchivedJobForm, JobForm};
 use super::source::{SourceForm, read_batches};
 use super::{WireError, check_version, decode_job, encode, encode_with, form_of};
 use crate::internal::{BlockLookup, Caller, Gathered, LiveData, LiveRange, Request};
@@ -63,18 +63,18 @@ struct GatheredForm {
 pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
     match request {
         Request::Run { job, source } => {
-            encode_with(&(JobForm::from(&**job), SourceForm::from(source)), &[RUN])
+            encode_with(&(JobForm::new(job)?, SourceForm::from(source)), &[RUN])
         }
         Request::RunLive { job, live } => {
             let form = RunLiveForm {
-                job: JobForm::from(&**job),
+                job: JobForm::new(job)?,
                 live: LiveForm::from(live),
             };
             encode_with(&form, &[RUN_LIVE])
         }
         Request::Find { caller, lookup } => {
             let form = FindForm {
-                tenant: tenant_of(caller),
+                tenant: caller.whole_tenant()?.to_string(),
                 trace: lookup.trace_id.0,
                 first_block: lookup.blocks.start().to_be_bytes(),
                 last_block: lookup.blocks.end().to_be_bytes(),
@@ -87,15 +87,15 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             caller,
             live,
             trace,
-        } => encode_with(&TracesForm::new(caller, live, &[*trace]), &[FIND_LIVE]),
+        } => encode_with(&TracesForm::new(caller, live, &[*trace])?, &[FIND_LIVE]),
         Request::ListLive { caller, live } => {
-            encode_with(&TracesForm::new(caller, live, &[]), &[LIST_LIVE])
+            encode_with(&TracesForm::new(caller, live, &[])?, &[LIST_LIVE])
         }
         Request::GatherLive {
             caller,
             live,
             traces,
-        } => encode_with(&TracesForm::new(caller, live, traces), &[GATHER_LIVE]),
+        } => encode_with(&TracesForm::new(caller, live, traces)?, &[GATHER_LIVE]),
     }
 }
 
@@ -217,11 +217,11 @@ impl ArchivedLiveForm {
 }
 
 impl TracesForm {
-    fn new(caller: &Caller, live: &LiveData, traces: &[TraceId]) -> Self {
-        Self {
-            tenant: tenant_of(caller),
+    fn new(caller: &Caller, live: &LiveData, traces: &[TraceId]) -> Result<Self, WireError> {
+        Ok(Self {
+            tenant: caller.whole_tenant()?.to_string(),
             live: live.into(),
             traces: traces.iter().map(|id| id.0).collect(),
-        }
+        })
     }
 }

@@ -52,12 +52,13 @@ fn check(
     for (place, block) in (1..).zip(blocks) {
         for group in 0..block.open.row_groups().len() {
             for rows in plan_rows(&block.open, group, spans) {
-                now(joining.add(place, &mut open(block, group, rows), false, &pause)).unwrap();
+                now(joining.add(place, &mut open(block, group, rows), None, false, &pause))
+                    .unwrap();
             }
         }
     }
     for batch in live {
-        now(joining.add(0, &mut BatchChunk::new(batch, pause), false, &pause)).unwrap();
+        now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, &pause)).unwrap();
     }
     let mut joined = now(joining.finish(pause));
     load_all(&mut joined, &columns, None);

@@ -1,6 +1,7 @@
 mod examples;
 mod random;
 mod requests;
+mod restricted;
 
 use bytes::Bytes;
 use vivace_query_metrics::MetricsPlan;

@@ -1,0 +1,175 @@
+//! A restricted reader gets the answers of a server that only ever had the visible spans.
+//!
+//! Each seed stores random spans for the tenant `all`, and those that a random policy shows for the tenant `visible`, in the same
+//! places. `VIVACE_SIM_SEEDS` sets the number of seeds.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use serde_json::Value;
+use vivace_block::Format;
+use vivace_protocol::internal::Caller;
+use vivace_shards::BoxError;
+use vivace_shards::rand::below;
+use vivace_shards::time::unix_nanos;
+use vivace_testkit::{for_each_seed, seeds};
+
+use crate::draw::{self, Condition, chance, pick};
+use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::spans::{SECOND, Span};
+
+const SEEDS: u64 = 50;
+const REQUESTS_PER_SEED: u64 = 20;
+
+fn reader(tenant: &str, policy: &[Vec<Condition>]) -> Caller {
+    let selector = |conditions: &Vec<Condition>| {
+        let texts = conditions.iter().map(|one| format!("resource.{}", one.0));
+        format!("{{ {} }}", texts.collect::<Vec<_>>().join(", "))
+    };
+    let selectors: Vec<_> = policy.iter().map(selector).collect();
+    restricted(
+        tenant,
+        &selectors.iter().map(|one| &**one).collect::<Vec<_>>(),
+    )
+}
+
+/// Spreads spans over some places. Returns whether each of them is one chunk.
+async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) -> bool {
+    let (is_large, format) = (
+        spans.len() > 500,
+        pick(&[Format::VParquet4, Format::VParquet5]),
+    );
+    let row_group_bytes = if !is_large && chance(4) {
+        3000
+    } else {
+        1 << 30
+    };
+    let block = Place::Block(format, row_group_bytes);
+    let kinds = [Place::Live, Place::Live, block, block, Place::Sampler];
+    let mut places: Vec<_> = (0..=below(4)).map(|_| (pick(&kinds), Vec::new())).collect();
+    for span in spans {
+        // Most spans of a trace lie together.
+        let at = if chance(4) { below(64) } else { span.trace };
+        let count = places.len();
+        places[at as usize % count].1.push(span.clone());
+    }
+    for (place, mut spans) in places {
+        let like = store.add("all", place, &spans, None).await;
+        let holds = |span: &Span, all: &[Condition]| all.iter().all(|one| one.1(&span.resource));
+        spans.retain(|span| policy.iter().any(|selector| holds(span, selector)));
+        store.add("visible", place, &spans, like).await;
+    }
+    !is_large && row_group_bytes > 3000
+}
+
+/// The answers to a request and to those that its cursors lead to.
+async fn pages(server: &Server, caller: &Caller, target: &str) -> Vec<Answer> {
+    let (mut pages, mut next) = (Vec::new(), target.to_owned());
+    loop {
+        let answer = server.ask(std::slice::from_ref(caller), &next).await;
+        let cursor = answer.json()["nextCursor"].as_str().map(str::to_owned);
+        pages.push(answer);
+        match cursor.filter(|cursor| !cursor.is_empty()) {
+            Some(cursor) => next = format!("{target}&cursor={cursor}"),
+            None => return pages,
+        }
+    }
+}
+
+/// What an unrestricted reader must agree with: all but what follows from how spans lie: counters, cursors, exemplars, the order of lists.
+fn content(pages: &[Answer]) -> Vec<(u16, Value)> {
+    fn sort(value: &mut Value) {
+        match value {
+            Value::Array(all) => {
+                all.iter_mut().for_each(sort);
+                // Joined spans of a block have this tag even where it is missing, and reads as "".
+                all.retain(|one| one != "service.name");
+                // `compare` leaves out child counts in vParquet4, which does not store them. Joined spans have them.
+                let has = |series: &Value, key: &str| series["labels"].to_string().contains(key);
+                all.retain(|one| !(has(one, "__meta_type") && has(one, "span:childCount")));
+                all.sort_by_cached_key(Value::to_string);
+            }
+            Value::Object(all) => {
+                // `spanSet` repeats the first of `spanSets`.
+                let left_out = ["metrics", "nextCursor", "exemplars", "spanSet"];
+                all.retain(|key, _| !left_out.contains(&&**key));
+                all.values_mut().for_each(sort);
+            }
+            _ => {}
+        }
+    }
+    let all = pages.iter().map(|page| (page.0, page.json()));
+    let mut all: Vec<_> = all.collect();
+    all.iter_mut().for_each(|(_, json)| sort(json));
+    // After a full page a restricted reader always gets a cursor.
+    if all.len() > 1 && all[all.len() - 1].1["traces"] == Value::Array(Vec::new()) {
+        all.pop();
+    }
+    all
+}
+
+/// Returns for how many requests the hidden spans would have made a difference.
+async fn world() -> Result<u64, BoxError> {
+    let first = (unix_nanos() / SECOND - 3600) / 60 * 60;
+    // More traces than are joined at once, now and then.
+    let traces = if chance(25) { 700 } else { 3 + below(15) };
+    let (policy, mut store) = (draw::policy(), Store::default());
+    let is_one_chunk = fill(&mut store, &draw::spans(traces, first), &policy).await;
+    let server = Server::start(store, pick(&[0, 64 << 20, 64 << 20]), None).await?;
+    let own = reader("all", &policy);
+    let mut differences = 0;
+    for _ in 0..REQUESTS_PER_SEED {
+        let target = &draw::request(traces, first, is_one_chunk);
+        let about = format!(
+            "{target} with {:?}",
+            own.policy.restriction().map(|one| one.filter.as_str())
+        );
+        let cold = pages(&server, &own, target).await;
+        // Others fill the caches of plans and columns.
+        let unmasked = pages(&server, &Caller::unrestricted("all"), target).await;
+        pages(&server, &reader("all", &draw::policy()), target).await;
+        let warm = pages(&server, &own, target).await;
+        let alone = pages(&server, &reader("visible", &policy), target).await;
+        assert_eq!(cold, alone, "hidden spans show: {about}");
+        assert_eq!(
+            warm, alone,
+            "hidden spans show after other readers: {about}"
+        );
+        let expected = content(&pages(&server, &Caller::unrestricted("visible"), target).await);
+        let (found, wanted) = (
+            serde_json::to_string(&content(&cold))?,
+            serde_json::to_string(&expected)?,
+        );
+        assert_eq!(
+            found, wanted,
+            "the visible spans give another answer: {about}"
+        );
+        assert_ne!(cold[0].0, 400, "{about}: {}", cold[0].2);
+        differences += u64::from(content(&unmasked) != expected);
+    }
+    Ok(differences)
+}
+
+#[test]
+fn hidden_spans_change_no_answer() -> vivace_testkit::Result {
+    let (seeds, differences) = (seeds(SEEDS), Rc::new(Cell::new(0)));
+    let requests = (seeds.end - seeds.start) * REQUESTS_PER_SEED;
+    for_each_seed(seeds, |seed| {
+        let differences = Rc::clone(&differences);
+        simulate(seed, move || {
+            let differences = Rc::clone(&differences);
+            async move {
+                world()
+                    .await
+                    .map(|more| differences.update(|sum| sum + more))
+            }
+        });
+        Ok(())
+    })?;
+    println!(
+        "{requests} requests; without a policy {} have another answer",
+        differences.get()
+    );
+    assert!(requests < 1000 || differences.get() > requests / 4);
+    Ok(())
+}

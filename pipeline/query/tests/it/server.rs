@@ -1,0 +1,354 @@
+//! The query API over spans that a test has put into live batches, blocks and a sampler.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use uuid::Uuid;
+use vivace_block::keys::{BlockObject, block_object};
+use vivace_block::{BlockMeta, Countable, Format};
+use vivace_block_writer::{Options, Sink, write_block};
+use vivace_config::Config;
+use vivace_ingest::{Inboxes, Message, run_job};
+use vivace_live_store::{LiveBatch, Snapshot};
+use vivace_model::{SpanBatch, TraceId};
+use vivace_protocol::access::Grant;
+use vivace_protocol::internal::{Caller, Gaps, Policy, SearchQuestion, wire};
+use vivace_protocol::trace::Fragment;
+use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
+use vivace_query::{Deps, Late, Samplers, Workers, connect, frontend};
+use vivace_redaction::{ByTenant, Redactions};
+use vivace_shards::http::client::{Client, Version};
+use vivace_shards::http::{Asking, Check, Gate, Pass, Router, ServerOptions, serve};
+use vivace_shards::net::{ListenOptions, TcpListener};
+use vivace_shards::sim::{Ended, Sim};
+use vivace_shards::{BoxError, Class, grpc, shutdown, spawn};
+use vivace_tenants::{ShardLimits, SharedLimits};
+use vivace_traceql::{AccessFilter, Selector};
+
+use crate::spans::{Span, batch};
+
+/// Where some spans are.
+#[derive(Clone, Copy, Debug)]
+pub enum Place {
+    Live,
+    Sampler,
+    /// With so many bytes in a row group.
+    Block(Format, u64),
+}
+
+#[derive(Default)]
+struct Tenant {
+    live: Vec<SpanBatch>,
+    unsampled: Vec<SpanBatch>,
+    blocks: Vec<Arc<BlockMeta>>,
+}
+
+/// All spans, and who asks next.
+#[derive(Default)]
+pub struct Store {
+    tenants: HashMap<String, Tenant>,
+    objects: HashMap<String, Bytes>,
+    callers: RefCell<Vec<Caller>>,
+    /// Of each read of the bucket.
+    pub latency: Duration,
+    /// Jobs that have run.
+    pub jobs: Cell<usize>,
+    /// What the samplers report with every lookup.
+    pub gaps: Gaps,
+}
+
+struct File(Vec<u8>);
+
+impl Sink for File {
+    type Error = String;
+
+    async fn append(&mut self, bytes: Bytes) -> Result<(), String> {
+        self.0.extend_from_slice(&bytes);
+        Ok(())
+    }
+}
+
+impl Store {
+    /// Adds a batch or block, unless there are no spans. A block gets the time range of `like`, if there is one.
+    pub async fn add(
+        &mut self,
+        name: &str,
+        place: Place,
+        spans: &[Span],
+        like: Option<Arc<BlockMeta>>,
+    ) -> Option<Arc<BlockMeta>> {
+        let (tenant, batch) = (self.tenants.entry(name.into()).or_default(), batch(spans)?);
+        let Place::Block(format, row_group_bytes) = place else {
+            match place {
+                Place::Live => tenant.live.push(batch),
+                _ => tenant.unsampled.push(batch),
+            }
+            return None;
+        };
+        let id = Uuid::from_u128(self.objects.len() as u128 + 1);
+        let options = Options {
+            row_group_bytes,
+            bloom_shard_bytes: 1024,
+            zstd_level: 1,
+            ..Options::new(format, name, id)
+        };
+        let mut file = File(Vec::new());
+        let built = write_block(&[batch], &options, &mut file, async || {}).await;
+        let mut built = built.unwrap();
+        let blooms = (0..).map(BlockObject::Bloom).zip(built.blooms);
+        for (object, bytes) in blooms.chain([(BlockObject::Data, file.0.into())]) {
+            self.objects.insert(block_object(name, id, object), bytes);
+        }
+        if let Some(like) = like {
+            (built.meta.start_time, built.meta.end_time) = (like.start_time, like.end_time);
+        }
+        tenant.blocks.push(Arc::new(built.meta));
+        tenant.blocks.last().cloned()
+    }
+}
+
+fn fragments(batches: &[SpanBatch], trace: TraceId) -> Vec<Fragment> {
+    let of = |batch: &SpanBatch| {
+        let rows = batch.view().trace_runs().find(|run| run.0 == trace)?.1;
+        let batch = batch.clone();
+        Some(Fragment { batch, rows })
+    };
+    batches.iter().filter_map(of).collect()
+}
+
+impl Blocks for Store {
+    fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
+        Ok(self.tenants[tenant].blocks.clone().into())
+    }
+
+    fn countable(&self, tenant: &str) -> Result<Countable, String> {
+        Ok(Countable {
+            live: self.of_tenant(tenant)?,
+            ..Countable::default()
+        })
+    }
+
+    fn is_gone<'a>(&'a self, _: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {
+        async { false }.boxed_local()
+    }
+
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        part: Part,
+    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        Box::pin(async move {
+            vivace_shards::time::sleep(self.latency).await;
+            let object = self.objects.get(key).ok_or(StoreError::NotFound)?;
+            let range = part.range().unwrap_or(0..object.len() as u64);
+            Ok(object.slice(range.start as usize..range.end as usize))
+        })
+    }
+}
+
+impl Samplers for Store {
+    fn may_have(&self, _: &str) -> bool {
+        true
+    }
+
+    fn find<'a>(
+        &'a self,
+        caller: &'a Caller,
+        trace: TraceId,
+    ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
+        let found = fragments(&self.tenants[&*caller.tenant].unsampled, trace);
+        async { (found, self.gaps.clone()) }.boxed_local()
+    }
+
+    fn matching<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a SearchQuestion,
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceId>, BoxError>> {
+        unreachable!("nothing is redacted")
+    }
+
+    fn forget<'a>(&'a self, _: &'a str, _: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        unreachable!("nothing is redacted")
+    }
+
+    fn erase(&self, _: bool) -> LocalBoxFuture<'_, Result<bool, BoxError>> {
+        unreachable!("nothing is redacted")
+    }
+}
+
+impl Gate for Store {
+    fn endpoint(&self, _: &str) -> Option<usize> {
+        Some(0)
+    }
+
+    fn check<'a>(&'a self, _: usize, _: &'a Asking<'a>) -> Check<'a> {
+        Check::Now(Ok(Pass::of(Rc::new(Grant {
+            callers: self.callers.borrow().clone(),
+            ..Grant::unauthenticated([""])
+        }))))
+    }
+}
+
+/// What a shard does for a query.
+fn receive(store: &Store, querier: &Querier, message: Message) {
+    match message {
+        // As to a querier of a cluster.
+        Message::Query { job, source, reply } => {
+            let (job, source) =
+                wire::decode_job(&wire::encode_job(&job, &source).unwrap()).unwrap();
+            store.jobs.set(store.jobs.get() + 1);
+            run_job(querier.clone(), Arc::new(job), source, reply);
+        }
+        Message::Snapshot { tenant, reply, .. } => {
+            let batches = (0..).zip(store.tenants[&*tenant].live.clone());
+            let batches = batches.map(|(offset, batch)| LiveBatch {
+                partition: 0,
+                offset,
+                batch,
+            });
+            drop(reply.send(Ok(Snapshot {
+                batches: batches.collect(),
+                charges: Vec::new(),
+            })));
+        }
+        Message::FindTrace {
+            caller,
+            trace_id,
+            reply,
+            ..
+        } => {
+            let live = &store.tenants[&*caller.tenant].live;
+            drop(reply.send(Ok(fragments(live, trace_id))));
+        }
+        _ => unreachable!("queries send no other message"),
+    }
+}
+
+pub struct Server {
+    pub store: Rc<Store>,
+    pub late: Late,
+    address: SocketAddr,
+    client: Client,
+}
+
+/// Status, headers and body.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Answer(pub u16, pub http::HeaderMap, pub String);
+
+impl Answer {
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.2).unwrap_or_else(|_| self.2.as_str().into())
+    }
+}
+
+impl Server {
+    /// `cache_bytes`: for columns and pages. `caches`: for results.
+    pub async fn start(
+        store: Store,
+        cache_bytes: u64,
+        caches: Option<vivace_cache::Caches>,
+    ) -> Result<Self, BoxError> {
+        let store = Rc::new(store);
+        let querier = Querier::new(store.clone(), Caches::new(cache_bytes));
+        let (own_store, own_querier) = (Rc::clone(&store), querier.clone());
+        let here = move |message| receive(&own_store, &own_querier, message);
+        let (late, redactions) = (Late::default(), Arc::<Redactions>::default());
+        redactions.replace(ByTenant::new());
+        let limits = SharedLimits::start(Arc::new(Config::default()), false)?;
+        let limits = Rc::new(ShardLimits::new(Arc::new(limits)));
+        let frontend = frontend(&limits, &late, |_| false)?;
+        let deps = Deps {
+            samplers: Some(store.clone()),
+            workers: Workers::of_process(Inboxes::new(1).peers(here)),
+            querier,
+            limits,
+            redactions,
+            live_store: vivace_live_store::Shared::new(1, "all"),
+            caches,
+            build: "test".into(),
+        };
+        connect(&late, deps);
+        let routes = frontend.routes()?.into_iter();
+        let router = routes.fold(Router::new(store.clone()), Router::add_route);
+        let router = Rc::new(router.mount_grpc(frontend.add_streaming(grpc::Server::new())));
+        let listener = TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default())?;
+        let (address, options) = (listener.local_addr()?, ServerOptions::default());
+        let serving = serve(listener, router, options, shutdown::signal());
+        spawn(Class::Query, serving).detach();
+        Ok(Self {
+            store,
+            late,
+            address,
+            client: Client::connect(address, Version::Http1).await?,
+        })
+    }
+
+    /// A target is `path?name=value&…`, its values not encoded, or the JSON body of a diff.
+    pub async fn ask(&self, callers: &[Caller], target: &str) -> Answer {
+        self.store.callers.replace(callers.to_vec());
+        let request = match target.starts_with('{') {
+            true => http::Request::post("/api/v2/traces/diff").body(target.to_owned().into()),
+            false => http::Request::get(encoded(target)).body(Bytes::new()),
+        };
+        let answer = self.client.send(request.unwrap()).await.unwrap();
+        let (mut head, body) = answer.into_parts();
+        head.headers.remove("date");
+        let body = String::from_utf8_lossy(&body).into_owned();
+        Answer(head.status.as_u16(), head.headers, body)
+    }
+
+    /// All messages of a method of `StreamingQuerier`.
+    pub async fn stream<M: prost::Message + Default>(
+        &self,
+        caller: &Caller,
+        method: &str,
+        request: impl prost::Message,
+    ) -> Result<Vec<M>, BoxError> {
+        self.store.callers.replace(vec![caller.clone()]);
+        let client =
+            grpc::client::Client::new(Client::connect(self.address, Version::Http2).await?);
+        let path = format!("/tempopb.StreamingQuerier/{method}");
+        let (message, options) = (request.encode_to_vec().into(), Default::default());
+        let mut stream = client.server_streaming(&path, message, &options).await?;
+        let mut messages = Vec::new();
+        while let Some(message) = stream.message().await? {
+            messages.push(M::decode(message)?);
+        }
+        Ok(messages)
+    }
+}
+
+/// A `&` that a letter follows separates parameters. TraceQL has none.
+fn encoded(target: &str) -> String {
+    let bytes = target.as_bytes();
+    let one = |(at, byte): (usize, &u8)| match byte {
+        b'&' if bytes.get(at + 1).is_some_and(u8::is_ascii_lowercase) => "&".into(),
+        b'/' | b'?' | b'=' | b'.' | b'_' | b'0'..=b'9' | b'a'..=b'z' => char::from(*byte).into(),
+        _ => format!("%{byte:02X}"),
+    };
+    bytes.iter().enumerate().map(one).collect()
+}
+
+/// A reader of the spans that match any of some selectors.
+pub fn restricted(tenant: &str, selectors: &[&str]) -> Caller {
+    let all = selectors.iter().map(|text| Selector::parse(text).unwrap());
+    Caller {
+        tenant: tenant.into(),
+        policy: Policy::only(AccessFilter::any_of(&all.collect::<Vec<_>>()).unwrap()),
+    }
+}
+
+pub fn simulate<F: Future<Output = Result<(), BoxError>> + 'static>(
+    seed: u64,
+    test: impl Fn() -> F + 'static,
+) {
+    assert_eq!(Sim::new(seed).run(test).unwrap(), Ended::Finished);
+}

@@ -1,0 +1,27 @@
+//! Which spans a restricted reader may see.
+
+use vivace_columns::{Bitmap, Chunk};
+use vivace_engine::{Compiler, EngineError, Filter, Keep, PlanError, select};
+
+use super::caller::Restriction;
+
+/// The filter of a policy, ready to run. Every read path decides with this one.
+pub struct Mask(Filter);
+
+impl Mask {
+    pub fn new(restriction: &Restriction) -> Result<Self, PlanError> {
+        let filter = Compiler::default().filter(restriction.filter.expr());
+        filter.map(Self)
+    }
+
+    /// The visible spans of a chunk. Its columns are loaded for all traces, so a query can read them afterwards.
+    pub async fn visible<C: Chunk>(
+        &self,
+        chunk: &mut C,
+        pause: &impl AsyncFn(),
+    ) -> Result<Bitmap, EngineError<C::Error>> {
+        let all = Bitmap::full(chunk.shape().spans());
+        let selection = select(&self.0, chunk, &all, &mut Keep::all(), pause).await?;
+        Ok(selection.spans)
+    }
+}
