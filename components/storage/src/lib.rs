@@ -17,7 +17,7 @@ mod upload;
 
 pub use blocklist::{Blocklist, CompactedBlock, TenantBlocks, Update};
 pub use blocks::BlockIds;
-pub use conditional::{Created, Version};
+pub use conditional::{Created, Fetched, Version};
 pub use error::Error;
 pub use info::{ObjectInfo, Objects};
 pub use poller::{CommitSource, Duties, PollReport, Poller};

@@ -32,6 +32,14 @@ pub enum Created {
     Unfenced,
 }
 
+/// The result of [`Storage::get_if_changed`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fetched {
+    Unchanged,
+    Changed(Bytes, Version),
+    Absent,
+}
+
 enum Written {
     Fenced(Version),
     Unfenced(Version),
@@ -53,6 +61,36 @@ impl Storage {
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// As [`Storage::get_versioned`], but an object that still has the `known` version is not transferred, if the store supports that.
+    pub async fn get_if_changed(
+        &self,
+        key: &str,
+        known: Option<&Version>,
+    ) -> Result<Fetched, Error> {
+        self.check(key)?;
+        let is_unchanged = match (&self.0, known) {
+            (Backend::Local(local), Some(known)) => local.has_version(key, known).await?,
+            (Backend::Remote(remote), Some(known)) => match remote.get_unless(key, known).await {
+                Ok(None) => true,
+                Ok(Some((_, version))) if version.is_same_write(known) => true,
+                Ok(Some((bytes, version))) => return Ok(Fetched::Changed(bytes, version)),
+                Err(error) if error.is_not_found() => return Ok(Fetched::Absent),
+                // The store has no conditional reads.
+                Err(Error::Refused { .. }) => false,
+                Err(error) => return Err(error),
+            },
+            _ => false,
+        };
+        if is_unchanged {
+            return Ok(Fetched::Unchanged);
+        }
+        Ok(match self.get_versioned(key).await? {
+            Some((_, version)) if Some(&version) == known => Fetched::Unchanged,
+            Some((bytes, version)) => Fetched::Changed(bytes, version),
+            None => Fetched::Absent,
+        })
     }
 
     /// Writes an object if there is none. Whatever the result, read the object back to know whose it is. After an error it may exist.

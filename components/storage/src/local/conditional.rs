@@ -29,6 +29,16 @@ impl Local {
         })
     }
 
+    pub(crate) async fn has_version(&self, key: &str, known: &Version) -> Result<bool, Error> {
+        let known = known.clone();
+        let has = move |path: &Path| match std::fs::metadata(path) {
+            Ok(meta) => Ok(version(&meta) == known),
+            Err(error) if is_absent(&error) => Ok(false),
+            Err(error) => Err(error),
+        };
+        self.blocking("read", key, has).await
+    }
+
     pub(crate) async fn put_if(
         &self,
         key: &str,

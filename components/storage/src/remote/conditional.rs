@@ -40,6 +40,36 @@ impl Remote {
             Ok((found.bytes().await?, version))
         };
         let (bytes, version) = self.run("read", key, get).await?;
+        Ok((self.within_limit(key, bytes)?, version))
+    }
+
+    /// None: the object still has the ETag of `known`.
+    pub(crate) async fn get_unless(
+        &self,
+        key: &str,
+        known: &Version,
+    ) -> Result<Option<(Bytes, Version)>, Error> {
+        let get = |store: Arc<dyn ObjectStore>, path: Path| {
+            let options = GetOptions {
+                if_none_match: expected(known).e_tag,
+                ..GetOptions::default()
+            };
+            async move {
+                let found = match store.get_opts(&path, options).await {
+                    Err(StoreError::NotModified { .. }) => return Ok(None),
+                    found => found?,
+                };
+                let version = version(found.meta.e_tag.clone(), found.meta.version.clone());
+                Ok(Some((found.bytes().await?, version)))
+            }
+        };
+        let Some((bytes, version)) = self.run("read", key, get).await? else {
+            return Ok(None);
+        };
+        Ok(Some((self.within_limit(key, bytes)?, version)))
+    }
+
+    fn within_limit(&self, key: &str, bytes: Bytes) -> Result<Bytes, Error> {
         if bytes.len() as u64 > GET_BYTES {
             return Err(Error::TooLarge {
                 store: self.name().clone(),
@@ -48,7 +78,7 @@ impl Remote {
                 limit: GET_BYTES,
             });
         }
-        Ok((bytes, version))
+        Ok(bytes)
     }
 
     pub(crate) async fn put_if(

@@ -10,7 +10,7 @@ use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_config::types::hours;
 use vivace_shards::testing::on_shard;
-use vivace_storage::{Blocklist, Created, Error, Patience, Poller, Storage};
+use vivace_storage::{Blocklist, Created, Error, Fetched, Patience, Poller, Storage};
 
 use crate::support::servers::configure;
 use crate::support::stand_in::{Answer, Bucket, Request, StandIn};
@@ -526,9 +526,35 @@ fn conditional_writes_work_on_services_without_conditions() -> Result {
             }
         });
         let seen = server.seen();
-        let tried = seen.iter().filter(|head| head.contains("if-none-match"));
+        let tried = seen.iter().filter(|head| head.contains("if-none-match: *"));
         assert!(tried.count() <= 3, "it is remembered");
     }
+    Ok(())
+}
+
+#[test]
+fn an_unchanged_object_is_not_transferred() -> Result {
+    let bucket = Bucket::default();
+    bucket.put("object", "content");
+    let server = StandIn::start(move |request| match bucket.tag(request) {
+        Some(tag) if tag == request.header("if-none-match") => Answer::new(304, ""),
+        _ => bucket.answer(request),
+    })?;
+    let config = configure(StoreKind::S3, server.address);
+    on_shard(move || {
+        let storage = open(&config);
+        async move {
+            let (_, version) = storage.get_versioned("object").await?.ok_or("absent")?;
+            let again = storage.get_if_changed("object", Some(&version)).await?;
+            assert_eq!(again, Fetched::Unchanged);
+            Ok(())
+        }
+    });
+    let seen = server.seen();
+    assert!(
+        seen.len() == 2 && seen[1].contains("if-none-match"),
+        "{seen:?}"
+    );
     Ok(())
 }
 

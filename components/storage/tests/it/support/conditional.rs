@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use vivace_storage::{Created, Error, Storage, Version};
+use vivace_storage::{Created, Error, Fetched, Storage, Version};
 
 use super::Result;
 
@@ -60,6 +60,13 @@ pub async fn writes_of_one(storage: &Storage) -> Result {
     let second = storage.put_if(key, bytes("2"), Some(&first)).await?;
     let second = second.ok_or("as it was")?;
     assert_ne!(first, second);
+    let changed = Fetched::Changed(bytes("2"), second.clone());
+    assert_eq!(storage.get_if_changed(key, None).await?, changed);
+    assert_eq!(storage.get_if_changed(key, Some(&first)).await?, changed);
+    assert_eq!(
+        storage.get_if_changed(key, Some(&second)).await?,
+        Fetched::Unchanged
+    );
     assert_eq!(storage.put_if(key, bytes("3"), Some(&first)).await?, None);
     assert_eq!(storage.get(key).await?, "2");
     // Any other write changes the version, too.
@@ -68,6 +75,10 @@ pub async fn writes_of_one(storage: &Storage) -> Result {
     storage.delete(key).await?;
     assert_eq!(storage.put_if(key, bytes("5"), Some(&second)).await?, None);
     assert_eq!(storage.get_versioned(key).await?, None);
+    assert_eq!(
+        storage.get_if_changed(key, Some(&second)).await?,
+        Fetched::Absent
+    );
     Ok(())
 }
 
