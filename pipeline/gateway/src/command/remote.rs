@@ -1,0 +1,138 @@
+//! A client of the admin API.
+
+use std::time::Duration;
+
+use reqwest::{Method, RequestBuilder, Url};
+use serde_json::Value;
+use vivace_access::limits::DOCUMENT_BYTES;
+use vivace_shards::{BoxError, side};
+
+use super::arguments::Connection;
+use crate::client;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub struct Server {
+    client: reqwest::Client,
+    url: Url,
+    token: Option<String>,
+    dry_run: bool,
+}
+
+/// From a file, else from `VIVACE_TOKEN`. Never from an argument, which other users can see.
+pub fn read_token(file: Option<&str>) -> Result<Option<String>, BoxError> {
+    let text = match file {
+        Some(path) => std::fs::read_to_string(path)
+            .map_err(|error| format!("failed to read --token-file: {error}"))?,
+        None => std::env::var("VIVACE_TOKEN").unwrap_or_default(),
+    };
+    match text.trim() {
+        "" if file.is_none() => Ok(None),
+        token if !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            Ok(Some(token.to_owned()))
+        }
+        _ => Err("--token-file or VIVACE_TOKEN must have one token and nothing else".into()),
+    }
+}
+
+impl Server {
+    pub fn new(connection: &Connection) -> Result<Self, BoxError> {
+        let url = Url::parse(&connection.server)
+            .ok()
+            .filter(|url| matches!(url.scheme(), "http" | "https"));
+        Ok(Self {
+            url: url.ok_or("--server must be a URL such as http://localhost:3200")?,
+            client: client::new(
+                &connection.server,
+                connection.ca_file.as_deref().unwrap_or_default(),
+                TIMEOUT,
+            )?,
+            token: read_token(connection.token_file.as_deref())?,
+            dry_run: connection.dry_run,
+        })
+    }
+
+    pub fn whoami(&self) -> Result<Value, BoxError> {
+        self.send(self.client.get(self.url(&["whoami"])))
+    }
+
+    pub fn get(&self, resource: &str, name: &str) -> Result<Value, BoxError> {
+        self.send(self.admin(Method::GET, &[resource, name], &[]))
+    }
+
+    /// All pages.
+    pub fn list(&self, resource: &str, all: bool) -> Result<Value, BoxError> {
+        let (mut items, mut after) = (Vec::new(), String::new());
+        loop {
+            let query = [("include-non-active", &*all.to_string()), ("after", &after)];
+            let page = self.send(self.admin(Method::GET, &[resource], &query))?;
+            items.extend(page["items"].as_array().into_iter().flatten().cloned());
+            match page["next"].as_str() {
+                Some(next) if *next > *after => after = next.to_owned(),
+                _ => return Ok(items.into()),
+            }
+        }
+    }
+
+    pub fn post(&self, path: &[&str], body: &Value) -> Result<Value, BoxError> {
+        self.send(self.admin(Method::POST, path, &[]).body(body.to_string()))
+    }
+
+    /// Fails if somebody else changes the entry meanwhile.
+    pub fn update(
+        &self,
+        resource: &str,
+        name: &str,
+        edit: impl FnOnce(Value) -> Result<Value, BoxError>,
+    ) -> Result<Value, BoxError> {
+        let old = self.get(resource, name)?;
+        let request = self
+            .admin(Method::PUT, &[resource, name], &[])
+            .header("if-match", format!("\"{}\"", old["version"]));
+        self.send(request.body(edit(old)?.to_string()))
+    }
+
+    pub fn delete(&self, resource: &str, name: &str, cascade: bool) -> Result<Value, BoxError> {
+        let query = cascade.then_some(("cascade", "revoke"));
+        self.send(
+            self.admin(Method::DELETE, &[resource, name], query.as_slice())
+                .header("if-match", "*"),
+        )
+    }
+
+    fn url(&self, path: &[&str]) -> Url {
+        let mut url = self.url.clone();
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments.pop_if_empty().extend(path);
+        }
+        url
+    }
+
+    fn admin(&self, method: Method, path: &[&str], query: &[(&str, &str)]) -> RequestBuilder {
+        let mut url = self.url(&[&["admin", "api", "v3"], path].concat());
+        url.query_pairs_mut()
+            .extend_pairs(query)
+            .extend_pairs(self.dry_run.then_some(("dry_run", "true")));
+        self.client
+            .request(method, url)
+            .header("content-type", "application/json")
+    }
+
+    fn send(&self, mut request: RequestBuilder) -> Result<Value, BoxError> {
+        if let Some(token) = &self.token {
+            request = request.bearer_auth(token);
+        }
+        let sent = side::handle()?.block_on(client::send(request, DOCUMENT_BYTES));
+        let (status, body) =
+            sent.map_err(|error| format!("{}: {error}", self.url.origin().ascii_serialization()))?;
+        let value: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let why = match (status.as_u16(), value["message"].as_str()) {
+            (204, _) => return Ok(Value::Null),
+            (200, _) if value.is_object() => return Ok(value),
+            (401, _) if self.token.is_none() => "use --token-file or set VIVACE_TOKEN",
+            (_, Some(message)) => message,
+            _ => "this is not the admin API; check --server and gateway.enabled",
+        };
+        Err(format!("{status}: {why}").into())
+    }
+}

@@ -1,0 +1,205 @@
+//! From what a request presents to a principal and its access policies.
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::rc::Rc;
+use std::slice;
+use std::sync::Arc;
+
+use vivace_access::{Digest, Problem, Rights, Time, token};
+use vivace_config::blocks::gateway::AuthMode;
+use vivace_shards::http::Asking;
+
+use super::Authenticator;
+use super::presented::Presented;
+use crate::limits::CACHED_CREDENTIALS;
+use crate::oidc::User;
+use crate::store::Snapshot;
+
+pub struct Identity<'a> {
+    pub mode: AuthMode,
+    pub name: Arc<str>,
+    pub policies: Cow<'a, [Arc<Rights>]>,
+    pub expires: Option<Time>,
+}
+
+/// What one shard has learned about credentials.
+#[derive(Default)]
+pub struct Learned {
+    /// Tokens that a read of the store did not bring. Their retries don't wait again.
+    unknown: HashSet<Digest>,
+    /// With the generation of the keys that verified them.
+    users: HashMap<Digest, (u64, Rc<User>)>,
+}
+
+/// What a request has waited for.
+pub enum Waited {
+    Nothing,
+    Store,
+    User(Rc<User>),
+}
+
+fn invalid_token() -> Problem {
+    Problem::new(401, "invalid_token", "the token is not valid")
+}
+
+impl Authenticator {
+    /// None: it can't be told before [`Self::wait`]. An identity may still have a problem, such as a revoked token.
+    pub(super) fn identify<'s>(
+        &self,
+        snapshot: &'s Snapshot,
+        presented: &Presented<'_>,
+        request: &Asking<'_>,
+        waited: &Waited,
+        now: Time,
+    ) -> Option<(Option<Identity<'s>>, Result<(), Problem>)> {
+        let (mode, directory, settings) = (
+            presented.mode,
+            &snapshot.directory,
+            &self.gateway.config.gateway,
+        );
+        let mapped = |name: Arc<str>, policies: &BTreeSet<String>, expires| {
+            let policies = policies.iter().filter_map(|name| directory.policy(name));
+            let policies: Vec<_> = policies
+                .filter(|policy| policy.is_active)
+                .cloned()
+                .collect();
+            let verdict = match policies.is_empty() {
+                true => Err(Problem::new(
+                    403,
+                    "no_policy_for_identity",
+                    format!(
+                        "no rule in gateway.{}.rules maps {name:?} to an active access policy",
+                        mode.as_str()
+                    ),
+                )),
+                false => Ok(()),
+            };
+            (
+                Some(Identity {
+                    mode,
+                    name,
+                    policies: policies.into(),
+                    expires,
+                }),
+                verdict,
+            )
+        };
+        let configured = |name: &str| match directory.policy(name) {
+            Some(policy) => Some((
+                Some(Identity {
+                    mode,
+                    name: Arc::clone(&policy.name),
+                    policies: slice::from_ref(policy).into(),
+                    expires: None,
+                }),
+                Ok(()),
+            )),
+            None if matches!(waited, Waited::Nothing) => None,
+            None => Some((
+                None,
+                Err(Problem::unavailable(format!(
+                    "the access policy in gateway.{}.policy does not exist",
+                    mode.as_str()
+                ))),
+            )),
+        };
+        match mode {
+            AuthMode::Token => {
+                let hash = Digest::of(presented.secret());
+                let Some(holder) = directory.holder(&hash) else {
+                    return self
+                        .is_unknown(presented.secret(), hash, waited)
+                        .then(|| (None, Err(invalid_token())));
+                };
+                let (name, policies) = (
+                    Arc::clone(&holder.name),
+                    slice::from_ref(&holder.policy).into(),
+                );
+                Some((
+                    Some(Identity {
+                        mode,
+                        name,
+                        policies,
+                        expires: holder.expiration,
+                    }),
+                    holder.check(now),
+                ))
+            }
+            AuthMode::Oidc => {
+                let user = match waited {
+                    Waited::User(user) => Rc::clone(user),
+                    _ => self.cached_user(presented.secret(), now)?,
+                };
+                Some(mapped(
+                    Arc::clone(&user.name),
+                    &user.policies,
+                    Some(user.expires),
+                ))
+            }
+            AuthMode::Mtls => {
+                let (mut principal, mut policies) = (None, BTreeSet::new());
+                for name in request.certificate_names {
+                    for policy in self
+                        .gateway
+                        .certificate_rules
+                        .iter()
+                        .filter_map(|rule| rule.policy_of(name))
+                    {
+                        principal = principal.or(Some(name));
+                        policies.insert(policy);
+                    }
+                }
+                let name = principal.or(request.certificate_names.first());
+                Some(mapped(
+                    name.map_or("", String::as_str).into(),
+                    &policies,
+                    None,
+                ))
+            }
+            AuthMode::Trust => configured(&settings.trust.policy),
+            AuthMode::Anonymous => configured(&settings.anonymous.policy),
+        }
+    }
+
+    /// Whether a token that the snapshot lacks is certainly wrong.
+    fn is_unknown(&self, secret: &str, hash: Digest, waited: &Waited) -> bool {
+        let unknown = &mut self.learned.borrow_mut().unknown;
+        if matches!(waited, Waited::Nothing) {
+            return !token::is_well_formed(secret)
+                || (unknown.contains(&hash) && self.gateway.store.is_reachable());
+        }
+        if unknown.len() >= CACHED_CREDENTIALS {
+            unknown.clear();
+        }
+        unknown.insert(hash);
+        true
+    }
+
+    fn cached_user(&self, jwt: &str, now: Time) -> Option<Rc<User>> {
+        let learned = self.learned.borrow();
+        let (generation, user) = learned.users.get(&Digest::of(jwt))?;
+        (*generation == self.gateway.provider.as_ref()?.generation() && now < user.expires)
+            .then(|| Rc::clone(user))
+    }
+
+    /// Waits for what a request lacks: the verification of its JWT, or a read of the store.
+    pub(super) async fn wait(&self, presented: &Presented<'_>) -> Result<Waited, Problem> {
+        let (store, provider) = (&self.gateway.store, self.gateway.provider.as_ref());
+        let provider = provider.filter(|_| presented.mode == AuthMode::Oidc);
+        if provider.is_none() || store.generation() == 0 {
+            store.reread().await?;
+        }
+        let Some(provider) = provider else {
+            return Ok(Waited::Store);
+        };
+        let (hash, generation) = (Digest::of(presented.secret()), provider.generation());
+        let user = Rc::new(provider.user(presented.secret(), hash).await?);
+        let users = &mut self.learned.borrow_mut().users;
+        if users.len() >= CACHED_CREDENTIALS {
+            users.clear();
+        }
+        users.insert(hash, (generation, Rc::clone(&user)));
+        Ok(Waited::User(user))
+    }
+}

@@ -1,0 +1,16 @@
+//! Authenticates and authorizes requests, and serves the admin API. See README.md.
+
+mod api;
+mod audit;
+mod client;
+pub mod command;
+mod gate;
+mod gateway;
+mod limits;
+mod metrics;
+mod oidc;
+mod store;
+
+pub use api::routes;
+pub use gate::{Authenticator, has_credential};
+pub use gateway::Gateway;
