@@ -10,6 +10,7 @@ use vivace_backend_scheduler::grpc::Client;
 use vivace_backend_scheduler::{Criteria, Submitted};
 use vivace_block_tool::split_flags;
 use vivace_config::tenant::SINGLE_TENANT;
+use vivace_gateway::command::read_token;
 use vivace_model::TraceId;
 use vivace_query::addresses_of;
 use vivace_shards::BoxError;
@@ -40,6 +41,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
     verbatim_doc_comment
 )]
 struct Arguments {
+    /// For `jobs` and `redact`, a file with a token of the gateway (default: the variable VIVACE_TOKEN).
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<String>,
     #[command(subcommand)]
     command: Command,
 }
@@ -120,8 +124,8 @@ struct Redact {
 pub fn run(arguments: &[String]) -> ExitCode {
     let (flags, rest) = split_flags(arguments);
     let all = std::iter::once("vivace backend").chain(rest.iter().map(String::as_str));
-    let command = match Arguments::try_parse_from(all) {
-        Ok(arguments) => arguments.command,
+    let (command, token_file) = match Arguments::try_parse_from(all) {
+        Ok(arguments) => (arguments.command, arguments.token_file),
         Err(error) => {
             let _ = error.print();
             return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
@@ -137,14 +141,15 @@ pub fn run(arguments: &[String]) -> ExitCode {
             },
         )
     };
+    let token = || read_token(token_file.as_deref());
     let done = match &command {
         Command::Jobs { .. } | Command::Redact(_) if !flags.is_empty() => Err(format!(
             "{} does not apply to this command: use --server to select the server",
             flags[0]
         )
         .into()),
-        Command::Jobs { server, json } => jobs(server, *json),
-        Command::Redact(wanted) => redact(wanted),
+        Command::Jobs { server, json } => token().and_then(|token| jobs(server, *json, token)),
+        Command::Redact(wanted) => token().and_then(|token| redact(wanted, token)),
         Command::Blocks { tenant, json } => return blocks(&flags, tenant.as_deref(), *json),
         Command::Compact(wanted) => here(Work::Compact, wanted),
         Command::Retention(wanted) => here(Work::Retention, wanted),
@@ -171,20 +176,22 @@ fn blocks(flags: &[String], tenant: Option<&str>, json: bool) -> ExitCode {
     block_command::run(&arguments)
 }
 
-fn jobs(server: &str, json: bool) -> Result<String, BoxError> {
+fn jobs(server: &str, json: bool, token: Option<String>) -> Result<String, BoxError> {
     let url = format!("{}/status/backendscheduler", server.trim_end_matches('/'));
     let accept = if json {
         "application/json"
     } else {
         "text/plain"
     };
-    match get(&url, accept, STATUS_BYTES)? {
+    let authorization = token.map(|token| format!("Authorization: Bearer {token}\r\n"));
+    let headers = format!("Accept: {accept}\r\n{}", authorization.unwrap_or_default());
+    match get(&url, &headers, STATUS_BYTES)? {
         (200, text) => Ok(text),
         (status, text) => Err(format!("{url} returned {status}: {}", text.trim_end()).into()),
     }
 }
 
-fn redact(wanted: &Redact) -> Result<String, BoxError> {
+fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
     let criteria = match &wanted.query {
         Some(query) => Criteria::Query {
             text: query.clone(),
@@ -199,7 +206,13 @@ fn redact(wanted: &Redact) -> Result<String, BoxError> {
             Criteria::TraceIds(ids.collect::<Result<_, _>>()?)
         }
     };
-    let submitted = submit(&wanted.server, &wanted.tenant, criteria, !wanted.apply)?;
+    let submitted = submit(
+        &wanted.server,
+        &wanted.tenant,
+        token,
+        criteria,
+        !wanted.apply,
+    )?;
     let (batch, jobs) = (submitted.batch, submitted.jobs);
     Ok(match wanted.apply {
         true => format!(
@@ -214,6 +227,7 @@ fn redact(wanted: &Redact) -> Result<String, BoxError> {
 fn submit(
     server: &str,
     tenant: &str,
+    token: Option<String>,
     criteria: Criteria,
     dry_run: bool,
 ) -> Result<Submitted, BoxError> {
@@ -222,12 +236,15 @@ fn submit(
         pin: false,
         ..runtime::Config::default()
     };
+    let authorization = token.map(|token| http::HeaderValue::try_from(format!("Bearer {token}")));
+    let authorization = authorization.transpose()?;
     let answer = Arc::new(Mutex::new(None));
     let (tenant, told) = (tenant.to_owned(), Arc::clone(&answer));
     let (server, criteria) = (server.to_owned(), Mutex::new(Some(criteria)));
     runtime::run(config, move || {
         let criteria = criteria.lock().ok().and_then(|mut one| one.take());
         let (server, tenant, told) = (server.clone(), tenant.clone(), Arc::clone(&told));
+        let authorization = authorization.clone();
         async move {
             let criteria = criteria.ok_or("internal error: the request was already submitted")?;
             let submitted = async {
@@ -238,6 +255,7 @@ fn submit(
                 let connection = HttpClient::connect(address, Version::Http2).await;
                 let connection = connection.map_err(|error| error.to_string())?;
                 let client = Client::new(Connection::new(connection), PATIENCE);
+                let client = client.with_authorization(authorization);
                 let submitted = client.redact(&tenant, &criteria, dry_run).await;
                 submitted.map_err(|status| status.message.to_string())
             };

@@ -64,9 +64,11 @@ impl RequestLog {
     }
 
     fn headers(&self, headers: &HeaderMap) -> Option<String> {
-        let logged = headers.iter().filter(|(name, _)| {
+        let logged = headers.iter().filter(|(name, value)| {
             let name = name.as_str();
-            !SECRET_WORDS.iter().any(|word| name.contains(word))
+            // A JWT starts like this, and `gateway.oidc.header` can have any name.
+            !value.as_bytes().starts_with(b"eyJ")
+                && !SECRET_WORDS.iter().any(|word| name.contains(word))
                 && !self.excluded.iter().any(|excluded| excluded == name)
         });
         let lines: Vec<String> = logged
@@ -114,6 +116,10 @@ impl AnswerLog for RequestLog {
             .uri
             .path_and_query()
             .map_or("", |target| target.as_str());
+        let target = match answered.uri.query() {
+            Some(query) if vivace_gateway::has_credential(query) => answered.uri.path(),
+            _ => target,
+        };
         let took = Duration::from_nanos(answered.took.as_nanos() as i64);
         let mut line = format!("{} {target} ({}) {took}", answered.method, status.as_u16());
         let headers = self.headers(answered.headers);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Puts the Python and Node OpenTelemetry SDKs into the folder given as argument: a venv and a package folder.
+# Puts the Python and Node OpenTelemetry SDKs, and an OIDC provider, into the folder given as argument: a venv and a package folder.
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 target="${1:?usage: install.sh FOLDER}"
