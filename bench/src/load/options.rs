@@ -141,6 +141,9 @@ pub struct Options {
     /// Tenant, sent as X-Scope-OrgID.
     #[arg(long)]
     pub tenant: Option<String>,
+    /// File with a token of the gateway.
+    #[arg(long = "token-file", value_name = "FILE", value_parser = authorization)]
+    pub authorization: Option<http::HeaderValue>,
     /// Open loop: requests that may be due but not sent yet. What is due beyond them is dropped, and reported.
     #[arg(long, default_value_t = 1_000)]
     pub max_waiting: usize,
@@ -178,6 +181,11 @@ pub struct Options {
     /// No progress lines.
     #[arg(long)]
     pub quiet: bool,
+}
+
+fn authorization(path: &str) -> Result<http::HeaderValue, vivace_shards::BoxError> {
+    let token = std::fs::read_to_string(path)?;
+    Ok(format!("Bearer {}", token.trim()).try_into()?)
 }
 
 impl Options {

@@ -69,11 +69,14 @@ impl Style {
     }
 }
 
-/// The tenant's header, if there is a tenant.
+/// The headers of the tenant and the token, if there are any.
 pub fn tenant_header(options: &Options) -> Result<HeaderMap, InvalidHeaderValue> {
     let mut headers = HeaderMap::new();
     if let Some(tenant) = &options.tenant {
         headers.insert(TENANT, HeaderValue::try_from(tenant)?);
+    }
+    if let Some(token) = &options.authorization {
+        headers.insert(http::header::AUTHORIZATION, token.clone());
     }
     Ok(headers)
 }

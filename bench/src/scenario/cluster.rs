@@ -68,6 +68,8 @@ impl Cluster {
             .arg(self.folder.path())
             .env("VIVACE", &self.program)
             .env("KAFKA_HOME", &self.kafka)
+            // The load generator has no token.
+            .env("GATEWAY", "false")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .status()

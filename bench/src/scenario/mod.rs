@@ -11,6 +11,7 @@ mod explorer;
 mod fair;
 mod footer;
 mod foreign;
+mod gateway;
 mod http;
 mod ingest;
 mod machine;
@@ -115,6 +116,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Fair => times(repeat, &fair::fair),
         Scenario::Cluster => times(repeat, &cluster::cluster),
         Scenario::Sampling => times(repeat, &sampling::sampling),
+        Scenario::Gateway => times(repeat, &gateway::gateway),
         // Two hours are long, and the data of storage is the same each time.
         Scenario::TwoHours => times(1, &two_hours::two_hours),
         Scenario::Storage => Ok(vec![storage::storage(options)?]),

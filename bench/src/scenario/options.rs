@@ -58,6 +58,8 @@ pub enum Scenario {
     Cluster,
     /// One stream into a server without sampling, one with it, and an OpenTelemetry Collector. Runs only when it is named.
     Sampling,
+    /// The fixed rate without authentication and with 10,000 tokens. Runs only when it is named.
+    Gateway,
     /// Queries of all kinds over blocks and live data, warm and cold.
     Queries,
     /// Filters, queries over whole traces and lookups, where most traces lie in several blocks.
@@ -228,7 +230,9 @@ impl Options {
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::TwoHours | Scenario::Explorer | Scenario::Sampling => false,
+            Scenario::TwoHours | Scenario::Explorer | Scenario::Sampling | Scenario::Gateway => {
+                false
+            }
             Scenario::ColdS3 => python(self.moto_python.as_deref()).is_some(),
             Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
@@ -255,6 +259,7 @@ impl Options {
             Scenario::ManyBlocks,
             Scenario::Explorer,
             Scenario::Sampling,
+            Scenario::Gateway,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);
         asked.into_iter().filter(possible).collect()

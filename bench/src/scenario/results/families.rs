@@ -232,6 +232,16 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
+        title: "Gateway",
+        scenarios: &[Scenario::Gateway],
+        figures: &[
+            "CPU without the gateway, us/span",
+            "CPU with the gateway, us/span",
+            "with to without",
+            "CPU of -target=gateway, us/span",
+        ],
+    },
+    Family {
         title: "Queries",
         scenarios: &[Scenario::Queries],
         figures: &[
