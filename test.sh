@@ -278,6 +278,8 @@ run_soak() {
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
     nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler -p vivace-access
+  VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" nextest -p vivace-traceql selector::
+  VIVACE_SIM_SEEDS=5000 nextest -p vivace-query non_interference::
 
   step "sampling: collector, weights" 30
   nextest -p vivace-sampling -p vivace-sampler -p vivace-forwarder --run-ignored only --no-capture
@@ -285,6 +287,7 @@ run_soak() {
 
   step "measurements" 30
   nextest "${sim[@]}" --run-ignored only --no-capture month::
+  nextest --release -p vivace-query --run-ignored only --no-capture cost::
   nextest --release -p vivace-storage --lib --run-ignored only --no-capture
   nextest -p vivace-kafka -p vivace-ring --run-ignored only --no-capture
 

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ::http::Method;
+use vivace_protocol::access::Part;
 use vivace_protocol::internal::wire;
 use vivace_querier::RequestMetrics;
 use vivace_query::{Answers, JOIN, Joining};
@@ -15,8 +16,9 @@ use vivace_shards::{BoxError, peer};
 
 use crate::process::Process;
 use crate::request_log::RequestLog;
+use crate::roles::{Forwarding, Shard};
 use crate::target::Target;
-use crate::{explorer, grpc_over_http, status};
+use crate::{explorer, gate, grpc_over_http, status};
 
 /// Descriptions of the gRPC services, for reflection.
 pub const DESCRIPTORS: &[u8] = vivace_protocol::DESCRIPTORS;
@@ -29,12 +31,21 @@ pub struct Served {
     pub samplers: Rc<vivace_adaptive::Client>,
     /// Questions of other processes.
     pub answers: Option<Answers>,
+    /// What a gateway passes on to other processes.
+    pub forwarding: Option<Forwarding>,
 }
 
 /// Everything on the HTTP port.
-pub fn router(process: &Arc<Process>, served: &Served) -> Result<Router, BoxError> {
-    let config = &process.config;
-    let mut router = Router::new();
+pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
+    let (process, config) = (&shard.process, &shard.process.config);
+    let mut router = Router::new(Rc::new(gate::of(shard)));
+    if let Some(own) = &served.forwarding {
+        let otlp = own
+            .forwarder
+            .otlp_routes(&own.receiver, own.max_body_bytes)?;
+        router = otlp.into_iter().fold(router, Router::add_route);
+        router = own.forwarder.add_api(router, &config.http_api_prefix)?;
+    }
     if let Some(frontend) = &served.frontend {
         for route in frontend.routes()? {
             router = router.add_route(route);
@@ -42,6 +53,10 @@ pub fn router(process: &Arc<Process>, served: &Served) -> Result<Router, BoxErro
     }
     // Queries change nothing, whatever their method; the operators' pages do.
     router = status::add_routes(router.same_origin(), process);
+    if let Some(gateway) = process.gateway()? {
+        let routes = vivace_gateway::routes(&gateway)?;
+        router = routes.into_iter().fold(router, Router::add_route);
+    }
     if served.frontend.is_some() {
         let decisions = vivace_adaptive::decisions_route(Rc::clone(&served.samplers))?;
         let policies = vivace_policies::routes(&process.policies, &process.storage()?)?;
@@ -56,7 +71,8 @@ pub fn router(process: &Arc<Process>, served: &Served) -> Result<Router, BoxErro
     router = router
         .prefix(&config.server.http_path_prefix)
         .log(Rc::new(RequestLog::new(&config.server)));
-    if config.stream_over_http_enabled {
+    (process.endpoints).get_or_init(|| router.endpoints().map(str::to_owned).collect());
+    if config.stream_over_http_enabled || served.forwarding.is_some() {
         let server = grpc_server(process, served)?;
         router =
             router.mount_grpc(server.restrict(|method| grpc_over_http::refusal(config, method)));
@@ -64,14 +80,20 @@ pub fn router(process: &Arc<Process>, served: &Served) -> Result<Router, BoxErro
     Ok(router)
 }
 
-/// For probes (`internal_server`): `/ready`, and `/metrics` if it is asked for.
-pub fn internal_router(process: &Arc<Process>) -> Router {
+/// For probes (`internal_server`): `/ready`, and `/metrics` if it is asked for. With the gateway on, the other ports need credentials, so
+/// this one always has `/metrics`, and the downscale hooks of a live store.
+pub fn internal_router(shard: &Shard) -> Router {
+    let process = &shard.process;
     let server = &process.config.internal_server.server;
-    let mut router = Router::new()
+    let has_gateway = process.config.gateway.enabled;
+    let mut router = Router::new(Rc::new(gate::of(shard).internal()))
         .prefix(&server.http_path_prefix)
         .log(Rc::new(RequestLog::new(server)));
-    if server.register_instrumentation {
+    if server.register_instrumentation || has_gateway {
         router = status::add_metrics(router);
+    }
+    if has_gateway {
+        router = status::add_downscale(router.same_origin(), process);
     }
     let process = Arc::clone(process);
     router.route(
@@ -98,6 +120,12 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
     if let Some(frontend) = &served.frontend {
         server = frontend.add_streaming(server);
     }
+    if let Some(own) = &served.forwarding {
+        let (forwarder, largest) = (&own.forwarder, config.grpc_server_max_recv_msg_size);
+        server = forwarder.add_methods(server, Part::Receiver, own.max_message_bytes);
+        server = forwarder.add_methods(server, Part::QueryFrontend, largest);
+        server = forwarder.add_methods(server, Part::BackendScheduler, largest);
+    }
     if let Some(answers) = served.answers.clone() {
         let versions = wire::VERSION..=wire::VERSION;
         let metrics = Rc::new(RequestMetrics::new(&process.config.http_api_prefix));
@@ -123,8 +151,7 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
         });
     }
     if matches!(process.target, Target::All | Target::BackendScheduler) {
-        server =
-            vivace_backend::add_methods(&process.desk, process.config.is_multitenant(), server);
+        server = vivace_backend::add_methods(&process.desk, server);
     }
     Ok(server)
 }

@@ -38,6 +38,9 @@ pub fn main(arguments: &[String]) -> ExitCode {
     if let Some(("sampling", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
         return sampling_command::run(rest);
     }
+    if let Some(("gateway", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
+        return crate::gateway_command::run(rest);
+    }
     match Command::parse(arguments) {
         Ok(Command::Help(text)) => print(&text),
         Ok(Command::Version) => print(&version::text()),
@@ -138,6 +141,7 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
     if let Some(target) = Target::parse(&loaded.config.target) {
         let tls = Clients::problems(&loaded.config, target).into_iter();
         problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
+        problems.extend(crate::gate::problems(&loaded.config, target));
         if target.samples() {
             problems.extend(vivace_adaptive::Shared::problem(&loaded.config));
         }
@@ -249,7 +253,7 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
 
 /// `-health`: one GET, for container health checks.
 fn health(url: &str) -> ExitCode {
-    match get(url, "*/*", HEALTH_ANSWER_MAX) {
+    match get(url, "Accept: */*\r\n", HEALTH_ANSWER_MAX) {
         Ok((status, _)) if (200..300).contains(&status) => print("Tempo is healthy\n"),
         Ok((status, body)) => {
             complain(&format!(
@@ -265,8 +269,8 @@ fn health(url: &str) -> ExitCode {
     }
 }
 
-/// A plain HTTP/1.0 GET: no server of ours needs more to say whether it is ready.
-pub fn get(url: &str, accept: &str, most: u64) -> Result<(u16, String), BoxError> {
+/// A plain HTTP/1.0 GET: no server of ours needs more to say whether it is ready. `headers`: lines, each with its end.
+pub fn get(url: &str, headers: &str, most: u64) -> Result<(u16, String), BoxError> {
     let rest = url
         .strip_prefix("http://")
         .ok_or(
@@ -293,7 +297,7 @@ pub fn get(url: &str, accept: &str, most: u64) -> Result<(u16, String), BoxError
         };
         stream.set_read_timeout(Some(HEALTH_TIMEOUT))?;
         stream.write_all(
-            format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\nAccept: {accept}\r\n\r\n").as_bytes(),
+            format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n{headers}\r\n").as_bytes(),
         )?;
         let mut answer = Vec::new();
         stream.take(most).read_to_end(&mut answer)?;

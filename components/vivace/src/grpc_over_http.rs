@@ -1,6 +1,6 @@
 //! Which gRPC methods the HTTP port serves with `stream_over_http_enabled`.
 //!
-//! That port is open to whoever may query. It serves streaming queries and health checks; any other method, also one that is added
+//! That port is open to whoever may query. It serves streaming queries, health checks and a gateway's OTLP; any other method, also one that is added
 //! later, only where the configuration asks for it.
 
 use vivace_config::Config;
@@ -11,7 +11,11 @@ use vivace_shards::peer;
 
 use crate::tls;
 
-const PUBLIC_SERVICES: [&str; 2] = ["/tempopb.StreamingQuerier/", "/grpc.health.v1.Health/"];
+const PUBLIC_SERVICES: [&str; 3] = [
+    "/tempopb.StreamingQuerier/",
+    "/grpc.health.v1.Health/",
+    "/opentelemetry.proto.collector.trace.v1.TraceService/",
+];
 
 const NO_CERTIFICATE: &str = "the gRPC port requires a client certificate and the HTTP port does not: use the gRPC port, or set \
      server.http_tls_config.client_auth_type as in grpc_tls_config and internal_grpc_over_http_enabled: true";

@@ -7,6 +7,8 @@ mod block_command;
 mod cluster;
 mod command;
 mod explorer;
+mod gate;
+mod gateway_command;
 mod grpc_over_http;
 mod listeners;
 mod logging;

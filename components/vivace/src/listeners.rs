@@ -38,7 +38,7 @@ pub enum Surface {
     Http,
     /// gRPC of the server; with `stream_over_http_enabled` a part of it is on the HTTP port too.
     Grpc,
-    /// Only `/ready`, in clear text (`internal_server`).
+    /// `/ready`, and what Prometheus and rollout operators call (`internal_server`).
     Internal,
     /// OTLP/gRPC with the largest message in bytes.
     OtlpGrpc(usize),
@@ -131,6 +131,13 @@ pub fn plan(config: &Config) -> Result<Vec<Listener>, ListenError> {
         if address.ip() == Ipv4Addr::UNSPECIFIED && network != "tcp4" && !is_shared {
             address.set_ip(all_interfaces());
         }
+        if Target::parse(&config.target) == Some(Target::Gateway) {
+            let ages = [
+                listener.options.max_age,
+                finite(config.gateway.max_connection_age),
+            ];
+            listener.options.max_age = ages.into_iter().flatten().min();
+        }
     }
     Ok(listeners.into_iter().map(|(one, _)| one).collect())
 }
@@ -163,6 +170,7 @@ fn configured(config: &Config) -> Result<Vec<(Listener, String)>, ListenError> {
         ..base(server)
     };
     grpc.tls = tls::server("grpc", &server.grpc_tls_config, server)?;
+    grpc.verifies_clients = tls::verifies_clients(&server.grpc_tls_config);
     grpc.h2.keep_alive_interval = Some(span(server.grpc_server_keepalive_time));
     grpc.h2.keep_alive_timeout = span(server.grpc_server_keepalive_timeout);
     let bound = Bound {
@@ -178,7 +186,7 @@ fn configured(config: &Config) -> Result<Vec<(Listener, String)>, ListenError> {
         add(Bound::http(&internal.server), Surface::Internal, options)?;
     }
 
-    if Target::parse(&config.target).is_some_and(|target| !target.receives()) {
+    if Target::parse(&config.target).is_some_and(|target| !target.listens_for_spans()) {
         return Ok(listeners);
     }
     let receivers = config.distributor.receivers.effective();
@@ -249,6 +257,7 @@ fn http(name: &'static str, server: &Server) -> Result<ServerOptions, ListenErro
     Ok(ServerOptions {
         name,
         tls: tls::server(name, &server.http_tls_config, server)?,
+        verifies_clients: tls::verifies_clients(&server.http_tls_config),
         ..base(server)
     })
 }
@@ -288,6 +297,8 @@ fn otlp_grpc_options(receiver: &GrpcReceiver) -> Result<ServerOptions, ListenErr
         max_age_grace,
         drain_timeout: DRAIN_MAX,
         tls: tls::receiver("otlp_grpc", receiver.tls.as_ref())?,
+        // A receiver asks for a certificate only to verify it.
+        verifies_clients: true,
         h2,
         ..ServerOptions::default()
     })
@@ -301,6 +312,7 @@ fn otlp_http_options(receiver: &HttpReceiver) -> Result<ServerOptions, ListenErr
         write_timeout: first_set(receiver.write_timeout, ConfigDuration::ZERO),
         drain_timeout: DRAIN_MAX,
         tls: tls::receiver("otlp_http", receiver.tls.as_ref())?,
+        verifies_clients: true,
         ..ServerOptions::default()
     })
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use vivace_adaptive::Topics;
 use vivace_backend::Desk;
 use vivace_config::{Config, tenant};
+use vivace_gateway::Gateway;
 use vivace_ingest::Inboxes;
 use vivace_policies::Policies;
 use vivace_redaction::Redactions;
@@ -82,6 +83,9 @@ pub struct Process {
     pub generator: vivace_metrics_generator::service::Shared,
     /// Whether somebody has said for how long blocks are kept.
     pub has_retention: bool,
+    /// The paths of the HTTP port, as the table of endpoints has them.
+    pub endpoints: OnceLock<Vec<String>>,
+    gateway: OnceLock<Result<Arc<Gateway>, String>>,
     storage: OnceLock<Result<Storage, StorageError>>,
     /// All shards have replayed: from here on the process is ready.
     pub started: Barrier,
@@ -162,6 +166,8 @@ impl Process {
                 _ => Arc::clone(&blocklist),
             },
             blocklist,
+            endpoints: OnceLock::new(),
+            gateway: OnceLock::new(),
             storage: OnceLock::new(),
             redactions,
             desk: Arc::default(),
@@ -201,6 +207,17 @@ impl Process {
             }
             _ => false,
         }
+    }
+
+    /// What authenticates clients, made by the shard that asks first. None where that is off, or done by another process.
+    pub fn gateway(&self) -> Result<Option<Arc<Gateway>>, String> {
+        let is_here = matches!(self.target, Target::All | Target::Gateway);
+        let make = || {
+            Gateway::new(Arc::clone(&self.config), &self.host).map_err(|error| error.to_string())
+        };
+        (self.config.gateway.enabled && is_here)
+            .then(|| self.gateway.get_or_init(make).clone())
+            .transpose()
     }
 
     /// The store of blocks, opened by the shard that asks first.

@@ -126,7 +126,6 @@ pub fn distributor(config: &Config) -> distributor::Config {
         filter_by_status_error: spans.filter_by_status_error,
     };
     distributor::Config {
-        multitenancy: config.is_multitenant(),
         trust_sampler_header: block.trust_sampler_header,
         max_attribute_bytes: block.max_attribute_bytes,
         retry_after_on_resource_exhausted: span(block.retry_after_on_resource_exhausted),

@@ -1,6 +1,6 @@
 //! What this process is (`target`): the whole server, or one part of a cluster.
 
-/// The targets of Tempo 3, and those of sampling.
+/// The targets of Tempo 3, those of sampling, and the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     All,
@@ -14,10 +14,11 @@ pub enum Target {
     BackendWorker,
     SamplerGateway,
     Sampler,
+    Gateway,
 }
 
 /// Modules by target, in the order in which they start.
-const MODULES: [(Target, &str, &[&str]); 11] = [
+const MODULES: [(Target, &str, &[&str]); 12] = [
     (
         Target::All,
         "all",
@@ -109,6 +110,11 @@ const MODULES: [(Target, &str, &[&str]); 11] = [
             "metrics-generator",
         ],
     ),
+    (
+        Target::Gateway,
+        "gateway",
+        &["server", "overrides", "forwarder"],
+    ),
 ];
 
 impl Target {
@@ -142,6 +148,11 @@ impl Target {
     /// Whether it takes spans from clients.
     pub fn receives(self) -> bool {
         matches!(self, Self::All | Self::Distributor | Self::SamplerGateway)
+    }
+
+    /// Whether it opens the listeners of `distributor.receivers`.
+    pub fn listens_for_spans(self) -> bool {
+        self.receives() || self == Self::Gateway
     }
 
     /// Whether spans pass through it on their way to sampling, or from it.

@@ -33,6 +33,14 @@ pub fn server(name: &'static str, tls: &ServerTls, server: &Server) -> Result<Tl
     build().map_err(|source| ListenError::Tls { name, source })
 }
 
+/// Whether a client's certificate, if it has one, is verified against the client CA.
+pub fn verifies_clients(tls: &ServerTls) -> bool {
+    matches!(
+        tls.client_auth_type,
+        Auth::VerifyIfGiven | Auth::RequireAndVerify
+    )
+}
+
 /// Whether whoever has no certificate for the gRPC port gets further on the HTTP port.
 pub fn is_laxer_over_http(server: &Server) -> bool {
     let strictness = |tls: &ServerTls| match tls.client_auth_type {

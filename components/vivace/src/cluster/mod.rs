@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use vivace_config::Config;
+use vivace_forwarder::{ClusterKeys, Upstreams};
 use vivace_ingest::Shortfalls;
 use vivace_kafka::{Kafka, Topic};
 use vivace_partition::ReportedSkips;
@@ -28,12 +29,16 @@ const TRIES_PER_LOG: u64 = 60;
 /// Made before the shards start; clones share everything.
 #[derive(Clone)]
 pub struct Cluster {
-    /// None: a backend scheduler or worker whose configuration has no topic.
+    /// None: a gateway, or a backend scheduler or worker whose configuration has no topic.
     kafka: Option<Kafka>,
     /// None where nobody is asked by partition.
     rings: Option<Rings>,
     /// How others are spoken to.
     pub clients: Clients,
+    /// None without `gateway.enabled`.
+    keys: Option<ClusterKeys>,
+    /// Where a gateway forwards to.
+    pub upstreams: Option<Arc<Upstreams>>,
     /// Queriers that have told this front end of themselves.
     pub queriers: Arc<Joined>,
     /// The partitions of this process as a metrics generator.
@@ -79,7 +84,10 @@ impl Cluster {
             true => Some(Rings::start(settings.clone())?),
             false => None,
         };
-        let has_kafka = !config.ingest.kafka.topic.is_empty();
+        let is_gateway = target == Target::Gateway;
+        let has_kafka = !config.ingest.kafka.topic.is_empty() && !is_gateway;
+        let keys = || ClusterKeys::open(&config.gateway.cluster_key_file);
+        let upstreams = || Upstreams::new(config).map(Arc::new);
         Ok(Self {
             instance: Arc::new(settings.instance()),
             kafka: has_kafka
@@ -87,6 +95,8 @@ impl Cluster {
                 .transpose()?,
             rings,
             clients: Clients::new(config, target)?,
+            keys: config.gateway.enabled.then(keys).transpose()?,
+            upstreams: is_gateway.then(upstreams).transpose()?,
             queriers: Arc::default(),
             assigned: Arc::default(),
             released: Arc::default(),
@@ -98,6 +108,11 @@ impl Cluster {
     pub fn kafka(&self) -> Result<&Kafka, BoxError> {
         let kafka = self.kafka.as_ref();
         kafka.ok_or_else(|| "ingest.kafka.topic is not set".into())
+    }
+
+    pub fn keys(&self) -> Result<ClusterKeys, BoxError> {
+        let keys = self.keys.clone();
+        keys.ok_or_else(|| "gateway.enabled is not set".into())
     }
 
     /// The topic. Kafka is waited for.

@@ -3,6 +3,8 @@
 mod backend;
 mod block_builder;
 mod distributor;
+mod forwarder;
+mod gateway;
 mod live_store;
 mod metrics_generator;
 mod querier;
@@ -30,14 +32,15 @@ use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, Class, driver_name, shard_count, shard_id, spawn};
 
 pub use backend::context as backend_context;
+pub use forwarder::Forwarding;
 pub use metrics_generator::endpoints as metrics_endpoints;
 pub use querier::with_blocks as block_querier;
-use vivace_tenants::ShardLimits;
+use vivace_tenants::{Authority, ShardLimits};
 
 use crate::barrier::Barrier;
 use crate::modules::State;
 use crate::process::Process;
-use crate::{memory_guard, settings};
+use crate::{gate, memory_guard, settings};
 
 /// Longest wait for the other shards at each step of a stop.
 const STEP_MAX: Duration = Duration::from_secs(12);
@@ -56,6 +59,8 @@ pub struct Shard {
     pub process: Arc<Process>,
     pub id: usize,
     pub limits: Rc<ShardLimits>,
+    /// Decides on the requests of all its listeners.
+    pub authority: Rc<dyn Authority>,
     began: Instant,
 }
 
@@ -107,6 +112,7 @@ pub async fn run(process: Arc<Process>) -> Result<(), BoxError> {
     let shard = Shard {
         id: shard_id(),
         limits: Rc::new(ShardLimits::new(Arc::clone(&process.limits))),
+        authority: gate::authority(&process)?,
         process,
         began: Instant::now(),
     };

@@ -9,6 +9,7 @@ use vivace_shards::{BoxError, Task, shard_count, spawn};
 
 use super::{Role, Shard};
 use crate::api::{self, Served};
+use crate::gate;
 use crate::listeners::{ListenError, Listener, Surface};
 
 /// Opens the listeners of queries, probes, operators and other processes. They are open before there is anything to ask, so that probes and
@@ -19,9 +20,11 @@ pub fn open(shard: &Shard, module: &'static str, served: &Served) -> Result<Role
     for listener in &process.listeners {
         let router = match listener.surface {
             _ if listener.surface.is_ingest() => continue,
-            Surface::Internal => api::internal_router(process),
-            Surface::Grpc => Router::new().mount_grpc(api::grpc_server(process, served)?),
-            _ => api::router(process, served)?,
+            Surface::Internal => api::internal_router(shard),
+            Surface::Grpc => {
+                Router::new(Rc::new(gate::of(shard))).mount_grpc(api::grpc_server(process, served)?)
+            }
+            _ => api::router(shard, served)?,
         };
         servers.add(listener, router)?;
     }

@@ -6,8 +6,8 @@ use vivace_query::{Answers, Late};
 use vivace_shards::BoxError;
 
 use super::{
-    Role, Shard, backend, block_builder, distributor, live_store, metrics_generator, querier,
-    query_frontend, sampler, servers,
+    Forwarding, Role, Shard, backend, block_builder, distributor, forwarder, live_store,
+    metrics_generator, querier, query_frontend, sampler, servers,
 };
 use crate::api::Served;
 use crate::modules::State;
@@ -20,14 +20,21 @@ pub async fn start(shard: &Shard) -> Result<Vec<Role>, BoxError> {
     let target = process.target;
     check_ordinal(process)?;
     let mut roles = Vec::new();
+    if let Some(gateway) = process.gateway()?.filter(|_| shard.id == 0) {
+        roles.push(super::gateway::start(shard, gateway));
+    }
 
     let (late, answers) = (Late::default(), Answers::default());
-    let mut listeners = Some(listen(shard, &late, &answers)?);
+    let forwarding = Forwarding::new(process)?;
+    let mut listeners = Some(listen(shard, &late, &answers, forwarding.clone())?);
     if target.is_part() {
         // Peers and probes get answers until the end.
         roles.extend(listeners.take());
     }
     roles.push(shard.housekeeping());
+    if let Some(forwarding) = &forwarding {
+        roles.push(forwarder::start(shard, &forwarding.forwarder).await?);
+    }
     if shard.id == 0 && target.reads_policies() {
         roles.push(sampler::poll_bucket(shard)?);
     }
@@ -148,7 +155,12 @@ fn check_ordinal(process: &Process) -> Result<(), BoxError> {
 }
 
 /// Opens the listeners for queries, peers and probes. Until `late` and `answers` are connected, they answer 503.
-fn listen(shard: &Shard, late: &Late, answers: &Answers) -> Result<Role, BoxError> {
+fn listen(
+    shard: &Shard,
+    late: &Late,
+    answers: &Answers,
+    forwarding: Option<Forwarding>,
+) -> Result<Role, BoxError> {
     shard.set("server", State::Starting);
     let target = shard.process.target;
     let policies = shard.process.policies.clone();
@@ -160,6 +172,7 @@ fn listen(shard: &Shard, late: &Late, answers: &Answers) -> Result<Role, BoxErro
         },
         samplers: sampler::client(shard),
         answers: matches!(target, Target::Querier | Target::LiveStore).then(|| answers.clone()),
+        forwarding,
     };
     let module = match target {
         Target::All => "query-frontend",

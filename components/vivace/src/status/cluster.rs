@@ -54,11 +54,16 @@ pub fn add_routes(router: Router, process: &Arc<Process>, rings: &Rings) -> Rout
             router.route(both(), "/distributor/ring", "distributor_ring", page)
         }
     };
-    let Some(cluster) = process
-        .cluster
-        .clone()
-        .filter(|_| process.target == Target::LiveStore)
-    else {
+    add_downscale(router, process)
+}
+
+/// Adds the hooks that a rollout operator calls, if the process is a live store.
+pub fn add_downscale(router: Router, process: &Arc<Process>) -> Router {
+    let cluster = process.cluster.clone();
+    let Some(cluster) = cluster.filter(|_| process.target == Target::LiveStore) else {
+        return router;
+    };
+    let Ok(rings) = cluster.rings() else {
         return router;
     };
     let any = || Methods::only(&[Method::GET, Method::POST, Method::DELETE]);

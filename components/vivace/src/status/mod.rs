@@ -14,39 +14,12 @@ use http::{Method, StatusCode};
 use vivace_shards::http::{Methods, RequestContext, Response, Router, response};
 use vivace_shards::metrics;
 
+pub use cluster::add_downscale;
 pub use table::ascii_table;
 
 use crate::cluster::Cluster;
 use crate::process::Process;
 use crate::version;
-
-/// Routes that this process serves besides those that are added here, for `/status/endpoints`.
-const API_ROUTES: [(&str, &str); 12] = [
-    ("/api/echo", "any"),
-    ("/api/metrics/query", "any"),
-    ("/api/metrics/query_range", "any"),
-    ("/api/search", "any"),
-    ("/api/search/tag/{tagName}/values", "any"),
-    ("/api/search/tags", "any"),
-    ("/api/traces/{traceID}", "any"),
-    ("/api/v2/search/tag/{tagName}/values", "any"),
-    ("/api/v2/search/tags", "any"),
-    ("/api/v2/traces/diff", "POST"),
-    ("/api/v2/traces/{traceID}", "any"),
-    ("/ui/", "GET"),
-];
-const STATUS_ROUTES: [&str; 10] = [
-    "/api/status/buildinfo",
-    "/metrics",
-    "/ready",
-    "/status",
-    "/status/backendscheduler",
-    "/status/overrides",
-    "/status/overrides/{tenant}",
-    "/status/usage-stats",
-    "/status/{endpoint}",
-    "/memberlist",
-];
 
 type RingPage = fn(&Process, &RequestContext) -> Response;
 

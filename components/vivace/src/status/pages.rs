@@ -2,9 +2,10 @@
 
 use http::StatusCode;
 use vivace_config::View;
+use vivace_protocol::access::ENDPOINTS;
 use vivace_shards::http::{RequestContext, Response, response};
 
-use super::{API_ROUTES, STATUS_ROUTES, ascii_table, overrides};
+use super::{ascii_table, overrides};
 use crate::process::Process;
 use crate::version;
 
@@ -57,18 +58,23 @@ fn body(process: &Process, section: &str, mode: Option<&str>) -> Result<Option<S
     }))
 }
 
+/// The routes of the HTTP port, and what they need with `gateway.enabled`.
 fn endpoints(process: &Process) -> String {
-    let prefix = process.config.http_api_prefix.trim_end_matches('/');
-    let mut rows: Vec<[String; 2]> = API_ROUTES
-        .iter()
-        .map(|(path, methods)| [format!("{prefix}{path}"), (*methods).to_owned()])
-        .collect();
-    rows.extend(STATUS_ROUTES.iter().map(|path| {
-        let prefix = if path.starts_with("/api") { prefix } else { "" };
-        [format!("{prefix}{path}"), "GET".to_owned()]
-    }));
-    let rings = super::ring_pages(process).into_iter();
-    rows.extend(rings.map(|(path, ..)| [path.to_owned(), "GET, POST".to_owned()]));
+    let served = process.endpoints.get().map_or(&[][..], Vec::as_slice);
+    let mut rows = Vec::new();
+    for endpoint in ENDPOINTS {
+        let path = endpoint.path_below(&process.config.http_api_prefix);
+        if served.contains(&path) {
+            let methods = match endpoint.methods {
+                [] => &["any"],
+                methods => methods,
+            };
+            let needs = methods.iter().map(|method| endpoint.need(method).name());
+            let mut needs: Vec<_> = needs.collect();
+            needs.dedup();
+            rows.push([path.replace('*', ""), methods.join(", "), needs.join(", ")]);
+        }
+    }
     rows.sort();
-    ascii_table(["PATH", "METHODS"], rows)
+    ascii_table(["PATH", "METHODS", "NEEDS"], rows)
 }

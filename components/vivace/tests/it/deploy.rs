@@ -45,12 +45,15 @@ fn script_and_compose_file_have_the_same_members() {
 
 #[test]
 fn each_member_accepts_the_configuration() {
+    let data = tempfile::tempdir().expect("a folder");
+    std::fs::write(data.path().join("cluster.key"), "k".repeat(32)).expect("a key");
     for [name, target, zone] in of_compose() {
         let verified = Command::new(env!("CARGO_BIN_EXE_vivace"))
             .arg(format!("-config.file={CONFIG}"))
             .args(["-config.expand-env=true", "-config.verify=true"])
             .env_clear()
             .envs([("NAME", name), ("TARGET", target), ("ZONE", zone)])
+            .env("DATA", data.path())
             .output()
             .expect("the program");
         // The processes share a volume, which none of them can know.

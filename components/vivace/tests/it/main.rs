@@ -15,6 +15,7 @@ mod cut_traces;
 mod dependencies;
 mod deploy;
 mod explorer;
+mod gateway;
 mod grafana;
 mod hostile;
 mod kill;

@@ -19,7 +19,7 @@ use crate::api;
 use crate::cluster::{self, Cluster};
 use crate::listeners::Surface;
 use crate::modules::State;
-use crate::settings;
+use crate::{gate, settings};
 
 /// What `/ready` says when nothing listens for spans.
 const NO_RECEIVER: &str =
@@ -150,14 +150,15 @@ fn receive(
             move |tenant| limits_of(&limits, tenant, shares()),
             move |tenant| route(tenant),
         );
+        let gate = Rc::new(gate::of(shard));
         let router = match listener.surface {
-            Surface::OtlpHttp(_) => distributor::router(&service),
+            Surface::OtlpHttp(_) => distributor::router(&service, gate)?,
             _ => {
                 let grpc = distributor::grpc_server(&service);
                 let grpc = grpc
                     .health(process.health.clone())
                     .reflection(api::DESCRIPTORS)?;
-                Router::new().mount_grpc(grpc)
+                Router::new(gate).mount_grpc(grpc)
             }
         };
         servers.add(listener, router)?;

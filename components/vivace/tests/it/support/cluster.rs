@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use vivace_forwarder::{ClusterKeys, assertion};
 use vivace_kafka::testing::Setup;
 use vivace_testkit::{eventually, free_ports};
 
@@ -153,12 +154,16 @@ impl Member {
         Ok(())
     }
 
+    /// Behind a gateway, as an operator who has the cluster key.
     fn get(&self, path: &str) -> Result<(u16, String)> {
-        let answer = answer(
-            agent()
-                .get(format!("http://127.0.0.1:{}{path}", self.http))
-                .call()?,
-        )?;
+        let mut request = agent().get(format!("http://127.0.0.1:{}{path}", self.http));
+        let config = fs::read_to_string(&self.config)?;
+        if let Some((_, rest)) = config.split_once("cluster_key_file: ") {
+            let keys = ClusterKeys::open(rest.split(',').next().unwrap_or_default())?;
+            let now = crate::load::unix_nanos() / 1_000_000_000;
+            request = request.header(assertion::HEADER, assertion::of_operator(&keys, now)?);
+        }
+        let answer = answer(request.call()?)?;
         Ok((answer.status, answer.text()))
     }
 
@@ -267,11 +272,16 @@ impl Cluster {
 
     /// Adds a sampler gateway with the configuration of the first members, and returns its OTLP/HTTP port.
     pub fn add_sampler_gateway(&mut self, name: &str) -> Result<u16> {
+        Ok(self.add_receiver(name, "sampler-gateway", &self.extra_yaml.clone())?[3])
+    }
+
+    /// Adds a process that takes spans, and returns its ports: HTTP, gRPC, OTLP/gRPC, OTLP/HTTP.
+    pub fn add_receiver(&mut self, name: &str, target: &str, yaml: &str) -> Result<[u16; 4]> {
         let ports = free_ports(5)?;
-        let text = self.config(name, "sampler-gateway", &ports, ports[4]);
-        self.launch(name, [ports[0], ports[1]], &(text + &self.extra_yaml))?;
+        let text = self.config(name, target, &ports, ports[4]);
+        self.launch(name, [ports[0], ports[1]], &(text + yaml))?;
         self.wait_ready()?;
-        Ok(ports[3])
+        Ok([ports[0], ports[1], ports[2], ports[3]])
     }
 
     /// Gives the topic one more partition, with live stores and a block builder.
@@ -348,7 +358,7 @@ impl Cluster {
         let members: Vec<String> = members.collect();
         let zone = name.rsplit_once('-').map_or("", |(group, _)| group);
         let receivers = match target {
-            "distributor" | "sampler-gateway" => format!(
+            "distributor" | "sampler-gateway" | "gateway" => format!(
                 "{{otlp: {{protocols: {{grpc: {{endpoint: 127.0.0.1:{}}}, http: {{endpoint: 127.0.0.1:{}}}}}}}}}",
                 ports[2], ports[3]
             ),
@@ -574,10 +584,18 @@ storage:
         Path::new(self.folder.path()).join("blocks")
     }
 
+    pub fn config_of(&self, name: &str) -> Result<&Path> {
+        Ok(&self.members.get(name).ok_or("no such member")?.config)
+    }
+
+    /// Status and text of a member's page.
+    pub fn page(&self, name: &str, path: &str) -> Result<(u16, String)> {
+        self.members.get(name).ok_or("no such member")?.get(path)
+    }
+
     /// The value of a sample of a member's metrics.
     pub fn metric(&self, name: &str, sample: &str) -> Result<Option<f64>> {
-        let member = self.members.get(name).ok_or("no such member")?;
-        let (_, text) = member.get("/metrics")?;
+        let (_, text) = self.page(name, "/metrics")?;
         let found = text.lines().filter_map(|line| line.rsplit_once(' '));
         let value = found.into_iter().find(|(name, _)| *name == sample);
         Ok(value.and_then(|(_, value)| value.parse().ok()))

@@ -82,16 +82,29 @@ where
     Q: Message + Send + Sync + 'static,
     A: Message + Default + Send + Sync + 'static,
 {
+    let metadata = Vec::from_iter(tenant.map(|tenant| ("x-scope-orgid", tenant)));
+    stream_with(port, method, &metadata, request)
+}
+
+/// The same with any metadata.
+pub fn stream_with<Q, A>(
+    port: u16,
+    method: &str,
+    metadata: &[(&'static str, &str)],
+    request: Q,
+) -> Result<Streamed<A>>
+where
+    Q: Message + Send + Sync + 'static,
+    A: Message + Default + Send + Sync + 'static,
+{
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let path = format!("/tempopb.StreamingQuerier/{method}").parse()?;
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}"))?.timeout(STREAM_MAX);
     let mut request = tonic::Request::new(request);
-    if let Some(tenant) = tenant {
-        request
-            .metadata_mut()
-            .insert("x-scope-orgid", tenant.parse()?);
+    for (key, value) in metadata {
+        request.metadata_mut().insert(*key, value.parse()?);
     }
     runtime.block_on(async {
         let channel = endpoint.connect().await?;
