@@ -3,19 +3,21 @@
 #   deploy/cluster/cluster.sh start FOLDER    starts it with its data in FOLDER; spans go to ports 4317 and 4318, queries to 3200
 #   deploy/cluster/cluster.sh status FOLDER   says who is ready
 #   deploy/cluster/cluster.sh stop FOLDER     stops it; the data stay
+# Clients need tokens: the first start writes the admin token to FOLDER/admin.token. GATEWAY=false starts it without a gateway or credentials.
 # VIVACE names the program (target/release/vivace), KAFKA_HOME a folder with Apache Kafka (as it is unpacked from its archive).
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 command="${1:-}" folder="${2:-}"
-[ -n "$folder" ] || { sed -n '2,6p' "$0" | cut -c3-; exit 2; }
+[ -n "$folder" ] || { sed -n '2,7p' "$0" | cut -c3-; exit 2; }
 mkdir -p "$folder"
 folder="$(cd "$folder" && pwd)"
 program="${VIVACE:-$here/../../target/release/vivace}"
+gateway="${GATEWAY:-$(cat "$folder/gateway.enabled" 2>/dev/null || echo true)}"
 
-# Name, target, zone, HTTP port. gRPC is 1000 higher, gossip 2000.
-members() {
+# Name, target, zone, HTTP port. gRPC is 1000 higher, gossip 2000, metrics 3000.
+all_members() {
   cat <<'END'
-query-frontend query-frontend - 3200
+query-frontend query-frontend - 3216
 live-store-zone-a-0 live-store a 3201
 live-store-zone-a-1 live-store a 3202
 live-store-zone-b-0 live-store b 3203
@@ -31,7 +33,12 @@ sampler-gateway-0 sampler-gateway - 3215
 metrics-generator-0 metrics-generator - 3212
 backend-scheduler backend-scheduler - 3210
 backend-worker-0 backend-worker - 3211
+gateway-0 gateway - 3200
 END
+}
+
+members() {
+  if [ "$gateway" = true ]; then all_members; else all_members | sed -e '/^gateway-0 /d' -e 's/ 3216$/ 3200/'; fi
 }
 
 answers() { curl -sf -o /dev/null --max-time 2 "http://127.0.0.1:$1/ready"; }
@@ -70,16 +77,22 @@ END
 case "$command" in
 start)
   [ -x "$program" ] || { echo "cluster.sh: $program is not there: cargo build --release, or set VIVACE" >&2; exit 1; }
+  echo "$gateway" >"$folder/gateway.enabled"
+  [ -f "$folder/cluster.key" ] || (umask 077 && head -c 32 /dev/urandom | base64 >"$folder/cluster.key")
   start_kafka
+  frontend="$(members | awk '$1 == "query-frontend" { print $4 }')"
+  export GATEWAY="$gateway" ADDRESS=127.0.0.1 DATA="$folder" KAFKA=127.0.0.1:9092 SEED=127.0.0.1:5201 OTHER_SEED=127.0.0.1:5203 \
+    FRONTEND="127.0.0.1:$((frontend + 1000))" FRONTEND_HTTP="127.0.0.1:$frontend" SCHEDULER=127.0.0.1:4210 \
+    RECEIVER=127.0.0.1:4517 RECEIVER_HTTP=127.0.0.1:4518
+  flags=(-config.file="$here/vivace.yaml" -config.expand-env=true)
   while read -r name target zone port; do
     [ "$zone" = - ] && zone=""
-    # Clients send to the sampler gateway. The distributor, on 4417 and 4418, stores everything.
+    # Spans go from the gateway to the sampler gateway. Without a gateway, the distributor on 4417 and 4418 stores everything.
     otlp=4317
     [ "$target" = distributor ] && otlp=4417
-    launch "$name" env OTLP_GRPC_PORT="$otlp" OTLP_HTTP_PORT=$((otlp + 1)) TARGET="$target" NAME="$name" ZONE="$zone" ADDRESS=127.0.0.1 DATA="$folder" KAFKA=127.0.0.1:9092 \
-      HTTP_PORT="$port" GRPC_PORT=$((port + 1000)) GOSSIP_PORT=$((port + 2000)) SEED=127.0.0.1:5201 OTHER_SEED=127.0.0.1:5203 \
-      FRONTEND=127.0.0.1:4200 SCHEDULER=127.0.0.1:4210 \
-      "$program" -config.file="$here/vivace.yaml" -config.expand-env=true
+    [ "$target $gateway" = "sampler-gateway true" ] && otlp=4517
+    launch "$name" env OTLP_GRPC_PORT="$otlp" OTLP_HTTP_PORT=$((otlp + 1)) TARGET="$target" NAME="$name" ZONE="$zone" \
+      HTTP_PORT="$port" GRPC_PORT=$((port + 1000)) GOSSIP_PORT=$((port + 2000)) METRICS_PORT=$((port + 3000)) "$program" "${flags[@]}"
   done < <(members)
   while read -r name _ _ port; do
     until answers "$port"; do
@@ -88,6 +101,10 @@ start)
     done
     echo "$name is ready: http://127.0.0.1:$port"
   done < <(members)
+  if [ "$gateway" = true ]; then
+    [ -f "$folder/admin.token" ] || TARGET=gateway NAME=gateway-0 "$program" gateway init "${flags[@]}" --token-file "$folder/admin.token"
+    echo "The admin token is in $folder/admin.token"
+  fi
   ;;
 status)
   while read -r name _ _ port; do
@@ -97,7 +114,7 @@ status)
   ;;
 stop)
   # Those that others need last.
-  for name in $(members | cut -d' ' -f1 | tac) kafka; do
+  for name in $(all_members | cut -d' ' -f1 | tac) kafka; do
     if running "$name"; then
       pid="$(cat "$folder/$name.pid")"
       kill "$pid"

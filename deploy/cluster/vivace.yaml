@@ -6,6 +6,18 @@ server:
   grpc_listen_address: ${ADDRESS:-0.0.0.0}
   grpc_listen_port: ${GRPC_PORT:-9095}
 stream_over_http_enabled: true
+# /metrics and the downscale hooks, without credentials.
+internal_server:
+  enable: true
+  http_listen_address: ${ADDRESS:-0.0.0.0}
+  http_listen_port: ${METRICS_PORT:-3101}
+gateway:
+  enabled: ${GATEWAY:-true}
+  cluster_key_file: ${DATA:-/var/tempo}/cluster.key
+  upstreams:
+    sampler_gateway: {grpc_address: "${RECEIVER:-sampler-gateway-0:4317}", http_address: "${RECEIVER_HTTP:-sampler-gateway-0:4318}"}
+    query_frontend: {grpc_address: "${FRONTEND:-query-frontend:9095}", http_address: "${FRONTEND_HTTP:-query-frontend:3200}"}
+    backend_scheduler: {grpc_address: "${SCHEDULER:-backend-scheduler:9095}"}
 distributor:
   receivers:
     otlp:
