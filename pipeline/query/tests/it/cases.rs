@@ -52,6 +52,7 @@ fn span(trace: u64, id: u64, service: &'static str) -> Span {
         attributes,
         ..Span::default()
     };
+    span.attributes.push(("zero", Val::Int(0)));
     if service != "cart" {
         span.resource.push(("k8s.pod.name", Val::Text(own)));
         span.attributes.push(("http.method", Val::Text(own)));
@@ -191,6 +192,20 @@ fn a_hidden_trace_is_answered_as_an_absent_one() {
                 );
             }
         }
+    });
+}
+
+#[test]
+fn an_error_does_not_tell_how_long_a_trace_is() {
+    everywhere(async |server| {
+        // Only the hidden span of `pay` reaches into this range.
+        let range = format!("start={}&end={}", first() + 4, first() + 60);
+        let query = "{ 1 / span.zero > 0 }";
+        let target = format!("/api/search?q={query}&{range}");
+        let all = server.ask(&[Caller::unrestricted("all")], &target).await;
+        assert!(all.2.contains("division by zero"), "{all:?}");
+        let own = server.ask(&[cart()], &target).await;
+        assert_eq!(own.json()["traces"], json!([]), "{own:?}");
     });
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use http::request::Builder;
-use http::{HeaderMap, Request, StatusCode};
+use http::Request;
 use vivace_columns::ServiceStats;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
 use vivace_config::blocks::query_frontend::QueryFrontend;
