@@ -265,7 +265,8 @@ impl<'c, C: Chunk> Examples<'c, C> {
             let id = ids.and_then(|ids| ids.get(trace as usize));
             self.trace = (trace, id.map_or(0, |id| trace_hash(&id.0)));
         }
-        let rank = mix(self.trace.1 ^ mix(seen.unix_nano ^ u64::from(span & self.position_bits) << 32));
+        let rank =
+            mix(self.trace.1 ^ mix(seen.unix_nano ^ u64::from(span & self.position_bits) << 32));
         if !reservoir.wants(seen.unix_nano, rank) {
             return;
         }

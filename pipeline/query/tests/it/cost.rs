@@ -8,7 +8,7 @@ use vivace_shards::time::unix_nanos;
 
 use crate::draw::{self, PERIOD};
 use crate::server::{Place, Server, Store, restricted, simulate};
-use crate::spans::SECOND;
+use crate::spans::{SECOND, Val};
 
 const SELECTOR: &str = "resource.k8s.namespace.name = `prod`";
 
@@ -29,7 +29,12 @@ const TARGETS: [&str; 8] = [
 fn restricted_against_the_selector_in_the_query() {
     simulate(1, || async {
         let first = (unix_nanos() / SECOND - 3600) / 60 * 60;
-        let (spans, mut store) = (draw::spans(50_000, first), Store::default());
+        let (mut spans, mut store) = (draw::spans(50_000, first), Store::default());
+        for span in &mut spans {
+            let namespace = Val::Text(draw::pick(&["prod", "test", "dev"]));
+            span.resource.retain(|one| one.0 != "k8s.namespace.name");
+            span.resource.push(("k8s.namespace.name", namespace));
+        }
         let block = Place::Block(Format::VParquet5, 1 << 30);
         store.add("all", block, &spans, None).await;
         let server = Server::start(store, 1 << 30, None).await?;
@@ -38,7 +43,7 @@ fn restricted_against_the_selector_in_the_query() {
             (restricted("all", &[&format!("{{ {SELECTOR} }}")]), "true"),
         ];
         println!(
-            "{} spans in one block, warm; the fastest of 9 runs",
+            "{} spans in one block, a third visible, warm; the fastest of 9 runs",
             spans.len()
         );
         for target in TARGETS {
@@ -53,7 +58,7 @@ fn restricted_against_the_selector_in_the_query() {
                 let began = Instant::now();
                 let answer = server.ask(std::slice::from_ref(caller), &target).await;
                 fastest[run % 2] = began.elapsed().min(fastest[run % 2]);
-                assert_eq!(answer.0, 200, "{answer:?}");
+                assert!(answer.0 == 200 && !answer.2.contains(":[]"), "{answer:?}");
             }
             let [plain, masked] = fastest;
             println!(
