@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use vivace_block_builder::{BlockBuilder, Deps, Writer};
 use vivace_live_store::Store;
-use vivace_partition::StoredSpans;
+use vivace_partition::{ReadFailures, StoredSpans};
 use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Pressure};
@@ -45,6 +45,7 @@ pub fn builder(
             store.clone(),
             stored.clone(),
             target.redactions,
+            ReadFailures::new(target.storage.clone()),
         )),
         bucket: Rc::new(OwnBucket {
             storage: target.storage,

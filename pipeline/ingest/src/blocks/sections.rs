@@ -1,10 +1,8 @@
 //! The block builder's way to the log and the live store.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -13,17 +11,12 @@ use vivace_config::tenant;
 use vivace_ingest_log::Entry;
 use vivace_live_store::{Error as LiveError, Loan, Store};
 use vivace_model::SpanBatch;
-use vivace_partition::{NothingStored, StoredSpans};
+use vivace_partition::{NothingStored, READ_TIMEOUT, ReadFailures, StoredSpans};
 use vivace_protocol::record;
 use vivace_redaction::Redactions;
-use vivace_shards::time::Instant;
 
 use super::border::Border;
 use crate::log::Log;
-
-/// How long blocks wait until it can be found out which of their spans other blocks have. After that they are made all the same: a span that
-/// came twice may then count twice, but ingest does not depend on what can't be read.
-const READ_PATIENCE: Duration = Duration::from_secs(20);
 
 /// The partitions of one shard.
 pub struct LogSections {
@@ -32,8 +25,7 @@ pub struct LogSections {
     store: Store,
     stored: StoredSpans,
     redactions: Arc<Redactions>,
-    /// Since when blocks can't be asked for their spans.
-    blind_since: Cell<Option<Instant>>,
+    failures: ReadFailures,
 }
 
 impl Source for LogSections {
@@ -93,6 +85,7 @@ impl LogSections {
         store: Store,
         stored: StoredSpans,
         redactions: Arc<Redactions>,
+        failures: ReadFailures,
     ) -> Self {
         Self {
             log,
@@ -100,7 +93,7 @@ impl LogSections {
             store,
             stored,
             redactions,
-            blind_since: Cell::default(),
+            failures,
         }
     }
 
@@ -165,17 +158,14 @@ impl LogSections {
         let (store, all) = (&self.store, batches.clone());
         let error = match store.each_once(tenant, partition, all, &self.stored).await {
             Ok(once) => {
-                self.blind_since.set(None);
+                self.failures.succeeded(tenant);
                 return Ok(once);
             }
             Err(error) => error,
         };
-        let since = self.blind_since.get().unwrap_or_else(Instant::now);
-        self.blind_since.set(Some(since));
-        if since.elapsed() < READ_PATIENCE {
+        if !self.failures.gives_up(tenant, &error, READ_TIMEOUT).await {
             return Err(error);
         }
-        tracing::warn!(%error, "failed to deduplicate against stored blocks; the new block may repeat their spans");
         store
             .each_once(tenant, partition, batches, &NothingStored)
             .await

@@ -11,18 +11,16 @@ use vivace_block_builder::{MetaBy, NewBlock};
 use vivace_follower::{Backoff, Partition};
 use vivace_live_store::Deduplicator;
 use vivace_model::SpanBatch;
-use vivace_shards::time::Instant;
 use vivace_shards::{BoxError, breathe, rand};
 
 use super::Shard;
 use super::metrics::Metrics;
 use super::section::Section;
+use crate::read_failures::{READ_TIMEOUT, ReadFailures};
 use crate::stored::{NothingStored, StoredSpans};
 
-/// So long a section waits for blocks that can't be asked for its spans. Then a span that a client sent again may count twice.
-const READ_PATIENCE: Duration = Duration::from_secs(20);
-/// The same where whole records may be in blocks.
-const OVERLAP_PATIENCE: Duration = Duration::from_secs(600);
+/// [`READ_TIMEOUT`] where whole records may be in blocks.
+const OVERLAP_READ_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Writes the blocks of one session.
 pub struct Blocks<'s> {
@@ -40,8 +38,7 @@ pub struct Blocks<'s> {
     is_first: bool,
     /// Tenants that were listed again in this session.
     relisted: BTreeSet<String>,
-    /// Since when blocks can't be asked.
-    failing_since: Option<Instant>,
+    failures: ReadFailures,
 }
 
 impl<'s> Blocks<'s> {
@@ -67,7 +64,7 @@ impl<'s> Blocks<'s> {
             start: position.offset,
             is_first,
             relisted: BTreeSet::new(),
-            failing_since: None,
+            failures: ReadFailures::new(shard.deps.storage.clone()),
         }
     }
 
@@ -158,27 +155,21 @@ impl<'s> Blocks<'s> {
         batches: Vec<(u64, SpanBatch)>,
     ) -> Vec<(u64, SpanBatch)> {
         let is_doubtful = from < self.doubtful_end;
-        let patience = if is_doubtful {
-            OVERLAP_PATIENCE
+        let timeout = if is_doubtful {
+            OVERLAP_READ_TIMEOUT
         } else {
-            READ_PATIENCE
+            READ_TIMEOUT
         };
         let mut backoff = Backoff::new(self.partition);
         loop {
             let error = match self.ask_blocks(tenant, batches.clone(), is_doubtful).await {
                 Ok(once) => {
-                    self.failing_since = None;
+                    self.failures.succeeded(tenant);
                     return once;
                 }
                 Err(error) => error,
             };
-            if self
-                .failing_since
-                .get_or_insert_with(Instant::now)
-                .elapsed()
-                >= patience
-            {
-                tracing::warn!(tenant, partition = self.partition, %error, "failed to deduplicate against stored blocks; the new block may repeat their spans");
+            if self.failures.gives_up(tenant, &error, timeout).await {
                 let once = self
                     .deduplicator
                     .each_once(tenant, batches.clone(), &NothingStored);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use vivace_block::commit_names::{self, EntryName};
 use vivace_block::keys::{self, BlockObject};
 use vivace_block::{BlockMeta, id};
-use vivace_storage::sim::{Effect, Fault, Operation};
+use vivace_storage::sim::{Effect, Fault, Faults, Operation};
 
 use super::{QUIET, START, log_if_replayed, troubles};
 use crate::bucket::TENANT;
@@ -491,5 +491,45 @@ fn a_builder_deduplicates_against_blocks_that_were_committed_while_it_started() 
         // A poll publishes the block of the twin.
         cluster.configure("blocklist_poll: 5m", "blocklist_poll: 5s");
         without_builders(cluster, || Ok(()))
+    })
+}
+
+/// A client sends a request again whose spans only blocks have. The bucket is away for longer than a builder waits for one block.
+#[test]
+fn a_builder_deduplicates_after_an_outage_of_the_bucket() -> Result {
+    sequence(1, true, |cluster| {
+        for builder in cluster.named(GROUP) {
+            cluster.kill(builder);
+            cluster.start(builder);
+        }
+        cluster.go_on(START)?;
+        cluster.bucket.set_faults(Faults {
+            refused: 1_000_000,
+            ..Faults::default()
+        });
+        cluster.repeat_a_request();
+        cluster.under_load(|| cluster.go_on(4 * A_WHILE))?;
+        cluster.bucket.heal();
+        cluster.go_on(A_WHILE)
+    })
+}
+
+/// One unreadable block does not stop the partition.
+#[test]
+fn a_builder_commits_though_it_cannot_read_a_block() -> Result {
+    sequence(1, true, |cluster| {
+        cluster.named(GROUP).for_each(|one| cluster.kill(one));
+        cluster.bucket.inject(Fault {
+            operation: Operation::Get,
+            key: "bloom-".to_owned(),
+            effect: Effect::Refused,
+            times: u64::MAX,
+        });
+        cluster.fill(0, cluster.end(0) + 3)?;
+        cluster.named(GROUP).for_each(|one| cluster.start(one));
+        cluster.go_on(4 * A_WHILE)?;
+        assert_eq!(cluster.committed(0), cluster.end(0));
+        cluster.bucket.heal();
+        Ok(())
     })
 }
