@@ -9,6 +9,11 @@ pub enum Error {
     #[error("ingest.kafka.{key}: {why}")]
     Config { key: &'static str, why: String },
 
+    #[error(
+        "Kafka topic `{topic}` has cleanup.policy={policy}. Compaction keeps only the newest record of each key: set cleanup.policy=delete"
+    )]
+    Compacted { topic: String, policy: String },
+
     /// No answer, or one that may be another later.
     #[error("cannot {operation} Kafka topic `{topic}`: {cause}")]
     Unavailable {
@@ -50,7 +55,9 @@ impl Error {
             | Self::Busy { .. }
             | Self::NoTopic { .. }
             | Self::NotCreated { .. } => true,
-            Self::Config { .. } | Self::Refused { .. } | Self::Closed => false,
+            Self::Config { .. } | Self::Compacted { .. } | Self::Refused { .. } | Self::Closed => {
+                false
+            }
         }
     }
 }

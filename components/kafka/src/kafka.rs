@@ -66,7 +66,7 @@ impl Kafka {
     /// `auto_create_topic_enabled` is on. May be called any number of times.
     ///
     /// # Errors
-    /// [`Error::Config`] for a compacted topic, unless ACLs hide its configuration.
+    /// [`Error::Compacted`] for a compacted topic, unless ACLs hide its configuration.
     pub async fn open(&self) -> Result<Topic, Error> {
         either!(self, client => client.open().await)
     }

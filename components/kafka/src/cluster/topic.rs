@@ -7,7 +7,6 @@ use vivace_shards::side;
 
 use super::asker::Asker;
 use super::failure::Failure;
-use super::settings::refused;
 use super::{Cluster, Desk};
 use crate::error::Error;
 use crate::limits::{CONFIG_CHECK, FRAMING_BYTES};
@@ -66,11 +65,10 @@ impl Cluster {
             .get("cleanup.policy")
             .filter(|policy| policy.contains("compact"))
         {
-            let topic = &self.settings.topic;
-            let why = format!(
-                "`{topic}` has cleanup.policy={policy}. Compaction keeps only the newest record of each tenant: set cleanup.policy=delete"
-            );
-            return Err(refused("topic", why));
+            return Err(Error::Compacted {
+                topic: self.settings.topic.clone(),
+                policy: policy.clone(),
+            });
         }
         let mut known = self.lock_known();
         known.checked = Some(Instant::now());
