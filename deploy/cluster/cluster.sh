@@ -3,7 +3,7 @@
 #   deploy/cluster/cluster.sh start FOLDER    starts it with its data in FOLDER; spans go to ports 4317 and 4318, queries to 3200
 #   deploy/cluster/cluster.sh status FOLDER   says who is ready
 #   deploy/cluster/cluster.sh stop FOLDER     stops it; the data stay
-# Clients need tokens: the first start writes the admin token to FOLDER/admin.token. GATEWAY=false starts it without a gateway or credentials.
+# GATEWAY=true puts a gateway in front: clients need tokens, and the first start writes the admin token to FOLDER/admin.token.
 # VIVACE names the program (target/release/vivace), KAFKA_HOME a folder with Apache Kafka (as it is unpacked from its archive).
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
@@ -12,7 +12,7 @@ command="${1:-}" folder="${2:-}"
 mkdir -p "$folder"
 folder="$(cd "$folder" && pwd)"
 program="${VIVACE:-$here/../../target/release/vivace}"
-gateway="${GATEWAY:-$(cat "$folder/gateway.enabled" 2>/dev/null || echo true)}"
+gateway="${GATEWAY:-$(cat "$folder/gateway.enabled" 2>/dev/null || echo false)}"
 
 # Name, target, zone, HTTP port. gRPC is 1000 higher, gossip 2000, metrics 3000.
 all_members() {

@@ -1,13 +1,9 @@
 # The cluster of cluster.sh in containers: `cargo build --release`, then `docker compose up` here. Spans go to ports 4317 and 4318, queries to 3200.
-# Clients need tokens. This prints the admin token:
-#   docker compose exec gateway-0 /vivace gateway init -config.file=/etc/vivace.yaml -config.expand-env=true
 x-vivace: &vivace
   image: debian:12-slim
   entrypoint: ["/vivace", "-config.file=/etc/vivace.yaml", "-config.expand-env=true"]
   volumes: ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
-  depends_on:
-    kafka: {condition: service_started}
-    cluster-key: {condition: service_completed_successfully}
+  depends_on: [kafka]
   restart: on-failure
 
 services:
@@ -24,19 +20,11 @@ services:
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: 1
-  cluster-key:
-    image: debian:12-slim
-    command: ["sh", "-c", "umask 077; test -s /var/tempo/cluster.key || head -c 32 /dev/urandom | base64 >/var/tempo/cluster.key"]
-    volumes: ["data:/var/tempo"]
-  gateway-0:
-    <<: *vivace
-    hostname: gateway-0
-    environment: {TARGET: gateway, NAME: gateway-0}
-    ports: ["3200:3200", "4317:4317", "4318:4318"]
   query-frontend:
     <<: *vivace
     hostname: query-frontend
     environment: {TARGET: query-frontend, NAME: query-frontend}
+    ports: ["3200:3200"]
   live-store-zone-a-0:
     <<: *vivace
     hostname: live-store-zone-a-0
@@ -73,10 +61,13 @@ services:
     <<: *vivace
     hostname: distributor-0
     environment: {TARGET: distributor, NAME: distributor-0}
+    # Spans that are sent here are stored without sampling.
+    ports: ["4417:4317", "4418:4318"]
   sampler-gateway-0:
     <<: *vivace
     hostname: sampler-gateway-0
     environment: {TARGET: sampler-gateway, NAME: sampler-gateway-0}
+    ports: ["4317:4317", "4318:4318"]
   sampler-0:
     <<: *vivace
     hostname: sampler-0

@@ -8,11 +8,11 @@ server:
 stream_over_http_enabled: true
 # /metrics and the downscale hooks, without credentials.
 internal_server:
-  enable: true
+  enable: ${GATEWAY:-false}
   http_listen_address: ${ADDRESS:-0.0.0.0}
   http_listen_port: ${METRICS_PORT:-3101}
 gateway:
-  enabled: ${GATEWAY:-true}
+  enabled: ${GATEWAY:-false}
   cluster_key_file: ${DATA:-/var/tempo}/cluster.key
   upstreams:
     sampler_gateway: {grpc_address: "${RECEIVER:-sampler-gateway-0:4317}", http_address: "${RECEIVER_HTTP:-sampler-gateway-0:4318}"}

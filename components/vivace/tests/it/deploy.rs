@@ -39,21 +39,26 @@ fn of_compose() -> BTreeSet<Member> {
 
 #[test]
 fn script_and_compose_file_have_the_same_members() {
-    assert!(!of_script().is_empty());
-    assert_eq!(of_script(), of_compose());
+    let mut of_script = of_script();
+    // Only with GATEWAY=true.
+    assert!(of_script.remove(&["gateway-0", "gateway", ""]));
+    assert_eq!(of_script, of_compose());
 }
 
 #[test]
 fn each_member_accepts_the_configuration() {
     let data = tempfile::tempdir().expect("a folder");
     std::fs::write(data.path().join("cluster.key"), "k".repeat(32)).expect("a key");
-    for [name, target, zone] in of_compose() {
+    let without = of_compose().into_iter().map(|member| (member, "false"));
+    let with = of_script().into_iter().map(|member| (member, "true"));
+    for ([name, target, zone], gateway) in without.chain(with) {
         let verified = Command::new(env!("CARGO_BIN_EXE_vivace"))
             .arg(format!("-config.file={CONFIG}"))
             .args(["-config.expand-env=true", "-config.verify=true"])
             .env_clear()
             .envs([("NAME", name), ("TARGET", target), ("ZONE", zone)])
             .env("DATA", data.path())
+            .env("GATEWAY", gateway)
             .output()
             .expect("the program");
         // The processes share a volume, which none of them can know.
