@@ -9,7 +9,7 @@ use super::asker::Asker;
 use super::failure::Failure;
 use super::{Cluster, Desk};
 use crate::error::Error;
-use crate::limits::{CONFIG_CHECK, FRAMING_BYTES};
+use crate::limits::{CONFIG_CHECK, DEFAULT_MAX_MESSAGE_BYTES, FRAMING_BYTES};
 use crate::record::Topic;
 
 /// What callers have been told about the topic.
@@ -74,8 +74,24 @@ impl Cluster {
         known.checked = Some(Instant::now());
         known.max_message_bytes = config
             .get("max.message.bytes")
-            .and_then(|bytes| bytes.parse().ok());
+            .and_then(|bytes| bytes.parse().ok())
+            .or(known.max_message_bytes);
         Ok(())
+    }
+
+    /// A broker has refused a record of this size. ACLs may hide the topic's limit, or it was lowered since it was read.
+    pub(super) fn lower_max_message_bytes(&self, refused: usize) {
+        let lower = (refused as u64 / 2).max(DEFAULT_MAX_MESSAGE_BYTES);
+        let mut known = self.lock_known();
+        if lower < known.max_message_bytes.unwrap_or(u64::MAX) {
+            known.max_message_bytes = Some(lower);
+            tracing::warn!(
+                topic = self.settings.topic,
+                refused_bytes = refused,
+                max_bytes = lower,
+                "Kafka refused a record as too large; sending smaller ones. To read the topic's max.message.bytes, the DescribeConfigs ACL is needed"
+            );
+        }
     }
 
     pub fn max_record_bytes(&self) -> u64 {

@@ -165,6 +165,7 @@ impl Cluster {
     fn refusal(&self, error: &KafkaError, bytes: usize) -> ProduceError {
         match error.rdkafka_error_code() {
             Some(Code::MessageSizeTooLarge | Code::InvalidMessageSize) => {
+                self.lower_max_message_bytes(bytes);
                 let limit = "it exceeds the topic's max.message.bytes".to_owned();
                 ProduceError::RecordTooLarge { bytes, limit }
             }

@@ -10,7 +10,7 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use vivace_config::blocks::ingest::Kafka as Config;
 use vivace_config::types::secs;
 use vivace_kafka::testing::Cluster;
-use vivace_kafka::{Error, Kafka};
+use vivace_kafka::{Error, Kafka, ProduceError};
 use vivace_shards::time::{Instant, sleep};
 
 use crate::suite::{self, Control, Place};
@@ -145,6 +145,16 @@ async fn configured(cluster: &Cluster) -> Result {
         all(admin.create_topics([&new], &AdminOptions::new()).await?)?;
         let kafka = Kafka::new(&config)?;
         if policy == "delete" {
+            // A client that has not read the limit finds it by the broker's refusals.
+            let mut refusals = 0;
+            loop {
+                let most = usize::try_from(kafka.max_record_bytes())?.min(3 << 20);
+                match kafka.produce(0, "tenant", vec![noise(most, 1)]).await {
+                    Err(ProduceError::RecordTooLarge { .. }) if refusals < 2 => refusals += 1,
+                    outcome => break outcome.map(drop)?,
+                }
+            }
+            assert_eq!(refusals, 2);
             kafka.open().await?;
             // Kafka's default limit, not the setting.
             let most = usize::try_from(kafka.max_record_bytes())?;

@@ -89,12 +89,19 @@ impl PartitionSink for KafkaPartitions {
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
         async move {
+            let limit = self.max_record_bytes();
             let records = self.records(&push).await;
             let record_bytes = records.iter().flatten().map(|part| part.len() as u64).sum();
             let written = records
                 .into_iter()
                 .map(|record| self.kafka.produce(push.partition, &push.tenant, record));
-            try_join_all(written).await.map_err(push_error)?;
+            try_join_all(written).await.map_err(|error| match error {
+                // The retry is split into smaller records.
+                ProduceError::RecordTooLarge { .. } if self.max_record_bytes() < limit => {
+                    PushError::Unavailable(error.to_string())
+                }
+                error => push_error(error),
+            })?;
             Ok(Pushed {
                 record_bytes,
                 // Limits of traces are those of live stores and block builders, which count what they leave out.
