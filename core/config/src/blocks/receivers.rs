@@ -41,7 +41,7 @@ block! {
         /// Path to the CA certificates that verify clients. Setting it requires client certificates (mTLS).
         client_ca_file: String;
         /// Read `client_ca_file` again when it changes.
-        #[effect(unsupported("client_ca_file is read only at startup"))]
+        #[effect(unsupported("client_ca_file is always reloaded when it changes"))]
         client_ca_file_reload: bool;
         /// Trust the system's authorities too.
         #[effect(unsupported("only client_ca_file is trusted"))]
@@ -57,7 +57,7 @@ block! {
         #[effect(unsupported(why::TLS_DEFAULTS))]
         curve_preferences: Vec<String>;
         /// Pause between two reads of the certificate's files; 0 = never again.
-        #[effect(unsupported("certificates are read only at startup"))]
+        #[effect(unsupported("certificates are always reloaded when their files change"))]
         reload_interval: Duration;
     }
 }

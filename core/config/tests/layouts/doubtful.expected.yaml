@@ -36,11 +36,11 @@
 # overrides.user_configurable_overrides (line 48) is not supported and is ignored: the user-configurable overrides API returns 404
 # live_store.complete_block_timeout (line 22) is not supported and is ignored: recent traces leave memory as soon as their blocks are queryable in object storage
 # live_store.max_live_traces_bytes (line 22) is not supported and is ignored: memory for recent traces is bounded by memory.limit; the rest is read back from disk
-# distributor.receivers.otlp.protocols.http.tls.client_ca_file_reload (line 16) is not supported and is ignored: client_ca_file is read only at startup
+# distributor.receivers.otlp.protocols.http.tls.client_ca_file_reload (line 16) is not supported and is ignored: client_ca_file is always reloaded when it changes
 # distributor.receivers.otlp.protocols.http.tls.include_system_ca_certs_pool (line 16) is not supported and is ignored: only client_ca_file is trusted
 # distributor.receivers.otlp.protocols.http.tls.max_version (line 16) is not supported and is ignored: TLS 1.3 is always enabled
 # distributor.receivers.otlp.protocols.http.tls.curve_preferences (line 16) is not supported and is ignored: the defaults of the TLS library are used
-# distributor.receivers.otlp.protocols.http.tls.reload_interval (line 16) is not supported and is ignored: certificates are read only at startup
+# distributor.receivers.otlp.protocols.http.tls.reload_interval (line 16) is not supported and is ignored: certificates are always reloaded when their files change
 ---
 span_profiling: true
 server:

@@ -4,7 +4,7 @@
 # query_frontend.trace_by_id.span_pruning_enabled (line 74) is not supported and is ignored: traces are returned without span pruning
 # overrides.user_configurable_overrides (line 111) is not supported and is ignored: the user-configurable overrides API returns 404
 # live_store.complete_block_timeout (line 52) is not supported and is ignored: recent traces leave memory as soon as their blocks are queryable in object storage
-# distributor.receivers.otlp.protocols.grpc.tls.reload_interval (line 27) and distributor.receivers.otlp.protocols.http.tls.reload_interval (line 27) are not supported and are ignored: certificates are read only at startup
+# distributor.receivers.otlp.protocols.grpc.tls.reload_interval (line 27) and distributor.receivers.otlp.protocols.http.tls.reload_interval (line 27) are not supported and are ignored: certificates are always reloaded when their files change
 ---
 stream_over_http_enabled: true
 server:
