@@ -66,12 +66,20 @@ fn forwards_to_itself(config: &Config) -> bool {
     };
     let is_own = |endpoint: &str| {
         let (own_host, own_port) = endpoint.rsplit_once(':').unwrap_or_default();
-        own_port == port
-            && (own_host == host || matches!(own_host, "" | "0.0.0.0" | "[::]" | "localhost"))
+        let takes_host = match own_host {
+            "" | "0.0.0.0" | "[::]" | "localhost" => true,
+            "127.0.0.1" => host != "[::1]",
+            "[::1]" => matches!(host, "localhost" | "[::1]" | "[::]"),
+            _ => false,
+        };
+        own_port == port && takes_host
     };
     let receivers = config.distributor.receivers.effective();
     matches!(config.target.as_str(), "all" | "sampler-gateway")
-        && matches!(host, "localhost" | "127.0.0.1" | "[::1]")
+        && matches!(
+            host,
+            "localhost" | "127.0.0.1" | "[::1]" | "0.0.0.0" | "[::]"
+        )
         && (receivers.otlp_grpc().any(|own| is_own(&own.endpoint))
             || receivers.otlp_http().any(|own| is_own(&own.endpoint)))
 }

@@ -131,3 +131,24 @@ fn forwarding_needs_no_ingest_topic_and_hides_its_headers() {
         assert!(!config.to_yaml(View::Full).contains("hunter2"));
     }
 }
+
+#[test]
+fn forwarding_to_an_own_receiver_is_refused() {
+    for (receiver, endpoint, is_own) in [
+        ("127.0.0.1:4318", "localhost:4318", true),
+        ("localhost:4318", "127.0.0.1:4318", true),
+        ("0.0.0.0:4318", "0.0.0.0:4318", true),
+        ("[::1]:4318", "localhost:4318", true),
+        ("[::1]:4318", "127.0.0.1:4318", false),
+        ("127.0.0.2:4318", "localhost:4318", false),
+        ("0.0.0.0:4318", "localhost:4418", false),
+    ] {
+        let loaded = try_load(&format!(
+            "distributor: {{receivers: {{otlp: {{protocols: {{http: {{endpoint: '{receiver}'}}}}}}}}}}
+adaptive_traces: {{forward: {{endpoint: 'http://{endpoint}'}}}}"
+        ));
+        let error = loaded.err().map(|error| error.to_string());
+        let is_refused = error.is_some_and(|text| text.contains("a receiver of this process"));
+        assert_eq!(is_refused, is_own, "{receiver}, {endpoint}");
+    }
+}
