@@ -64,6 +64,10 @@ fn each_member_accepts_the_configuration() {
         // The processes share a volume, which none of them can know.
         let said = String::from_utf8_lossy(&verified.stderr);
         let is_expected = |line: &str| line.starts_with("warning: storage.trace.backend is local");
-        assert!(said.lines().map(is_expected).eq([true]), "{name}: {said}");
+        let is_switched_off = |line: &str| {
+            gateway == "false" && line.starts_with("note: ") && line.contains("has no effect")
+        };
+        let lines = said.lines().filter(|line| !is_switched_off(line));
+        assert!(lines.map(is_expected).eq([true]), "{name}: {said}");
     }
 }
