@@ -64,11 +64,11 @@ impl<T: Send + Sync> Refresh for Watched<T> {
         let result = match (self.load)() {
             Ok(value) => {
                 *self.value.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(value);
-                tracing::info!(?files, "reloaded changed files");
+                tracing::info!(?files, "reloaded certificates or keys");
                 "success"
             }
             Err(error) => {
-                tracing::warn!(?files, %error, "failed to reload changed files; keeping their previous contents");
+                tracing::warn!(?files, %error, "failed to reload certificates or keys; keeping the previous ones");
                 "failure"
             }
         };

@@ -66,6 +66,7 @@ fn with_tls(
             return Err(refused(name, "is not supported here".to_owned()));
         }
     }
+    // Blocks: once when the client is made, then on the thread that watches the files.
     let read = |name: &str, path: &str| {
         let read = std::fs::read(path);
         let read = read.map_err(|error| refused(name, format!("cannot read {path}: {error}")))?;

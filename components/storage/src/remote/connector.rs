@@ -124,6 +124,7 @@ fn with_tls(
     mut builder: reqwest::ClientBuilder,
     tls: &ClientTls,
 ) -> Result<reqwest::ClientBuilder, String> {
+    // Blocks: once when the client is made, then on the thread that watches the files.
     let read = |path: &str| {
         let bytes = std::fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
         Ok::<_, String>(vivace_shards::tls::plain(bytes))

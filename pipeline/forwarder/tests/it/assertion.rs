@@ -192,7 +192,7 @@ fn mutated_assertions() {
 }
 
 #[test]
-#[ignore = "soak"]
+#[ignore = "ten million inputs: ./test.sh soak"]
 fn ten_million_mutated_assertions() {
     fuzz(10_000_000);
 }

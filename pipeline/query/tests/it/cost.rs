@@ -25,7 +25,7 @@ const TARGETS: [&str; 8] = [
 ];
 
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "a measurement that needs a release build: ./test.sh soak"]
 fn restricted_against_the_selector_in_the_query() {
     simulate(1, || async {
         let first = (unix_nanos() / SECOND - 3600) / 60 * 60;

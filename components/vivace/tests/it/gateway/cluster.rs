@@ -244,7 +244,7 @@ fn turning_it_on_restarting_and_rotating_the_key_under_load_lose_nothing() -> Re
                     Ok(cluster.metric(name, sample)? == Some(f64::from(reloads)))
                 })?;
             }
-            let line = "reloaded changed files";
+            let line = "reloaded certificates or keys";
             eventually(PATIENCE, || {
                 Ok(cluster.log("gateway").matches(line).count() == reloads as usize)
             })?;
