@@ -1,5 +1,7 @@
 //! What a series holds while spans are counted: values by interval.
 
+use std::ops::Range;
+
 use crate::limits::MAX_POINTS;
 
 /// Values by interval that may still be kept.
@@ -115,14 +117,32 @@ impl Total {
         }
     }
 
+    /// Of spans whose durations add up to so many nanoseconds, in seconds. `sum` and `error` together have some 100 bits of the quotient,
+    /// so a total rounds to the same number however its spans were split into parts.
+    #[inline(always)]
+    pub(crate) fn of_nanos(nanos: i128, spans: u64, weight: f64) -> Self {
+        /// 10^-9 as the sum of two numbers.
+        const NANO: (f64, f64) = (1e-9, -6.228159145777985e-26);
+        let (high, low) = match i64::try_from(nanos) {
+            Ok(exact) if exact.unsigned_abs() < 1 << 53 => (exact as f64, 0.0),
+            _ => split(nanos),
+        };
+        let seconds = high * NANO.0;
+        let rest = high.mul_add(NANO.0, -seconds) + (high * NANO.1 + low * NANO.0);
+        let sum = seconds * weight;
+        Self {
+            sum,
+            error: seconds.mul_add(weight, -sum) + rest * weight,
+            weight: spans as f64 * weight,
+        }
+    }
+
     #[inline]
     fn add(&mut self, value: f64) {
         let sum = self.sum + value;
-        let error = if self.sum.abs() >= value.abs() {
-            self.sum - sum + value
-        } else {
-            value - sum + self.sum
-        };
+        // Knuth's two-sum: what rounding has lost, without a branch on which of the two is larger.
+        let taken = sum - self.sum;
+        let error = (self.sum - (sum - taken)) + (value - taken);
         // Infinite sums have no error to speak of; NaN would make them absent.
         if error.is_finite() {
             self.error += error;
@@ -143,6 +163,13 @@ impl Total {
     pub(crate) fn mean(self) -> f64 {
         self.sum() / self.weight
     }
+}
+
+/// An integer as the sum of two numbers.
+#[cold]
+fn split(number: i128) -> (f64, f64) {
+    let high = number as f64;
+    (high, (number - high as i128) as f64)
 }
 
 /// Values by interval, from the first that has one to the last: a job sees but a part of a long range.
@@ -174,7 +201,7 @@ impl<T: Slot> Window<T> {
     }
 
     /// False: there is no room for it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add(&mut self, interval: u32, value: T, room: &mut Room) -> bool {
         let index = interval.wrapping_sub(self.first) as usize;
         if let Some(slot) = self.slots.get_mut(index) {
@@ -196,7 +223,7 @@ impl<T: Slot> Window<T> {
         true
     }
 
-    /// Makes a slot for an interval that has none.
+    /// Makes a slot for an interval if it has none.
     fn cover(&mut self, interval: u32, room: &mut Room) -> bool {
         let len = self.slots.len();
         if len == 0 {
@@ -225,6 +252,17 @@ impl<T: Slot> Window<T> {
 
     /// False: some of it had no room.
     pub(crate) fn merge(&mut self, other: &Self, room: &mut Room) -> bool {
+        if other.slots.is_empty() {
+            return true;
+        }
+        let last = other.first + other.slots.len() as u32 - 1;
+        if self.cover(other.first, room) && self.cover(last, room) {
+            let mine = &mut self.slots[(other.first - self.first) as usize..];
+            for (slot, value) in mine.iter_mut().zip(&other.slots) {
+                slot.merge(*value);
+            }
+            return true;
+        }
         let mut fits = true;
         for (interval, value) in other.iter() {
             fits &= self.add(interval, value, room);
@@ -248,25 +286,35 @@ impl<T: Slot> Window<T> {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buckets {
     /// Ascending exponents.
-    pub(crate) windows: Vec<(u8, Window<Count>)>,
+    windows: Vec<(u8, Window<Count>)>,
+    /// A bit for each of the exponents.
+    present: u64,
 }
 
 impl Buckets {
-    #[inline]
-    fn window(&mut self, exponent: u8) -> &mut Window<Count> {
-        let place = self
-            .windows
-            .iter()
-            .position(|(known, _)| *known >= exponent)
-            .unwrap_or(self.windows.len());
-        let is_known = self
-            .windows
-            .get(place)
-            .is_some_and(|(known, _)| *known == exponent);
-        if !is_known {
-            self.windows.insert(place, (exponent, Window::default()));
+    /// It is made if it is not there.
+    #[inline(always)]
+    pub(crate) fn window(&mut self, exponent: u8) -> &mut Window<Count> {
+        let bit = 1u64 << (exponent % 64);
+        let place = (self.present & (bit - 1)).count_ones() as usize;
+        if self.present & bit == 0 {
+            self.insert(place, exponent % 64);
         }
         &mut self.windows[place].1
+    }
+
+    #[cold]
+    fn insert(&mut self, place: usize, exponent: u8) {
+        self.present |= 1 << exponent;
+        self.windows.insert(place, (exponent, Window::default()));
+    }
+
+    /// From the first interval that any bucket has to the last.
+    pub(crate) fn intervals(&self) -> Range<u32> {
+        let windows = || self.iter().map(|(_, window)| window);
+        let ends = windows().map(|window| window.first + window.slots.len() as u32);
+        let first = windows().map(|window| window.first).min();
+        first.unwrap_or(0)..ends.max().unwrap_or(0)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u8, &Window<Count>)> {
@@ -292,12 +340,17 @@ pub(crate) enum Reading {
     /// It counts, and has no value.
     Span,
     Number(f64),
+    /// Durations of one span or more, for a sum or a mean.
+    Nanos {
+        sum: i128,
+        spans: u64,
+    },
     Bucket(u8),
 }
 
 impl Points {
     /// False: there is no room for it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add(
         &mut self,
         interval: u32,
@@ -315,6 +368,9 @@ impl Points {
             }
             (Self::Total(window), Reading::Number(value)) => {
                 window.add(interval, Total::of(value, weight), room)
+            }
+            (Self::Total(window), Reading::Nanos { sum, spans }) => {
+                window.add(interval, Total::of_nanos(sum, spans, weight), room)
             }
             (Self::Buckets(buckets), Reading::Bucket(exponent)) => {
                 let window = buckets.window(exponent);
@@ -410,6 +466,29 @@ mod tests {
         let mut infinite = Total::of(f64::INFINITY, 1.0);
         infinite.merge(Total::of(1.0, 1.0));
         assert_eq!(infinite.sum(), f64::INFINITY);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn sums_of_durations_do_not_depend_on_the_split(
+            durations in proptest::collection::vec((0..64u32, 0..i64::MAX), 1..300),
+            part in 1..50usize,
+            weight in proptest::sample::select(vec![1.0, 3.0, 1.5, 10.0]),
+        ) {
+            let nanos = durations.iter().map(|(shift, any)| i128::from(any >> shift));
+            let nanos: Vec<i128> = nanos.collect();
+            let in_parts = |size: usize| {
+                let mut total = Total::EMPTY;
+                for part in nanos.chunks(size) {
+                    total.merge(Total::of_nanos(part.iter().sum(), part.len() as u64, weight));
+                }
+                (total.sum(), total.mean())
+            };
+            proptest::prop_assert_eq!(in_parts(1), in_parts(part));
+            proptest::prop_assert_eq!(in_parts(1), in_parts(nanos.len()));
+            let small = nanos[0] % (1 << 53);
+            proptest::prop_assert_eq!(Total::of_nanos(small, 1, 1.0).sum(), small as f64 / 1e9);
+        }
     }
 
     #[test]

@@ -1,17 +1,41 @@
-//! Finds the cell of a field for spans that come in ascending order.
+//! Finds the cells of a field for spans that come in ascending order: a batch at a time, or one by one.
 
 use vivace_columns::{
     CellKind, Cells, Chunk, Column, FieldReader, Level, Members, Selection, Shape, elements_of,
 };
 use vivace_traceql::{Field, Static};
 
+use crate::batch::array;
+use crate::limits::{BATCH_SPANS, OWNERS_PER_SEARCH};
 use crate::observe::ObserveError;
 
-/// A span and its trace.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
-    pub(crate) span: u32,
-    pub(crate) trace: u32,
+/// Of an owner without a stored cell.
+const NO_CELL: u32 = u32::MAX;
+
+/// 0, 1, 2 and so on.
+static EVERY_ROW: [u32; BATCH_SPANS as usize] = {
+    let mut rows = [0; BATCH_SPANS as usize];
+    let mut row = 0;
+    while row < BATCH_SPANS {
+        rows[row as usize] = row;
+        row += 1;
+    }
+    rows
+};
+
+/// The rows of a batch that have a cell in a column, with their cells. A cell may be nil, or behind the column's end.
+#[derive(Clone, Copy)]
+pub(crate) struct Located<'a> {
+    rows: &'a [u32],
+    cells: &'a [u32],
+}
+
+impl Located<'_> {
+    #[inline(always)]
+    pub(crate) fn iter(self) -> impl ExactSizeIterator<Item = (usize, usize)> {
+        let pairs = self.rows.iter().zip(self.cells);
+        pairs.map(|(&row, &cell)| (row as usize, cell as usize))
+    }
 }
 
 /// Like `FieldReader`, but walks along sparse columns instead of searching them for each span.
@@ -20,6 +44,10 @@ pub(crate) struct FieldCursor<'c> {
     shape: &'c Shape,
     events: Option<&'c Members>,
     links: Option<&'c Members>,
+    /// Empty unless the field is one of traces.
+    trace_of_span: Vec<u32>,
+    /// By row of the batch.
+    owners: Vec<u32>,
     /// Of spans without an event or link.
     pub(crate) without: Option<Static>,
 }
@@ -28,104 +56,199 @@ pub(crate) struct ColumnCursor<'c> {
     pub(crate) cells: &'c Cells,
     /// The stored cell that the last search came to.
     next: usize,
+    /// What `Located` borrows.
+    rows: Vec<u32>,
+    found: Vec<u32>,
+    /// Cells by owner, from the lowest owner of a batch to the highest.
+    table: Vec<u32>,
 }
 
 impl<'c> FieldCursor<'c> {
     /// The columns of the field, and events or links if it is one of theirs, must be loaded.
     pub(crate) fn new<C: Chunk>(chunk: &'c C, field: &Field) -> Result<Self, ObserveError> {
-        let mut columns = Vec::new();
+        let (shape, mut columns) = (chunk.shape(), Vec::new());
+        let (mut trace_of_span, mut without) = (Vec::new(), None);
         for column in Column::of_field(field) {
             match column.level() {
                 Level::Event if chunk.events().is_none() => return Err(ObserveError::NoEvents),
                 Level::Link if chunk.links().is_none() => return Err(ObserveError::NoLinks),
-                _ => {}
+                Level::Event | Level::Link => {
+                    let reader = FieldReader::new(chunk, field, chunk.events(), chunk.links());
+                    without = reader.without_member().cloned();
+                }
+                Level::Trace => trace_of_span = shape.trace_of_span(),
+                Level::Resource | Level::Scope | Level::Span => {}
             }
             let Some(cells) = chunk.cells(&column) else {
                 return Err(ObserveError::NotLoaded { column });
             };
-            columns.push(ColumnCursor { cells, next: 0 });
+            columns.push(ColumnCursor::new(cells));
         }
-        let reader = FieldReader::new(chunk, field, chunk.events(), chunk.links());
         Ok(Self {
             columns,
-            shape: chunk.shape(),
+            shape,
             events: chunk.events(),
             links: chunk.links(),
-            without: reader.without_member().cloned(),
+            trace_of_span,
+            owners: array(shape.spans()),
+            without,
         })
     }
 
-    /// The stored cell of a column for a span, and its owner. Of events and links as `FieldReader` has it: of the one that met the
-    /// conditions, else of the first that has a value.
-    #[inline]
+    /// The cells of a column for a batch of spans.
+    pub(crate) fn locate<'a>(
+        &'a mut self,
+        column: usize,
+        spans: &'a [u32],
+        selection: &Selection,
+    ) -> Located<'a> {
+        let of_span = match self.columns[column].cells.level {
+            Level::Span => return self.columns[column].locate(spans),
+            Level::Trace => &self.trace_of_span,
+            Level::Resource => &self.shape.resource_of_span,
+            Level::Scope => &self.shape.scope_of_span,
+            Level::Event | Level::Link => return self.locate_members(column, spans, selection),
+        };
+        let owner = |&span: &u32| of_span.get(span as usize).copied().unwrap_or(u32::MAX);
+        self.owners.clear();
+        self.owners.extend(spans.iter().map(owner));
+        self.columns[column].locate(&self.owners)
+    }
+
+    fn locate_members(
+        &mut self,
+        column: usize,
+        spans: &[u32],
+        selection: &Selection,
+    ) -> Located<'_> {
+        self.columns[column].found.clear();
+        for &span in spans {
+            let cell = self.cell(column, span, selection);
+            let cell = cell.map_or(NO_CELL, |cell| cell as u32);
+            self.columns[column].found.push(cell);
+        }
+        self.columns[column].present()
+    }
+
+    /// The stored cell of a column for a span. Of events and links as `FieldReader` has it: of the one that met the conditions, else of
+    /// the first that has a value.
     pub(crate) fn cell(
         &mut self,
         column: usize,
-        at: Place,
+        span: u32,
         selection: &Selection,
     ) -> Option<usize> {
-        let span = at.span as usize;
         let cursor = self.columns.get_mut(column)?;
         let owner = match cursor.cells.level {
-            Level::Span => at.span,
-            Level::Trace => at.trace,
-            Level::Resource => *self.shape.resource_of_span.get(span)?,
-            Level::Scope => *self.shape.scope_of_span.get(span)?,
+            Level::Span => span,
+            Level::Trace => *self.trace_of_span.get(span as usize)?,
+            Level::Resource => *self.shape.resource_of_span.get(span as usize)?,
+            Level::Scope => *self.shape.scope_of_span.get(span as usize)?,
             Level::Event => {
-                let chosen = selection.event_of_span.get(&at.span);
-                return cursor.cell_of_members(chosen, self.events?, at.span);
+                let chosen = selection.event_of_span.get(&span);
+                return cursor.cell_of_members(chosen, self.events?, span);
             }
             Level::Link => {
-                let chosen = selection.link_of_span.get(&at.span);
-                return cursor.cell_of_members(chosen, self.links?, at.span);
+                let chosen = selection.link_of_span.get(&span);
+                return cursor.cell_of_members(chosen, self.links?, span);
             }
         };
         cursor.cell(owner)
     }
 
-    /// The owner in a level that many spans share.
-    #[inline]
-    pub(crate) fn shared_owner(&self, level: Level, at: Place) -> Option<u32> {
-        let span = at.span as usize;
-        match level {
-            Level::Trace => Some(at.trace),
-            Level::Resource => self.shape.resource_of_span.get(span).copied(),
-            Level::Scope => self.shape.scope_of_span.get(span).copied(),
-            Level::Span | Level::Event | Level::Link => None,
-        }
-    }
-
-    /// The values of an attribute that stands several times, where `find` says that.
+    /// The values of an attribute that stands several times on a span.
     #[cold]
     pub(crate) fn each(
         &mut self,
-        at: Place,
+        span: u32,
         selection: &Selection,
     ) -> impl Iterator<Item = (CellKind, u64)> + use<'c> {
         let mut columns = 0..self.columns.len();
         let found = columns.find_map(|column| {
-            let cell = self.cell(column, at, selection)?;
+            let cell = self.cell(column, span, selection)?;
             let cells = self.columns[column].cells;
             let bits = cells.bits.get(cell).copied()?;
             Some(elements_of(cells.kind(cell), cells.array(bits)))
         });
         found.into_iter().flatten()
     }
-
-    /// The first column's value that is not nil, with its kind.
-    #[inline]
-    pub(crate) fn find(&mut self, at: Place, selection: &Selection) -> Option<(CellKind, u64)> {
-        for column in 0..self.columns.len() {
-            if let Some(cell) = self.cell(column, at, selection) {
-                let cells = self.columns[column].cells;
-                return Some((cells.kind(cell), cells.bits.get(cell).copied()?));
-            }
-        }
-        None
-    }
 }
 
-impl ColumnCursor<'_> {
+impl<'c> ColumnCursor<'c> {
+    pub(crate) fn new(cells: &'c Cells) -> Self {
+        Self {
+            cells,
+            next: 0,
+            rows: Vec::new(),
+            found: Vec::new(),
+            table: Vec::new(),
+        }
+    }
+
+    /// The cells of a batch's owners, which may come in any order.
+    pub(crate) fn locate<'a>(&'a mut self, owners: &'a [u32]) -> Located<'a> {
+        let at = match (&self.cells.at, EVERY_ROW.get(..owners.len())) {
+            (Some(at), _) => at,
+            (None, Some(rows)) => {
+                let cells = owners;
+                return Located { rows, cells };
+            }
+            (None, None) => {
+                self.found.clear();
+                self.found.extend_from_slice(owners);
+                return self.present();
+            }
+        };
+        let (low, high) = vivace_simd::wide(
+            #[inline(always)]
+            || {
+                let widen = |(low, high): (u32, u32), &one: &u32| (low.min(one), high.max(one));
+                owners.iter().fold((u32::MAX, 0), widen)
+            },
+        );
+        let first = at.partition_point(|&owner| owner < low);
+        let at = &at[first..];
+        let at = &at[..at.partition_point(|&owner| owner <= high)];
+        self.found.clear();
+        if at.is_empty() {
+            return self.present();
+        }
+        let width = (high - low) as usize + 1;
+        if width > owners.len() * OWNERS_PER_SEARCH {
+            let cell = |owner| (at.binary_search(owner)).map_or(NO_CELL, |at| (first + at) as u32);
+            self.found.extend(owners.iter().map(cell));
+            return self.present();
+        }
+        // A merge of the two lists would branch at random.
+        self.table.clear();
+        self.table.resize(width, NO_CELL);
+        let table = &mut self.table[..];
+        for (cell, owner) in (first as u32..).zip(at) {
+            if let Some(place) = table.get_mut(owner.wrapping_sub(low) as usize) {
+                *place = cell;
+            }
+        }
+        let cell = |owner: &u32| table[(owner - low) as usize];
+        self.found.extend(owners.iter().map(cell));
+        self.present()
+    }
+
+    /// The rows of `found` that have a cell.
+    fn present(&mut self) -> Located<'_> {
+        let count = self.found.len();
+        self.rows.resize(count, 0);
+        let (rows, cells, mut kept) = (&mut self.rows[..count], &mut self.found[..], 0);
+        for row in 0..count {
+            let cell = cells[row];
+            (rows[kept], cells[kept]) = (row as u32, cell);
+            kept += usize::from(cell != NO_CELL);
+        }
+        Located {
+            rows: &rows[..kept],
+            cells: &cells[..kept],
+        }
+    }
+
     fn cell_of_members(
         &mut self,
         chosen: Option<&u32>,

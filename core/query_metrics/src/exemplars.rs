@@ -1,14 +1,27 @@
-//! Spans shown as examples (traceql.md §7.8): a few, spread over time, chosen by hashes so that every run chooses the same.
+//! Spans shown as examples (traceql.md §7.8): a few, spread over time. Each time slot keeps its two traces with the smallest IDs, and of
+//! each the span with the smallest hash of its start. So the choice depends on the spans alone, not on where they lie or who reads them.
 
-use crate::limits::EXEMPLARS_PER_SLOT;
-use crate::series::Labels;
+use std::cmp::Ordering;
+
+use vivace_model::TraceId;
+
+use crate::labels::tie_order;
+use crate::limits::{EXEMPLARS_PER_SLOT, MAX_EXEMPLARS};
+use crate::series::{Labels, MetricsRequest};
+
+/// Where the step allows, borders of slots are multiples of this behind the range's start: rollups are no finer.
+const GRAIN: u64 = 10_000_000_000;
+
+const _: () = assert!(MAX_EXEMPLARS / 2 < u64::BITS, "a set of slots is a word");
+
+/// The halves of a trace's ID. Smaller ones win.
+pub(crate) type TraceRank = (u64, u64);
 
 /// A span that was chosen.
 #[derive(Clone, Debug)]
 pub(crate) struct Chosen {
-    /// Smaller ones win.
+    /// The two are a `TraceRank`. Processes of earlier releases send hashes, which order as well.
     pub(crate) rank: u64,
-    /// Whose span it is, as a hash; of one trace one span is shown.
     pub(crate) trace: u64,
     pub(crate) unix_nano: u64,
     pub(crate) interval: u32,
@@ -21,70 +34,103 @@ pub(crate) struct Chosen {
     pub(crate) labels: Labels,
 }
 
+impl Chosen {
+    fn trace_rank(&self) -> TraceRank {
+        (self.rank, self.trace)
+    }
+
+    /// `Less`: this one is better. Of spans that start together, what they show decides.
+    fn order(&self, other: &Self) -> Ordering {
+        let key = |one: &Self| (one.trace_rank(), span_rank(one.unix_nano), one.bucket);
+        fn names(one: &Chosen) -> impl Iterator<Item = &str> {
+            one.labels.iter().map(|(name, _)| &**name)
+        }
+        (key(self).cmp(&key(other)))
+            .then_with(|| self.value.total_cmp(&other.value))
+            .then_with(|| names(self).cmp(names(other)))
+            .then_with(|| tie_order(&self.labels, &other.labels))
+    }
+}
+
 /// The best spans of each time slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Reservoir {
-    /// Not included.
-    start: u64,
-    /// Slots a nanosecond.
-    scale: f64,
+    /// Slot `i` is (`borders[i]`, `borders[i + 1]`].
+    pub(crate) borders: Vec<u64>,
     max: u32,
     /// By slot, best first.
     pub(crate) slots: Vec<Vec<Chosen>>,
 }
 
 impl Reservoir {
-    /// For at most `max` exemplars of (start, end].
-    pub(crate) fn new(start: u64, end: u64, max: u32) -> Self {
+    /// For at most `max` exemplars. Slots are made of whole intervals if there are enough, else of `GRAIN`s if there are enough.
+    pub(crate) fn new(request: &MetricsRequest, max: u32) -> Self {
         let slots = match max {
             0 => 0,
-            _ => (max / 2).max(1),
+            _ => u64::from(max / 2).max(1),
+        };
+        let (start, len) = (request.start, request.end.saturating_sub(request.start));
+        let mut grains = [request.step.max(1), GRAIN].into_iter();
+        let grain = grains.find(|&grain| len.div_ceil(grain) >= slots);
+        let grain = grain.unwrap_or(1);
+        let border = |slot: u64| {
+            let grains = u128::from(slot) * u128::from(len.div_ceil(grain));
+            let into = grains.div_ceil(slots.max(1).into()) * u128::from(grain);
+            start + into.min(len.into()) as u64
         };
         Self {
-            start,
-            scale: f64::from(slots) / end.saturating_sub(start).max(1) as f64,
+            borders: (0..=slots).map(border).collect(),
             max,
             slots: vec![Vec::new(); slots as usize],
         }
     }
 
     #[inline]
-    fn slot(&self, unix_nano: u64) -> usize {
-        let into = unix_nano.saturating_sub(self.start).saturating_sub(1);
-        // Not a division: every span that counts is asked for its slot.
-        let slot = (into as f64 * self.scale) as usize;
-        slot.min(self.slots.len().saturating_sub(1))
+    pub(crate) fn slot(&self, unix_nano: u64) -> usize {
+        let inner = self.borders.get(1..self.slots.len()).unwrap_or_default();
+        inner.partition_point(|&border| border < unix_nano)
     }
 
-    /// Whether a span with that rank would be kept.
-    #[inline]
-    pub(crate) fn wants(&self, unix_nano: u64, rank: u64) -> bool {
-        let Some(slot) = self.slots.get(self.slot(unix_nano)) else {
+    /// The last trace of a slot that is full.
+    pub(crate) fn worst(&self, slot: usize) -> Option<TraceRank> {
+        let last = self.slots.get(slot)?.get(EXEMPLARS_PER_SLOT - 1);
+        last.map(Chosen::trace_rank)
+    }
+
+    /// Runs of slots that a trace or a later one can enter: as bits, and as the borders of their time.
+    pub(crate) fn open_runs(&self, trace: TraceRank) -> impl Iterator<Item = (u64, (u64, u64))> {
+        let is_open = |&slot: &usize| self.worst(slot).is_none_or(|worst| trace <= worst);
+        let open = (0..self.slots.len()).filter(is_open);
+        let mut open = open.fold(0u64, |open, slot| open | 1 << slot);
+        std::iter::from_fn(move || {
+            let first = (open != 0).then(|| open.trailing_zeros())?;
+            let end = first + (open >> first).trailing_ones();
+            let run = open & ((1 << end) - 1);
+            open -= run;
+            let border = |slot: u32| self.borders[slot as usize];
+            Some((run, (border(first), border(end))))
+        })
+    }
+
+    /// Whether a span of a trace with that start may be kept.
+    pub(crate) fn wants(&self, trace: TraceRank, unix_nano: u64) -> bool {
+        let number = self.slot(unix_nano);
+        let Some(slot) = self.slots.get(number) else {
             return false;
         };
-        let worst = slot.last().filter(|_| slot.len() >= EXEMPLARS_PER_SLOT);
-        worst.is_none_or(|worst| rank < worst.rank)
+        match slot.iter().find(|other| other.trace_rank() == trace) {
+            Some(same) => span_rank(unix_nano) <= span_rank(same.unix_nano),
+            None => self.worst(number).is_none_or(|worst| trace < worst),
+        }
     }
 
-    /// Keeps it if it is better than another one of its slot, and the best of its trace.
+    /// Keeps it if it is the best span of one of the best traces of its slot.
     pub(crate) fn offer(&mut self, chosen: Chosen) {
-        if !self.wants(chosen.unix_nano, chosen.rank) {
-            return;
-        }
-        for slot in &mut self.slots {
-            let same = slot.iter().position(|other| other.trace == chosen.trace);
-            match same {
-                Some(place) if slot[place].rank > chosen.rank => {
-                    slot.remove(place);
-                }
-                Some(_) => return,
-                None => {}
-            }
-        }
         let number = self.slot(chosen.unix_nano);
         if let Some(slot) = self.slots.get_mut(number) {
-            let place = slot.partition_point(|other| other.rank < chosen.rank);
+            let place = slot.partition_point(|other| other.order(&chosen).is_le());
             slot.insert(place, chosen);
+            slot.dedup_by_key(|one| one.trace_rank());
             slot.truncate(EXEMPLARS_PER_SLOT);
         }
     }
@@ -99,29 +145,27 @@ impl Reservoir {
         }
     }
 
-    /// By time, as many as are wanted.
+    /// By time, as many as are wanted, one of a trace.
     pub(crate) fn chosen(&self) -> Vec<&Chosen> {
         let mut all: Vec<_> = self.slots.iter().flatten().collect();
-        all.sort_by_key(|chosen| chosen.rank);
+        all.sort_by(|one, other| one.order(other));
+        all.dedup_by_key(|chosen| chosen.trace_rank());
         all.truncate(self.max as usize);
         all.sort_by_key(|chosen| chosen.unix_nano);
         all
     }
 }
 
-/// Spreads bits (the finalizer of SplitMix64).
-#[inline]
-pub(crate) fn mix(bits: u64) -> u64 {
-    let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ (bits >> 31)
+pub(crate) fn trace_rank(id: &TraceId) -> TraceRank {
+    let bits = u128::from_be_bytes(id.0);
+    ((bits >> 64) as u64, bits as u64)
 }
 
-/// A trace's id in 64 bits.
-#[inline]
-pub(crate) fn trace_hash(id: &[u8; 16]) -> u64 {
-    let bits = u128::from_be_bytes(*id);
-    mix((bits >> 64) as u64 ^ mix(bits as u64))
+/// Orders the spans of a trace, so that its root is not always the exemplar (the finalizer of SplitMix64).
+pub(crate) fn span_rank(unix_nano: u64) -> u64 {
+    let bits = (unix_nano ^ (unix_nano >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
 }
 
 #[cfg(test)]
@@ -130,7 +174,7 @@ mod tests {
 
     fn chosen(trace: u64, unix_nano: u64) -> Chosen {
         Chosen {
-            rank: mix(trace ^ mix(unix_nano)),
+            rank: span_rank(trace),
             trace,
             unix_nano,
             interval: 0,
@@ -139,6 +183,32 @@ mod tests {
             value: f64::NAN,
             labels: Vec::new(),
         }
+    }
+
+    fn with_step(end: u64, step: u64, max: u32) -> Reservoir {
+        let request = MetricsRequest {
+            start: 0,
+            end,
+            step,
+            is_instant: false,
+            exemplars: max,
+            max_series: 0,
+        };
+        Reservoir::new(&request, max)
+    }
+
+    fn reservoir_of(end: u64, max: u32) -> Reservoir {
+        with_step(end, 1, max)
+    }
+
+    #[test]
+    fn borders_are_those_of_intervals_or_of_rollups() {
+        assert_eq!(with_step(65, 10, 6).borders, [0, 30, 50, 65]);
+        let borders = [0, 3, 5, 7].map(|grains| grains * GRAIN);
+        assert_eq!(with_step(7 * GRAIN, 6 * GRAIN, 6).borders, borders);
+        assert_eq!(with_step(90, 90, 6).borders, [0, 30, 60, 90]);
+        let slots = [1, 30, 31, 90].map(|at| with_step(90, 90, 6).slot(at));
+        assert_eq!(slots, [0, 0, 1, 2]);
     }
 
     fn found(reservoir: &Reservoir) -> Vec<(u64, u64)> {
@@ -150,7 +220,7 @@ mod tests {
 
     #[test]
     fn spread_over_time_and_bounded() {
-        let mut reservoir = Reservoir::new(0, 1000, 10);
+        let mut reservoir = reservoir_of(1000, 10);
         for at in 1..=1000 {
             reservoir.offer(chosen(at, at));
         }
@@ -165,15 +235,15 @@ mod tests {
 
     #[test]
     fn one_of_a_trace_and_none_if_off() {
-        let mut reservoir = Reservoir::new(0, 1000, 100);
+        let mut reservoir = reservoir_of(1000, 100);
         for at in 1..=1000 {
             reservoir.offer(chosen(1, at));
         }
         assert_eq!(found(&reservoir).len(), 1);
-        let mut off = Reservoir::new(0, 1000, 0);
+        let mut off = reservoir_of(1000, 0);
         off.offer(chosen(1, 1));
         assert!(found(&off).is_empty());
-        let mut one = Reservoir::new(0, 1000, 1);
+        let mut one = reservoir_of(1000, 1);
         (1..=9).for_each(|at| one.offer(chosen(at, at)));
         assert_eq!(found(&one).len(), 1);
     }
@@ -181,15 +251,15 @@ mod tests {
     #[test]
     fn merging_in_any_order_chooses_the_same() {
         let part = |from: u64| {
-            let mut part = Reservoir::new(0, 999, 20);
+            let mut part = reservoir_of(999, 20);
             (from..1000)
                 .step_by(3)
-                .for_each(|at| part.offer(chosen(at, at)));
+                .for_each(|at| part.offer(chosen(at / 7 % 41, at)));
             part
         };
-        let mut forth = Reservoir::new(0, 999, 20);
+        let mut forth = reservoir_of(999, 20);
         (1..=3).for_each(|from| forth.merge(part(from), |series| Some(series + 1)));
-        let mut back = Reservoir::new(0, 999, 20);
+        let mut back = reservoir_of(999, 20);
         (1..=3)
             .rev()
             .for_each(|from| back.merge(part(from), |series| Some(series + 1)));

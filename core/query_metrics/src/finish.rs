@@ -15,7 +15,7 @@ use crate::limits::{MAX_SAMPLES, MAX_SERIES};
 use crate::math;
 use crate::partials::{LeafPartial, Partials};
 use crate::plan::{MetricsPlan, Node};
-use crate::quantile::{bound, quantile};
+use crate::quantile::{Bound, bound, quantile};
 use crate::second_stage::{self, Row, RowExemplar};
 use crate::series::{Exemplar, Labels, MetricsRequest, Sample, Series};
 
@@ -131,8 +131,15 @@ impl MetricsPlan {
     }
 
     fn series(&self, row: Row) -> Series {
-        let values = (0u32..).zip(row.values);
-        let present = values.filter(|(_, value)| !value.is_nan());
+        let is_present = |value: &f64| !value.is_nan();
+        let mut samples = Vec::with_capacity(row.values.iter().copied().filter(is_present).count());
+        let present = (0u32..)
+            .zip(row.values)
+            .filter(|(_, value)| is_present(value));
+        samples.extend(present.map(|(interval, value)| Sample {
+            unix_milli: self.stamp(interval),
+            value,
+        }));
         let exemplar = |exemplar: RowExemplar| Exemplar {
             labels: exemplar.labels,
             unix_milli: exemplar.unix_milli,
@@ -140,12 +147,7 @@ impl MetricsPlan {
         };
         Series {
             labels: row.labels,
-            samples: present
-                .map(|(interval, value)| Sample {
-                    unix_milli: self.stamp(interval),
-                    value,
-                })
-                .collect(),
+            samples,
             exemplars: row.exemplars.into_iter().map(exemplar).collect(),
         }
     }
@@ -334,22 +336,25 @@ impl<'a> Table<'a> {
     fn quantiles(&mut self, quantiles: &[f64]) {
         let in_seconds = self.leaf.is_in_seconds();
         let intervals = self.plan.intervals;
+        let bounds: [Bound; 64] =
+            std::array::from_fn(|exponent| Bound::new(bound(exponent as u8, in_seconds)));
         for (number, group, buckets) in self.buckets() {
             if self.rows.len() + quantiles.len() > self.max {
                 self.is_full = true;
                 return;
             }
             let mut values = vec![vec![0.0; intervals as usize]; quantiles.len()];
-            let mut counts: Vec<(f64, f64)> = Vec::new();
-            for interval in 0..intervals {
-                counts.clear();
-                counts.extend(buckets.iter().map(|(exponent, window)| {
+            let mut counts = [(&bounds[0], 0.0); 64];
+            for interval in buckets.intervals() {
+                let mut filled = 0;
+                for (exponent, window) in buckets.iter() {
                     let Count(count) = window.get(interval);
-                    (bound(exponent, in_seconds), count)
-                }));
+                    counts[filled] = (&bounds[usize::from(exponent)], count);
+                    filled += usize::from(count > 0.0);
+                }
                 for (p, values) in quantiles.iter().zip(&mut values) {
                     if let Some(value) = values.get_mut(interval as usize) {
-                        *value = quantile(*p, &counts);
+                        *value = quantile(*p, &counts[..filled]);
                     }
                 }
             }

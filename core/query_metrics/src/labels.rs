@@ -60,6 +60,14 @@ impl GroupKey {
         &self.0
     }
 
+    /// What sorts keys the same way in every job.
+    pub(crate) fn order(&self) -> Vec<(u8, Cow<'_, str>)> {
+        let values = self.0.iter();
+        values
+            .map(|value| (type_rank(value), value_text(value)))
+            .collect()
+    }
+
     /// With the names of the fields.
     pub(crate) fn labels(&self, names: &[Arc<str>]) -> Labels {
         let pairs = names.iter().zip(&self.0);

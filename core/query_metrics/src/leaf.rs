@@ -2,17 +2,14 @@
 
 use std::sync::Arc;
 
-use vivace_columns::{CellKind, Column, Level};
+use vivace_columns::{Column, Level};
 use vivace_traceql::{
     Aggregate, Element, Expr, Field, Intrinsic, MetricsFunction, MetricsQuery, Pipeline,
-    ScalarExpr, ScalarFilter, SpansetExpr, Static,
+    ScalarExpr, ScalarFilter, SpansetExpr,
 };
 
-use crate::accumulate::{Buckets, Points, Reading, Window};
+use crate::accumulate::{Buckets, Points, Window};
 use crate::labels::field_name;
-use crate::quantile::exponent;
-
-const NANOS: f64 = 1e9;
 
 /// A metrics query without its second stages: what jobs count.
 #[derive(Clone, Debug)]
@@ -26,8 +23,6 @@ pub struct MetricsLeaf {
     is_trivially_false: bool,
     pub(crate) extrapolates: bool,
     pub(crate) has_exemplars: bool,
-    /// See `MetricsPlan::masked`.
-    pub(crate) is_masked: bool,
 }
 
 impl MetricsLeaf {
@@ -61,7 +56,6 @@ impl MetricsLeaf {
             query,
             extrapolates: extrapolates && !is_extreme,
             has_exemplars,
-            is_masked: false,
         }
     }
 
@@ -198,49 +192,6 @@ impl MetricsLeaf {
             MetricsFunction::HistogramOverTime(_) => "histogram_over_time",
             MetricsFunction::QuantileOverTime(..) => "quantile_over_time",
             MetricsFunction::Compare { .. } => "compare",
-        }
-    }
-
-    /// What the function takes of a value; None: the span is skipped (traceql.md §7.3, §7.5).
-    #[inline]
-    pub(crate) fn reading(&self, kind: CellKind, bits: u64) -> Option<Reading> {
-        if self.takes_buckets() {
-            return match kind {
-                CellKind::Int | CellKind::Duration => {
-                    exponent(bits.cast_signed()).map(Reading::Bucket)
-                }
-                _ => None,
-            };
-        }
-        self.number(kind, bits).map(Reading::Number)
-    }
-
-    /// A value as a number: the span's duration in seconds, other durations in nanoseconds, except beside buckets of seconds.
-    #[inline]
-    pub(crate) fn number(&self, kind: CellKind, bits: u64) -> Option<f64> {
-        let number = match kind {
-            CellKind::Int => bits.cast_signed() as f64,
-            CellKind::Float => f64::from_bits(bits),
-            CellKind::Duration => {
-                let is_of_span = self.value_field() == Some(&Field::Intrinsic(Intrinsic::Duration));
-                let nanos = bits.cast_signed() as f64;
-                if is_of_span || self.takes_buckets() {
-                    nanos / NANOS
-                } else {
-                    nanos
-                }
-            }
-            _ => return None,
-        };
-        (!number.is_nan()).then_some(number)
-    }
-
-    /// Kind and bits of what spans without an event or link have.
-    pub(crate) fn bits_of(value: &Static) -> (CellKind, u64) {
-        match value {
-            Static::Int(number) => (CellKind::Int, number.cast_unsigned()),
-            Static::Duration(nanos) => (CellKind::Duration, nanos.cast_unsigned()),
-            _ => (CellKind::Nil, 0),
         }
     }
 

@@ -1,8 +1,11 @@
 //! Time series out of spans; see README.md.
 
 mod accumulate;
+mod batch;
+mod codes;
 mod compare;
 mod cursor;
+mod exemplar_scan;
 mod exemplars;
 mod finish;
 mod group;
@@ -10,11 +13,13 @@ mod labels;
 mod leaf;
 pub mod limits;
 mod math;
+mod measure;
 mod observe;
 mod observe_compare;
 mod partials;
 mod plan;
 mod quantile;
+mod rollup;
 mod sampling;
 mod second_stage;
 mod series;
@@ -30,6 +35,7 @@ pub use observe::ObserveError;
 pub use observe_compare::CompareError;
 pub use partials::Partials;
 pub use plan::{MetricsPlan, PlanError};
+pub use rollup::{Aggregate, ExemplarSearch, RollupAdder, RollupCell, first_two_rows};
 pub use sampling::{Sampler, Sampling};
 pub use series::{Exemplar, Labels, MetricsRequest, Sample, Series};
 pub use time::{align_range, default_step};

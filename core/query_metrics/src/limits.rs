@@ -42,6 +42,18 @@ pub const EXEMPLARS_PER_SLOT: usize = 2;
 /// Spans, or attributes, between two pauses: well below a millisecond.
 pub const PAUSE_EVERY: usize = 4096;
 
+/// Spans of a chunk that go through each stage of a scan together: their arrays fit the first-level cache.
+pub const BATCH_SPANS: u32 = 1024;
+
+/// Integers below this find their group in a table, others by their hash: HTTP status codes are among them.
+pub const SMALL_NUMBERS: usize = 1024;
+
+/// Bits of an index into the table of groups by several fields, 4 bytes an entry: the most for the smallest and the largest chunks.
+pub const DENSE_GROUP_BITS: std::ops::RangeInclusive<u32> = 12..=18;
+
+/// A sparse column is searched for each owner of a batch where these lie further apart than this, on average.
+pub const OWNERS_PER_SEARCH: usize = 32;
+
 /// Spans or traces that an adaptive sampler reads whole first.
 pub const ADAPTIVE_WARM_UP: u64 = 1000;
 

@@ -1,21 +1,16 @@
-//! Counts spans of a chunk.
-
-use std::sync::Arc;
+//! Counts spans of a chunk, a batch at a time: values, intervals, weights, groups, then the sums and the exemplars.
 
 use thiserror::Error;
-use vivace_columns::{CellKind, Cells, Chunk, Column, FieldReader, Selection, Shape};
-use vivace_traceql::{Attribute, Field, MetricsFunction, Scope, Static};
+use vivace_columns::{Cells, Chunk, Column, Selection};
 
-use crate::accumulate::{Reading, Room};
-use crate::cursor::{FieldCursor, Place};
-use crate::exemplars::{Chosen, Reservoir, mix, trace_hash};
+use crate::accumulate::Room;
+use crate::batch::{Batch, batches, starts_of};
+use crate::exemplar_scan::ExemplarScan;
 use crate::group::{Grouper, SEVERAL};
-use crate::labels::{field_name, label_value};
-use crate::leaf::MetricsLeaf;
 use crate::limits::PAUSE_EVERY;
-use crate::partials::{LeafPartial, Partials};
+use crate::measure::{Measure, Values};
+use crate::partials::{Groups, LeafPartial, Partials};
 use crate::plan::MetricsPlan;
-use crate::series::Labels;
 use crate::time::Clock;
 use crate::weights::Weights;
 
@@ -69,271 +64,141 @@ impl MetricsPlan {
         if leaf.is_trivially_false() || selection.spans.is_empty() {
             return Ok(());
         }
-        let mut walk = Walk::new(self, chunk)?;
-        let values = leaf.value_field();
-        let values = values.map(|field| FieldCursor::new(chunk, field));
-        let mut values = values.transpose()?;
-        let mut grouper = Grouper::new(chunk, leaf)?;
-        let mut weights = Weights::new(chunk, leaf.extrapolates, factor)?;
-        let mut adding = Adding {
+        let mut values = Values::new(chunk, leaf)?;
+        let mut counting = Counting {
+            starts: starts_of(chunk)?,
+            clock: self.clock(),
+            weights: Weights::new(chunk, leaf.extrapolates, factor)?,
+            grouper: Grouper::new(chunk, leaf)?,
+            exemplars: ExemplarScan::new(chunk, leaf, selection)?,
+            measure: Measure::of(leaf),
+            selection,
             part,
             room,
-            selection,
-            examples: Examples::new(chunk, leaf)?,
         };
-        for (number, span) in selection.spans.iter().enumerate() {
-            if number % PAUSE_EVERY == PAUSE_EVERY - 1 {
-                pause().await;
+        let mut batch = Batch::new(chunk.shape().spans());
+        let mut since_pause = 0;
+        for range in batches(&selection.spans) {
+            batch.select(&selection.spans, range);
+            since_pause += batch.spans.len();
+            if let Some(values) = &mut values {
+                values.read(&mut batch, selection);
             }
-            let Some(seen) = walk.visit(span) else {
-                continue;
-            };
-            let Some(weight) = weights.of(span) else {
-                continue;
-            };
-            let read = match &mut values {
-                None => (Reading::Span, f64::NAN),
-                Some(values) => {
-                    let (kind, bits) = match values.find(seen.place, selection) {
-                        Some(found) => found,
-                        None => match &values.without {
-                            Some(value) => MetricsLeaf::bits_of(value),
-                            None => continue,
-                        },
-                    };
-                    match reading_of(leaf, (kind, bits)) {
-                        Some(read) => read,
-                        None if kind == CellKind::Several => {
-                            let all = values.each(seen.place, selection);
-                            let all: Vec<_> = all.filter_map(|one| reading_of(leaf, one)).collect();
-                            adding.add_each(&mut grouper, seen, &all, weight);
-                            continue;
-                        }
-                        None => continue,
-                    }
+            counting.count(&mut batch);
+            if let Some(values) = &mut values {
+                for span in std::mem::take(&mut values.several) {
+                    values.read_several(span, &mut batch, selection);
+                    counting.count(&mut batch);
                 }
-            };
-            let group = grouper.group(seen.place, selection, &mut adding.part.groups);
-            if group < SEVERAL {
-                adding.add(group, seen, read, weight);
-            } else if group == SEVERAL {
-                adding.add_each(&mut grouper, seen, &[read], weight);
+            }
+            if since_pause >= PAUSE_EVERY {
+                since_pause = 0;
+                pause().await;
             }
         }
         Ok(())
     }
 }
 
-/// What a function takes of a value, and the value as a number.
-#[inline]
-fn reading_of(leaf: &MetricsLeaf, (kind, bits): (CellKind, u64)) -> Option<(Reading, f64)> {
-    let reading = leaf.reading(kind, bits)?;
-    Some((reading, leaf.number(kind, bits).unwrap_or(f64::NAN)))
-}
-
-/// Adds what was read to groups.
-struct Adding<'a, 'c, C> {
+/// The stages behind that of values.
+struct Counting<'a, C> {
+    starts: &'a Cells,
+    clock: Clock,
+    weights: Weights<'a>,
+    grouper: Grouper<'a>,
+    exemplars: ExemplarScan<'a, C>,
+    measure: Measure,
+    selection: &'a Selection,
     part: &'a mut LeafPartial,
     room: &'a mut Room,
-    selection: &'a Selection,
-    examples: Examples<'c, C>,
 }
 
-impl<C: Chunk> Adding<'_, '_, C> {
-    #[inline]
-    fn add(&mut self, group: u32, seen: Seen, (reading, value): (Reading, f64), weight: f64) {
-        if let Some((_, points)) = self.part.groups.all.get_mut(group as usize) {
-            self.part.is_cut |= !points.add(seen.interval, reading, weight, self.room);
-        }
-        if self.examples.is_on {
-            let of = (group, reading, value);
-            let exemplars = &mut self.part.exemplars;
-            self.examples.offer(exemplars, seen, self.selection, of);
-        }
-    }
-
-    /// Of an attribute that stands several times each value counts, in each group.
-    #[cold]
-    fn add_each(
-        &mut self,
-        grouper: &mut Grouper<'_>,
-        seen: Seen,
-        all: &[(Reading, f64)],
-        weight: f64,
-    ) {
-        let groups = &mut self.part.groups;
-        let (groups, are_all) = grouper.each_group(seen.place, self.selection, groups);
-        self.part.is_cut |= !are_all;
-        for group in groups {
-            for &read in all {
-                self.add(group, seen, read, weight);
-            }
-        }
-    }
-}
-
-/// A span within the range.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen {
-    pub(crate) place: Place,
-    pub(crate) unix_nano: u64,
-    pub(crate) interval: u32,
-}
-
-/// Tells trace, time and interval of spans that come in ascending order.
-pub(crate) struct Walk<'c> {
-    starts: &'c Cells,
-    shape: &'c Shape,
-    trace: u32,
-    /// The first span behind the trace.
-    trace_end: u32,
-    clock: Clock,
-}
-
-impl<'c> Walk<'c> {
-    pub(crate) fn new<C: Chunk>(plan: &MetricsPlan, chunk: &'c C) -> Result<Self, ObserveError> {
-        let column = Column::SpanStart;
-        let starts = chunk.cells(&column);
-        let shape = chunk.shape();
-        Ok(Self {
-            starts: starts.ok_or(ObserveError::NotLoaded { column })?,
-            shape,
-            trace: 0,
-            trace_end: shape.spans_of(0).end,
-            clock: plan.clock(),
-        })
-    }
-
-    /// None: the span starts outside of the range.
-    #[inline]
-    pub(crate) fn visit(&mut self, span: u32) -> Option<Seen> {
-        while span >= self.trace_end && self.trace + 1 < self.shape.traces() {
-            self.trace += 1;
-            self.trace_end = self.shape.spans_of(self.trace).end;
-        }
-        let (_, unix_nano) = self.starts.get(span);
-        let interval = self.clock.interval(unix_nano)?;
-        let trace = self.trace;
-        Some(Seen {
-            place: Place { span, trace },
-            unix_nano,
-            interval,
-        })
-    }
-}
-
-/// Chooses exemplars among the spans of a chunk.
-pub(crate) struct Examples<'c, C> {
-    chunk: &'c C,
-    leaf: &'c MetricsLeaf,
-    pub(crate) is_on: bool,
-    /// The trace of the last span, and its hash.
-    trace: (u32, u64),
-    /// Those of a span's position that count for its rank: all or none.
-    position_bits: u32,
-    /// What exemplars show, with names; made for the first one.
-    readers: Option<Vec<(Arc<str>, FieldReader<'c>)>>,
-}
-
-impl<'c, C: Chunk> Examples<'c, C> {
-    pub(crate) fn new(chunk: &'c C, leaf: &'c MetricsLeaf) -> Result<Self, ObserveError> {
-        if leaf.has_exemplars && chunk.trace_ids().is_none() {
-            return Err(ObserveError::NoTraceIds);
-        }
-        Ok(Self {
-            chunk,
-            leaf,
-            is_on: leaf.has_exemplars,
-            trace: (u32::MAX, 0),
-            position_bits: if leaf.is_masked { 0 } else { u32::MAX },
-            readers: None,
-        })
-    }
-
-    /// `of`: number of the series, what was read, and the value if it has one.
-    #[inline]
-    pub(crate) fn offer(
-        &mut self,
-        reservoir: &mut Reservoir,
-        seen: Seen,
-        selection: &Selection,
-        of: (u32, Reading, f64),
-    ) {
-        let Place { span, trace } = seen.place;
-        if self.trace.0 != trace {
-            let ids = self.chunk.trace_ids();
-            let id = ids.and_then(|ids| ids.get(trace as usize));
-            self.trace = (trace, id.map_or(0, |id| trace_hash(&id.0)));
-        }
-        let rank =
-            mix(self.trace.1 ^ mix(seen.unix_nano ^ u64::from(span & self.position_bits) << 32));
-        if !reservoir.wants(seen.unix_nano, rank) {
+impl<C: Chunk> Counting<'_, C> {
+    fn count(&mut self, batch: &mut Batch) {
+        batch.place_in_time(self.starts, &self.clock);
+        self.weights.weigh(batch);
+        if batch.spans.is_empty() {
             return;
         }
-        let (series, reading, value) = of;
-        let shows_sample = matches!(self.leaf.function(), MetricsFunction::HistogramOverTime(_));
-        reservoir.offer(Chosen {
-            rank,
-            trace: self.trace.1,
-            unix_nano: seen.unix_nano,
-            interval: seen.interval,
-            series,
-            bucket: match reading {
-                Reading::Bucket(exponent) => exponent,
-                Reading::Span | Reading::Number(_) => 0,
-            },
-            value: if shows_sample { f64::NAN } else { value },
-            labels: self.labels(seen.place, selection),
-        });
+        let part = &mut *self.part;
+        self.grouper
+            .group_all(batch, self.selection, &mut part.groups);
+        let added = add_all(self.measure, batch, &mut part.groups, self.room);
+        part.is_cut |= !added.fits;
+        if added.has_several {
+            self.add_several(batch);
+        }
+        self.exemplars.scan(batch, &mut self.part.exemplars);
     }
 
+    /// A span on which an attribute of `by` stands several times counts in the group of each value. As an exemplar it goes to the
+    /// first by their labels.
     #[cold]
-    fn labels(&mut self, at: Place, selection: &Selection) -> Labels {
-        let (chunk, leaf) = (self.chunk, self.leaf);
-        let readers = self.readers.get_or_insert_with(|| {
-            let fields = leaf.fields().iter().flat_map(scoped);
-            let reader = |field: Field| {
-                let reader = FieldReader::new(chunk, &field, chunk.events(), chunk.links());
-                (field_name(&field), reader)
-            };
-            fields.map(reader).collect()
-        });
-        let mut labels = Labels::new();
-        for (name, reader) in readers {
-            let value = reader.value(at.span, selection);
-            if value != Static::Nil && !labels.iter().any(|(known, _)| known == name) {
-                labels.push((name.clone(), label_value(value)));
+    fn add_several(&mut self, batch: &mut Batch) {
+        let part = &mut *self.part;
+        for (row, of_row) in batch.groups.iter_mut().enumerate() {
+            if *of_row != SEVERAL {
+                continue;
             }
+            let (span, all) = (batch.spans[row], &mut part.groups);
+            let (groups, are_all) = self.grouper.each_group(span, self.selection, all);
+            part.is_cut |= !are_all;
+            let word = batch.words.get(row).copied().unwrap_or(0);
+            let (interval, reading) = (batch.intervals[row], self.measure.reading(word));
+            for &group in &groups {
+                if let Some((_, points)) = all.all.get_mut(group as usize) {
+                    part.is_cut |= !points.add(interval, reading, batch.weights[row], self.room);
+                }
+            }
+            let key = |group: &u32| all.all.get(*group as usize).map(|(key, _)| key.order());
+            *of_row = groups.into_iter().min_by_key(key).unwrap_or(SEVERAL);
         }
-        let ids = self.chunk.trace_ids();
-        if let Some(id) = ids.and_then(|ids| ids.get(at.trace as usize)) {
-            let text = id.to_string();
-            let text = match text.trim_start_matches('0') {
-                "" => "0",
-                text => text,
-            };
-            let name = field_name(&Field::Intrinsic(vivace_traceql::Intrinsic::TraceId));
-            labels.retain(|(known, _)| *known != name);
-            labels.push((name, Static::String(text.into())));
-        }
-        labels
     }
 }
 
-/// An unscoped attribute as those of the span and of the resource.
-fn scoped(field: &Field) -> Vec<Field> {
-    match field {
-        Field::Attribute(attribute) if attribute.scope == Scope::Unscoped && !attribute.parent => {
-            [Scope::Span, Scope::Resource]
-                .into_iter()
-                .map(|scope| {
-                    Field::Attribute(Attribute {
-                        scope,
-                        ..attribute.clone()
-                    })
-                })
-                .collect()
+struct Added {
+    /// All values had room.
+    fits: bool,
+    /// Rows of `SEVERAL` were left out.
+    has_several: bool,
+}
+
+/// Each measure gets a loop of its own.
+fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room) -> Added {
+    let words = batch.words.iter().copied();
+    vivace_simd::wide(
+        #[inline(always)]
+        || match measure {
+            Measure::Spans => {
+                let none = batch.spans.iter().map(|_| 0);
+                add_rows(Measure::Spans, none, batch, groups, room)
+            }
+            Measure::Nanos => add_rows(Measure::Nanos, words, batch, groups, room),
+            Measure::Number { in_seconds } => {
+                add_rows(Measure::Number { in_seconds }, words, batch, groups, room)
+            }
+            Measure::Buckets { in_seconds } => {
+                add_rows(Measure::Buckets { in_seconds }, words, batch, groups, room)
+            }
+        },
+    )
+}
+
+#[inline(always)]
+fn add_rows(
+    measure: Measure,
+    words: impl Iterator<Item = u64>,
+    batch: &Batch,
+    groups: &mut Groups,
+    room: &mut Room,
+) -> Added {
+    let (all, mut fits, mut has_several) = (&mut groups.all[..], true, false);
+    let places = batch.groups.iter().zip(&batch.intervals);
+    for ((&group, &interval), (&weight, word)) in places.zip(batch.weights.iter().zip(words)) {
+        match all.get_mut(group as usize) {
+            Some((_, points)) => fits &= points.add(interval, measure.reading(word), weight, room),
+            None => has_several |= group == SEVERAL,
         }
-        field => vec![field.clone()],
     }
+    Added { fits, has_several }
 }

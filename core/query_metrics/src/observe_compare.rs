@@ -11,13 +11,14 @@ use vivace_columns::{
 };
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Scope};
 
-use crate::accumulate::{Count, Reading, Room};
+use crate::accumulate::{Count, Room};
+use crate::batch::{Batch, batches, starts_of};
+use crate::codes::{FieldCodes, NO_VALUE};
 use crate::compare::{Comparison, Sides};
-use crate::cursor::Place;
-use crate::group::{FieldCodes, NO_VALUE};
+use crate::exemplar_scan::ExemplarScan;
 use crate::labels::{field_name, label_value};
 use crate::limits::PAUSE_EVERY;
-use crate::observe::{Examples, ObserveError, Walk};
+use crate::observe::ObserveError;
 use crate::partials::Partials;
 use crate::plan::MetricsPlan;
 use crate::weights::Weights;
@@ -52,7 +53,7 @@ pub enum CompareError<E: std::error::Error + 'static> {
 
 /// A span that counts.
 struct Counted {
-    place: Place,
+    span: u32,
     interval: u32,
     side: usize,
     weight: f64,
@@ -110,29 +111,27 @@ impl MetricsPlan {
             (start == 0 && end == 0) || (unix_nano > bound(start) && unix_nano <= bound(end))
         };
 
-        let mut walk = Walk::new(self, chunk)?;
+        let (starts, clock) = (starts_of(chunk)?, self.clock());
         let mut weights = Weights::new(chunk, leaf.extrapolates, factor)?;
-        let mut examples = Examples::new(chunk, leaf)?;
+        let mut exemplars = ExemplarScan::new(chunk, leaf, all)?;
+        let mut batch = Batch::new(chunk.shape().spans());
         let mut counted = Vec::new();
-        for (number, span) in all.spans.iter().enumerate() {
-            if number % PAUSE_EVERY == PAUSE_EVERY - 1 {
-                pause().await;
-            }
-            if let Some(seen) = walk.visit(span)
-                && let Some(weight) = weights.of(span)
-            {
-                let side = usize::from(selected.contains(span) && is_in_window(seen.unix_nano));
-                if examples.is_on {
-                    let of = (side as u32, Reading::Span, f64::NAN);
-                    examples.offer(&mut part.exemplars, seen, all, of);
-                }
+        for range in batches(&all.spans) {
+            batch.select(&all.spans, range);
+            batch.place_in_time(starts, &clock);
+            weights.weigh(&mut batch);
+            for (row, &span) in batch.spans.iter().enumerate() {
+                let side = selected.contains(span) && is_in_window(batch.starts[row]);
+                batch.groups.push(side.into());
                 counted.push(Counted {
-                    place: seen.place,
-                    interval: seen.interval,
-                    side,
-                    weight,
+                    span,
+                    interval: batch.intervals[row],
+                    side: side.into(),
+                    weight: batch.weights[row],
                 });
             }
+            exemplars.scan(&batch, &mut part.exemplars);
+            pause().await;
         }
 
         part.comparison.lacks_child_counts |= !chunk.has_child_counts();
@@ -203,7 +202,7 @@ impl Shared {
         let mut by_owner = |owners: u32, of_span: &[u32]| {
             let mut all = vec![None; owners as usize];
             for span in counted {
-                let owner = of_span.get(span.place.span as usize);
+                let owner = of_span.get(span.span as usize);
                 if let Some(sides) = owner.and_then(|&owner| all.get_mut(owner as usize)) {
                     let sides: &mut Box<Sides> = sides.get_or_insert_default();
                     sides[span.side].add(span.interval, Count(span.weight), &mut room);
@@ -253,7 +252,7 @@ impl Counting<'_> {
             if number % PAUSE_EVERY == PAUSE_EVERY - 1 {
                 pause().await;
             }
-            let code = codes.code(span.place, self.all);
+            let code = codes.code(span.span, self.all);
             if code == NO_VALUE {
                 continue;
             }
@@ -341,7 +340,7 @@ impl Counting<'_> {
     ) {
         let (mut row, mut until_pause) = (0, PAUSE_EVERY);
         for span in self.counted {
-            let owner = span.place.span;
+            let owner = span.span;
             row += table.owners[row..].partition_point_near(owner);
             while table.owners.get(row) == Some(&owner) {
                 let at = (span.interval, span.weight);

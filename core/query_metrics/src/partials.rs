@@ -84,11 +84,17 @@ impl LeafPartial {
         self.is_cut |= other.is_cut;
         self.groups.is_cut |= other.groups.is_cut;
         let mut numbers = Vec::with_capacity(other.groups.all.len());
+        // Those of a group that is new here are moved.
+        let known = self.groups.all.len();
         for (key, points) in other.groups.all {
             let number = self.groups.number_of(key);
             numbers.push(number);
-            if let Some((_, mine)) = self.groups.all.get_mut(number as usize) {
-                self.is_cut |= !mine.merge(&points, room);
+            match self.groups.all.get_mut(number as usize) {
+                Some((_, mine)) if number as usize >= known && room.take(points.points()) => {
+                    *mine = points
+                }
+                Some((_, mine)) => self.is_cut |= !mine.merge(&points, room),
+                None => {}
             }
         }
         let of_comparison = !other.comparison.is_empty();

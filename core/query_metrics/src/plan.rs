@@ -144,16 +144,6 @@ impl MetricsPlan {
         self
     }
 
-    /// For chunks with spans that the reader must not learn of: exemplars are chosen whatever the position of a span in its chunk, which
-    /// counts those spans.
-    #[must_use]
-    pub fn masked(mut self, is_masked: bool) -> Self {
-        for leaf in &mut self.leaves {
-            leaf.is_masked = is_masked;
-        }
-        self
-    }
-
     /// Each distinct metrics query of the expression.
     pub fn leaves(&self) -> &[MetricsLeaf] {
         &self.leaves
@@ -197,11 +187,10 @@ impl MetricsPlan {
             0 => MAX_SERIES,
             max => max.min(MAX_SERIES),
         };
-        let MetricsRequest { start, end, .. } = self.request;
         let leaf = |leaf: &MetricsLeaf| LeafPartial {
             groups: Groups::new(leaf.no_points(), max_series),
             comparison: Comparison::of(leaf.function()),
-            exemplars: Reservoir::new(start, end, self.exemplars),
+            exemplars: Reservoir::new(&self.request, self.exemplars),
             is_cut: false,
         };
         Partials {

@@ -19,18 +19,34 @@ pub(crate) fn bound(exponent: u8, in_seconds: bool) -> f64 {
     if in_seconds { power / NANOS } else { power }
 }
 
-/// The value below which a share of `p` (0 to 1) lies. Buckets are bounds with counts, ascending; empty ones have no part in it.
-/// 0 if there is nothing.
-pub(crate) fn quantile(p: f64, buckets: &[(f64, f64)]) -> f64 {
-    let filled = || buckets.iter().copied().filter(|&(_, count)| count > 0.0);
-    let all: f64 = filled().map(|(_, count)| count).sum();
+/// A bucket's upper bound, with the logarithms that interpolation takes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bound {
+    value: f64,
+    log2: f64,
+    log2_of_half: f64,
+}
+
+impl Bound {
+    pub(crate) fn new(value: f64) -> Self {
+        Self {
+            value,
+            log2: value.log2(),
+            log2_of_half: (value / 2.0).log2(),
+        }
+    }
+}
+
+/// The value below which a share of `p` (0 to 1) lies. Buckets are bounds with counts above 0, ascending. 0 if there is nothing.
+pub(crate) fn quantile(p: f64, buckets: &[(&Bound, f64)]) -> f64 {
+    let all: f64 = buckets.iter().map(|(_, count)| count).sum();
     let need = (p * all).ceil().max(1.0);
-    let (mut done, mut previous) = (0.0, None);
-    for (bound, count) in filled() {
+    let (mut done, mut previous) = (0.0, None::<&Bound>);
+    for &(bound, count) in buckets {
         if done + count > need {
-            let low = previous.unwrap_or(bound / 2.0).log2();
+            let low = previous.map_or(bound.log2_of_half, |previous| previous.log2);
             let share = (need - done) / count;
-            return (low + share * (bound.log2() - low)).exp2();
+            return (low + share * (bound.log2 - low)).exp2();
         }
         done += count;
         previous = Some(bound);
@@ -39,12 +55,19 @@ pub(crate) fn quantile(p: f64, buckets: &[(f64, f64)]) -> f64 {
         }
     }
     // Fractions of sampled counts can leave `need` a little above what there is: that is the last bucket's bound.
-    previous.unwrap_or(0.0)
+    previous.map_or(0.0, |previous| previous.value)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn quantile(p: f64, buckets: &[(f64, f64)]) -> f64 {
+        let bounds: Vec<_> = buckets.iter().map(|one| Bound::new(one.0)).collect();
+        let counts = buckets.iter().map(|one| one.1);
+        let filled = bounds.iter().zip(counts).filter(|(_, count)| *count > 0.0);
+        super::quantile(p, &filled.collect::<Vec<_>>())
+    }
 
     #[test]
     fn exponents() {

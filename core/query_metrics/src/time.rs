@@ -45,6 +45,9 @@ pub fn count_intervals(start: u64, end: u64, step: u64) -> u64 {
     }
 }
 
+/// In place of the interval of a time outside of the range.
+pub(crate) const OUTSIDE: u32 = u32::MAX;
+
 /// Tells the interval of a time. Neighbours are mostly in the same one, which needs no division.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
@@ -86,10 +89,53 @@ impl Clock {
         self.high = self.low.saturating_add(self.step).min(self.end);
         Some(self.last)
     }
+
+    /// Appends the interval of each time, or `OUTSIDE`. True: all are inside.
+    pub(crate) fn intervals(&self, times: &[u64], intervals: &mut Vec<u32>) -> bool {
+        /// The bits of a smaller integer, in the mantissa of this, add that integer to it.
+        const SHIFT: f64 = (1u64 << 52) as f64;
+        /// Thirteen days.
+        const LONGEST_EXACT: u64 = 1 << 50;
+        let (first, len) = (self.start.wrapping_add(1), self.end - self.start);
+        let step = self.step.min(len).max(1);
+        let from = intervals.len();
+        intervals.resize(from + times.len(), 0);
+        let rows = intervals[from..].iter_mut().zip(times);
+        if len > LONGEST_EXACT {
+            for (interval, time) in rows {
+                let into = time.wrapping_sub(first);
+                *interval = if into < len {
+                    (into / step) as u32
+                } else {
+                    OUTSIDE
+                };
+            }
+            return !intervals[from..].contains(&OUTSIDE);
+        }
+        // Measured from the middle of the first interval, a time is at least 0.5 / step intervals away from being rounded to a wrong
+        // one. The product is off by less: two roundings of 2^-53 each, of less than 2^50 / step intervals.
+        let (middle, per_nano) = ((step - 1) as f64 / 2.0, 1.0 / step as f64);
+        vivace_simd::wide(
+            #[inline(always)]
+            || {
+                let mut highest = 0;
+                for (interval, time) in rows {
+                    let into = time.wrapping_sub(first);
+                    let nanos = f64::from_bits(into | SHIFT.to_bits()) - SHIFT;
+                    let rounded = ((nanos - middle) * per_nano + 1.5 * SHIFT).to_bits() as u32;
+                    *interval = if into < len { rounded } else { OUTSIDE };
+                    highest = highest.max(*interval);
+                }
+                highest != OUTSIDE
+            },
+        )
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -160,6 +206,29 @@ mod tests {
             Some(2),
         ];
         assert_eq!(found, want);
+    }
+
+    proptest! {
+        #[test]
+        fn intervals_of_a_batch_are_those_of_a_division(
+            start in prop_oneof![0..10u64, 0..u64::MAX / 2],
+            step in prop_oneof![1..10u64, (0..41u32, any::<u64>()).prop_map(|(bits, any)| (any >> (63 - bits)) + 1)],
+            count in prop_oneof![1..2000u64, 1..2_000_000u64],
+            missing in any::<u64>(),
+            borders in prop::collection::vec(any::<u64>(), 0..40),
+        ) {
+            let end = start + step * count - missing % step;
+            let borders = borders.iter().map(|any| start + any % count * step);
+            let borders = borders.chain([0, start, start + (count - 1) * step, end, u64::MAX]);
+            let near = |at: u64| [at.wrapping_sub(1), at, at.wrapping_add(1)];
+            let times: Vec<u64> = borders.flat_map(near).collect();
+            let mut clock = Clock::new(start, end, step, count as u32);
+            let mut found = Vec::new();
+            prop_assert!(!clock.intervals(&times, &mut found));
+            let want = times.iter().map(|&at| clock.interval(at).unwrap_or(OUTSIDE));
+            prop_assert_eq!(found, want.collect::<Vec<_>>());
+            prop_assert!(clock.intervals(&[start + 1, end], &mut Vec::new()));
+        }
     }
 
     #[test]

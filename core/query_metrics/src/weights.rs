@@ -2,6 +2,8 @@
 
 use vivace_columns::{CellKind, Cells, Chunk, Column};
 
+use crate::batch::Batch;
+use crate::cursor::ColumnCursor;
 use crate::observe::ObserveError;
 use crate::trace_state::adjusted_count;
 
@@ -13,9 +15,11 @@ fn spans_for(trace_state: &[u8]) -> f64 {
 /// Weights by trace state, each distinct one of a dictionary parsed once.
 pub(crate) struct Weights<'c> {
     /// None: every span counts once.
-    states: Option<&'c Cells>,
+    states: Option<ColumnCursor<'c>>,
     /// By number of the string; NaN: not parsed yet.
     by_string: Vec<f64>,
+    /// Without a dictionary: the last state and its weight. The spans of a trace mostly share it.
+    last: (&'c [u8], f64),
     factor: f64,
 }
 
@@ -40,32 +44,39 @@ impl<'c> Weights<'c> {
         };
         Ok(Self {
             by_string: vec![f64::NAN; states.map_or(0, known)],
-            states,
+            states: states.map(ColumnCursor::new),
+            last: (b"", 1.0),
             factor,
         })
     }
 
-    /// None for a span of weight 0, which must make neither a series nor an exemplar.
-    #[inline]
-    pub(crate) fn of(&mut self, span: u32) -> Option<f64> {
-        match self.states {
-            None => Some(self.factor),
-            Some(cells) => Some(self.extrapolated(cells, span)).filter(|weight| *weight != 0.0),
+    /// Fills `batch.weights`, and drops the spans of weight 0.
+    pub(crate) fn weigh(&mut self, batch: &mut Batch) {
+        batch.weights.resize(batch.spans.len(), self.factor);
+        let Some(states) = &mut self.states else {
+            return;
+        };
+        let (cells, weights) = (states.cells, &mut batch.weights[..]);
+        let (bits, by_string) = (&cells.bits[..], &mut self.by_string[..]);
+        for (row, cell) in states.locate(&batch.spans).iter() {
+            let (CellKind::String, Some(&number)) = (cells.kind(cell), bits.get(cell)) else {
+                continue;
+            };
+            weights[row] *= match by_string.get_mut(number as usize) {
+                Some(known) if !known.is_nan() => *known,
+                Some(unknown) => {
+                    *unknown = spans_for(cells.strings.get(number));
+                    *unknown
+                }
+                None => {
+                    let state = cells.strings.get(number);
+                    if state != self.last.0 {
+                        self.last = (state, spans_for(state));
+                    }
+                    self.last.1
+                }
+            };
         }
-    }
-
-    fn extrapolated(&mut self, cells: &Cells, span: u32) -> f64 {
-        let (kind, bits) = cells.get(span);
-        if kind != CellKind::String {
-            return self.factor;
-        }
-        match self.by_string.get_mut(bits as usize) {
-            Some(known) if !known.is_nan() => *known * self.factor,
-            Some(unknown) => {
-                *unknown = spans_for(cells.strings.get(bits));
-                *unknown * self.factor
-            }
-            None => spans_for(cells.strings.get(bits)) * self.factor,
-        }
+        batch.drop_weightless();
     }
 }

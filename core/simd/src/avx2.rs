@@ -7,6 +7,8 @@ pub fn is_there() -> bool {
     is_x86_feature_detected!("avx2")
         && is_x86_feature_detected!("bmi1")
         && is_x86_feature_detected!("bmi2")
+        && is_x86_feature_detected!("fma")
+        && is_x86_feature_detected!("lzcnt")
         && is_x86_feature_detected!("popcnt")
 }
 
@@ -73,7 +75,7 @@ pub fn look_up(numbers: &[u32], set: &[u64]) -> Vec<u64> {
     })
 }
 
-#[target_feature(enable = "avx2,bmi1,bmi2,popcnt")]
+#[target_feature(enable = "avx2,bmi1,bmi2,fma,lzcnt,popcnt")]
 pub fn wide<T>(work: impl FnOnce() -> T) -> T {
     work()
 }

@@ -18,7 +18,7 @@ use crate::error::Error;
 pub(super) struct CountPlan {
     pub metrics: MetricsPlan,
     /// By leaf of `metrics`: what chooses the spans.
-    plans: Vec<Plan>,
+    pub(super) plans: Vec<Plan>,
     /// By leaf: what `compare` sets apart.
     compared: Vec<Option<Filter>>,
     /// Columns that several leaves read. The first of them would load one only for its own traces.
@@ -39,9 +39,7 @@ impl CountPlan {
             allow_unsafe_hints,
         } = question;
         let metrics = MetricsPlan::new(&parse(query)?, *request, *allow_unsafe_hints)?;
-        let metrics = metrics
-            .with_dedicated(|field| dedicated.has(field))
-            .masked(is_masked);
+        let metrics = metrics.with_dedicated(|field| dedicated.has(field));
         let mut plans = Vec::new();
         let mut compared = Vec::new();
         let (mut read, mut shared) = (Vec::new(), Vec::new());
@@ -83,10 +81,15 @@ fn columns_of(leaf: &MetricsLeaf) -> Vec<Column> {
     leaf.fields().iter().flat_map(Column::of_field).collect()
 }
 
-/// Exemplars show the fields of a query that are loaded. Which ones are depends on dictionaries, and these have the values of hidden spans.
-async fn load_labels<C: Chunk>(leaf: &MetricsLeaf, chunk: &mut C) -> Result<(), C::Error> {
+/// Exemplars show the fields of a query that are loaded. Which ones a filter loads depends on dictionaries, so on where a span is stored,
+/// and on the values of hidden spans.
+async fn load_labels<C: Chunk>(
+    leaf: &MetricsLeaf,
+    chunk: &mut C,
+    keep: Option<&Bitmap>,
+) -> Result<(), C::Error> {
     let columns = columns_of(leaf);
-    chunk.load(&columns, None).await?;
+    chunk.load(&columns, keep).await?;
     let has = |level| columns.iter().any(|column| column.level() == level);
     if has(Level::Event) {
         chunk.load_events().await?;
@@ -240,10 +243,10 @@ impl Counting<'_> {
             })
         };
         let (leaf, load) = (&metrics.leaves()[number], VisitError::load);
-        if self.plan.is_masked && leaf.needs_trace_ids() {
-            load_labels(leaf, chunk).await.map_err(load)?;
-        }
         if let Some(filter) = &self.plan.compared[number] {
+            if leaf.needs_trace_ids() {
+                load_labels(leaf, chunk, None).await.map_err(load)?;
+            }
             // Columns that the filter needs and nobody has loaded yet are loaded for all traces: another leaf may need them.
             let mut keep = Keep::all();
             let selected = select(filter, chunk, &selection.spans, &mut keep, pause).await?;
@@ -276,6 +279,8 @@ impl Counting<'_> {
             chunk.load_links().await.map_err(load)?;
         }
         if leaf.needs_trace_ids() {
+            let labels = load_labels(leaf, chunk, keep.traces());
+            labels.await.map_err(load)?;
             chunk.load_trace_ids().await.map_err(load)?;
         }
         let counted = metrics.observe(number, partials, &*chunk, selection, 1.0, pause);

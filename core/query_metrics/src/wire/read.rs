@@ -9,7 +9,7 @@ use vivace_traceql::wire::{ArchivedValueForm, Damage};
 use super::{
     ArchivedBucketForm, ArchivedLeafForm, ArchivedPartialsForm, ArchivedWindowForm, Plain,
 };
-use crate::accumulate::{Buckets, Points, Room, Window};
+use crate::accumulate::{Points, Room, Window};
 use crate::compare::{Comparison, Sides};
 use crate::exemplars::{Chosen, Reservoir};
 use crate::labels::GroupKey;
@@ -159,13 +159,14 @@ fn read_points(
         Points::Least(window) => *window = only()?.read(bounds)?,
         Points::Greatest(window) => *window = only()?.read(bounds)?,
         Points::Total(window) => *window = only()?.read(bounds)?,
-        Points::Buckets(Buckets { windows }) => {
+        Points::Buckets(buckets) => {
+            let mut last = 0;
             for bucket in form.iter() {
-                let last = windows.last().map_or(0, |(number, _)| *number);
                 if bucket.number <= last || bucket.number > 63 {
                     return Err(Damage("buckets out of order"));
                 }
-                windows.push((bucket.number, bucket.counts.read(bounds)?));
+                last = bucket.number;
+                *buckets.window(last) = bucket.counts.read(bounds)?;
             }
         }
     }

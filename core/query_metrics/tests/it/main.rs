@@ -2,6 +2,7 @@
 
 mod allocations;
 mod answers;
+mod batches;
 mod compare;
 mod oracle;
 mod support;

@@ -155,6 +155,8 @@ pub fn run(
         let of_trace = rows.iter().filter(|row| row.trace == trace);
         of_trace.map(|row| row.duration).max().unwrap_or(0)
     };
+    let by_trace: Vec<i64> = (0..=u8::MAX).map(longest).collect();
+    let longest = |trace: u8| by_trace[usize::from(trace)];
     let has_own_label = matches!(
         function,
         MetricsFunction::HistogramOverTime(_) | MetricsFunction::QuantileOverTime(..)

@@ -1,0 +1,203 @@
+//! Chooses exemplars among the spans of a chunk. Traces come in the order of their IDs and the smallest IDs win, so a time slot is closed
+//! after its first two traces: most batches cost one check that none of their spans lies in an open slot.
+
+use std::sync::Arc;
+
+use vivace_columns::{Chunk, FieldReader, Selection};
+use vivace_model::TraceId;
+use vivace_traceql::{Attribute, Field, Intrinsic, MetricsFunction, Scope, Static};
+
+use crate::accumulate::Reading;
+use crate::batch::Batch;
+use crate::exemplars::{Chosen, Reservoir, span_rank, trace_rank};
+use crate::group::SEVERAL;
+use crate::labels::{field_name, label_value};
+use crate::leaf::MetricsLeaf;
+use crate::measure::Measure;
+use crate::observe::ObserveError;
+use crate::series::Labels;
+
+pub(crate) struct ExemplarScan<'c, C> {
+    chunk: &'c C,
+    leaf: &'c MetricsLeaf,
+    selection: &'c Selection,
+    /// By trace; empty if no exemplars are wanted.
+    ids: &'c [TraceId],
+    /// Rows of one trace that lie in open slots.
+    rows: Vec<usize>,
+    /// What exemplars show, with names; made for the first one.
+    readers: Option<Vec<(Arc<str>, FieldReader<'c>)>>,
+    id_name: Option<Arc<str>>,
+}
+
+impl<'c, C: Chunk> ExemplarScan<'c, C> {
+    pub(crate) fn new(
+        chunk: &'c C,
+        leaf: &'c MetricsLeaf,
+        selection: &'c Selection,
+    ) -> Result<Self, ObserveError> {
+        let ids = match leaf.has_exemplars {
+            true => chunk.trace_ids().ok_or(ObserveError::NoTraceIds)?,
+            false => &[],
+        };
+        Ok(Self {
+            chunk,
+            leaf,
+            selection,
+            ids,
+            rows: Vec::new(),
+            readers: None,
+            id_name: None,
+        })
+    }
+
+    /// Offers the spans of a batch that has been through all stages.
+    pub(crate) fn scan(&mut self, batch: &Batch, reservoir: &mut Reservoir) {
+        let Some(&first) = batch.spans.first().filter(|_| !self.ids.is_empty()) else {
+            return;
+        };
+        let Some(lowest) = self.ids.get(self.trace_of(first)) else {
+            return;
+        };
+        let mut open = 0;
+        let is_hit = |(start, end): (u64, u64)| {
+            let (first, len) = (start.wrapping_add(1), end - start);
+            vivace_simd::wide(
+                #[inline(always)]
+                || {
+                    let inside = batch.starts.iter().map(|at| at.wrapping_sub(first) < len);
+                    inside.map(u64::from).sum::<u64>() > 0
+                },
+            )
+        };
+        for (slots, range) in reservoir.open_runs(trace_rank(lowest)) {
+            if is_hit(range) {
+                open |= slots;
+            }
+        }
+        if open == 0 {
+            return;
+        }
+        let mut row = 0;
+        while let Some(&at) = batch.starts.get(row) {
+            row = match open >> reservoir.slot(at) & 1 {
+                0 => row + 1,
+                _ => self.offer_trace(batch, row, reservoir, &mut open),
+            };
+        }
+    }
+
+    fn trace_of(&self, span: u32) -> usize {
+        let starts = &self.chunk.shape().trace_starts;
+        starts
+            .partition_point(|&start| start <= span)
+            .saturating_sub(1)
+    }
+
+    /// Offers the rows from one on that are of its trace, closes slots that no later trace can enter, and gives the next row.
+    fn offer_trace(
+        &mut self,
+        batch: &Batch,
+        first: usize,
+        reservoir: &mut Reservoir,
+        open: &mut u64,
+    ) -> usize {
+        let trace = self.trace_of(batch.spans[first]);
+        let Some(id) = self.ids.get(trace) else {
+            return batch.spans.len();
+        };
+        let end = self.chunk.shape().spans_of(trace as u32).end;
+        let behind = batch.spans[first + 1..].iter();
+        let end = first + 1 + behind.take_while(|&&span| span < end).count();
+        let mut rows = std::mem::take(&mut self.rows);
+        rows.clear();
+        rows.extend((first..end).filter(|&row| batch.groups[row] < SEVERAL));
+        // The best first, so that labels are made for winners only.
+        rows.sort_unstable_by_key(|&row| (span_rank(batch.starts[row]), row));
+        let (rank, measure) = (trace_rank(id), Measure::of(self.leaf));
+        let shows_sample = matches!(self.leaf.function(), MetricsFunction::HistogramOverTime(_));
+        let mut touched = 0u64;
+        for &row in &rows {
+            let unix_nano = batch.starts[row];
+            touched |= 1 << reservoir.slot(unix_nano);
+            if !reservoir.wants(rank, unix_nano) {
+                continue;
+            }
+            let word = batch.words.get(row).copied().unwrap_or(0);
+            reservoir.offer(Chosen {
+                rank: rank.0,
+                trace: rank.1,
+                unix_nano,
+                interval: batch.intervals[row],
+                series: batch.groups[row],
+                bucket: match measure.reading(word) {
+                    Reading::Bucket(exponent) => exponent,
+                    _ => 0,
+                },
+                value: if shows_sample {
+                    f64::NAN
+                } else {
+                    measure.value(word)
+                },
+                labels: self.labels(batch.spans[row], id),
+            });
+        }
+        self.rows = rows;
+        while touched != 0 {
+            let slot = touched.trailing_zeros() as usize;
+            touched &= touched - 1;
+            if reservoir.worst(slot).is_some_and(|worst| worst <= rank) {
+                *open &= !(1 << slot);
+            }
+        }
+        end
+    }
+
+    #[cold]
+    fn labels(&mut self, span: u32, id: &TraceId) -> Labels {
+        let (chunk, leaf) = (self.chunk, self.leaf);
+        let readers = self.readers.get_or_insert_with(|| {
+            let fields = leaf.fields().iter().flat_map(scoped);
+            let reader = |field: Field| {
+                let reader = FieldReader::new(chunk, &field, chunk.events(), chunk.links());
+                (field_name(&field), reader)
+            };
+            fields.map(reader).collect()
+        });
+        let mut labels = Labels::new();
+        for (name, reader) in readers {
+            let value = reader.value(span, self.selection);
+            if value != Static::Nil && !labels.iter().any(|(known, _)| known == name) {
+                labels.push((name.clone(), label_value(value)));
+            }
+        }
+        let text = id.to_string();
+        let text = match text.trim_start_matches('0') {
+            "" => "0",
+            text => text,
+        };
+        let name =
+            (self.id_name).get_or_insert_with(|| field_name(&Field::Intrinsic(Intrinsic::TraceId)));
+        labels.retain(|(known, _)| known != name);
+        labels.push((name.clone(), Static::String(text.into())));
+        labels
+    }
+}
+
+/// An unscoped attribute as those of the span and of the resource.
+fn scoped(field: &Field) -> Vec<Field> {
+    match field {
+        Field::Attribute(attribute) if attribute.scope == Scope::Unscoped && !attribute.parent => {
+            [Scope::Span, Scope::Resource]
+                .into_iter()
+                .map(|scope| {
+                    Field::Attribute(Attribute {
+                        scope,
+                        ..attribute.clone()
+                    })
+                })
+                .collect()
+        }
+        field => vec![field.clone()],
+    }
+}
