@@ -1,6 +1,6 @@
 //! A request that was taken in, wholly or in part: OTLP's `ExportTraceServiceResponse`.
 
-use crate::limits::MAX_MESSAGE_BYTES;
+use crate::limits::{MAX_MESSAGE_BYTES, MAX_NAMED_TRACES};
 use prost::Message;
 use vivace_model::TraceId;
 use vivace_protocol::tempopb::{ExportTracePartialSuccess, ExportTraceServiceResponse};
@@ -12,7 +12,7 @@ pub struct Accepted {
     pub rejected_spans: u64,
     /// The reasons, for a person. Empty when nothing was rejected.
     pub message: String,
-    /// The traces that a retry needs after the limit of live traces was reached. OTLP has no field for them, so an upstream names none.
+    /// The traces that a retry needs after the limit of live traces was reached. Only an upstream that is Vivace names them.
     pub rejected_traces: Vec<TraceId>,
 }
 
@@ -39,9 +39,13 @@ impl Accepted {
 
     /// In protobuf.
     pub fn to_protobuf(&self) -> Vec<u8> {
+        // A client would take a part of the list for the whole.
+        let named = self.rejected_traces.iter();
+        let named = named.filter(|_| self.rejected_traces.len() <= MAX_NAMED_TRACES);
         let partial_success = (!self.is_full()).then(|| ExportTracePartialSuccess {
             rejected_spans: i64::try_from(self.rejected_spans).unwrap_or(i64::MAX),
             error_message: self.message.clone(),
+            rejected_trace_ids: named.map(|id| id.0.to_vec()).collect(),
         });
         ExportTraceServiceResponse { partial_success }.encode_to_vec()
     }
@@ -68,6 +72,25 @@ impl Accepted {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn all_rejected_traces_are_named_or_none() {
+        let named = |traces: usize| {
+            let accepted = Accepted {
+                rejected_spans: traces as u64,
+                rejected_traces: vec![TraceId([7; 16]); traces],
+                ..Accepted::default()
+            };
+            let response = ExportTraceServiceResponse::decode(&accepted.to_protobuf()[..]);
+            response
+                .unwrap()
+                .partial_success
+                .unwrap()
+                .rejected_trace_ids
+        };
+        assert_eq!(named(MAX_NAMED_TRACES), vec![[7; 16]; MAX_NAMED_TRACES]);
+        assert!(named(MAX_NAMED_TRACES + 1).is_empty());
+    }
 
     #[test]
     fn full_and_partial() {

@@ -33,6 +33,9 @@ pub const TRUNCATION_LINES_PER_SECOND: u32 = 1;
 /// Longest message of a client's error, in bytes: texts quote outside data.
 pub const MAX_MESSAGE_BYTES: usize = 1024;
 
+/// Rejected traces that a partial success names, in 19 bytes each. `vivace import` sends no more in a request.
+pub const MAX_NAMED_TRACES: usize = 2_000;
+
 /// A proxied request may grow to twice its size and so many bytes more when write attributes are added to its resources.
 pub const REWRITE_GROWTH_BYTES: usize = 1 << 20;
 

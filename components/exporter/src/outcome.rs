@@ -6,6 +6,7 @@ use chrono::DateTime;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
 use prost::Message;
+use vivace_model::TraceId;
 use vivace_protocol::tempopb::ExportTraceServiceResponse;
 use vivace_shards::grpc::{Code, RpcStatus, Status};
 use vivace_shards::time::unix_nanos;
@@ -19,6 +20,8 @@ pub struct Exported {
     pub rejected_spans: u64,
     /// Why, or a warning. Empty after a full success.
     pub message: String,
+    /// The traces that met the endpoint's limit of live traces, if it is Vivace.
+    pub rejected_traces: Vec<TraceId>,
 }
 
 /// A request that failed, in the terms in which an OTLP client is told.
@@ -133,6 +136,7 @@ pub(crate) fn accepted(body: &[u8]) -> Exported {
     let partial = response.partial_success.unwrap_or_default();
     Exported {
         rejected_spans: u64::try_from(partial.rejected_spans).unwrap_or(0),
+        rejected_traces: partial.rejected_traces(),
         message: partial.error_message,
     }
 }

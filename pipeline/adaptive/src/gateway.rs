@@ -258,7 +258,7 @@ impl Proxy for Forward {
                 Ok(exported) => Ok(Accepted {
                     rejected_spans: exported.rejected_spans,
                     message: exported.message,
-                    ..Accepted::default()
+                    rejected_traces: exported.rejected_traces,
                 }),
                 Err(error) => {
                     Err(Refusal::new(error.code, error.message).with_retry(error.retry_after))

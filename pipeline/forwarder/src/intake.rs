@@ -104,8 +104,8 @@ impl Forwarder {
             .partial_success
             .map_or_else(Accepted::default, |partial| Accepted {
                 rejected_spans: partial.rejected_spans.try_into().unwrap_or_default(),
+                rejected_traces: partial.rejected_traces(),
                 message: partial.error_message,
-                ..Accepted::default()
             }))
     }
 }

@@ -4,6 +4,8 @@
 //! OpenTelemetry SDK with it; this is a dozen structs whose numbers can never change. `tempopb.trace.v1`,
 //! `tempopb.common.v1` and `tempopb.resource.v1` have the same numbers (http-api.md §13.2).
 
+use vivace_model::TraceId;
+
 /// One value of an attribute. `None` is OTLP's empty value.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AnyValue {
@@ -200,6 +202,18 @@ pub struct ExportTracePartialSuccess {
     pub rejected_spans: i64,
     #[prost(string, tag = "2")]
     pub error_message: String,
+    /// Vivace only: the IDs of the traces that a retry needs, after the limit of live traces was reached.
+    #[prost(bytes = "vec", repeated, tag = "1001")]
+    pub rejected_trace_ids: Vec<Vec<u8>>,
+}
+
+impl ExportTracePartialSuccess {
+    /// Empty if the server names none, or uses the field for something else.
+    pub fn rejected_traces(&self) -> Vec<TraceId> {
+        let ids = self.rejected_trace_ids.iter();
+        let ids = ids.map(|id| id[..].try_into().ok().map(TraceId));
+        ids.collect::<Option<_>>().unwrap_or_default()
+    }
 }
 
 /// Names of the span kinds; the index is the number.

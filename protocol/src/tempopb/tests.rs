@@ -26,6 +26,7 @@ fn a_success_is_two_bytes() {
         partial_success: Some(ExportTracePartialSuccess {
             rejected_spans: 3,
             error_message: "why".into(),
+            rejected_trace_ids: vec![vec![1; 16]],
         }),
     };
     let theirs = oracle::ExportTraceServiceResponse::decode(&*partial.encode_to_vec()).unwrap();

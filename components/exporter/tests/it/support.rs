@@ -90,6 +90,7 @@ impl Behaviour {
                 partial_success = Some(ExportTracePartialSuccess {
                     rejected_spans,
                     error_message: why.to_owned(),
+                    ..ExportTracePartialSuccess::default()
                 });
             }
             Answer::Refuse(http, code, text, wait) => {

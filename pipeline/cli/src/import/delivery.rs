@@ -1,9 +1,11 @@
 //! Collects spans into requests, and repeats or splits these until the server has decided on every span.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::runtime::Runtime;
+use vivace_protocol::tempopb::ExportTracePartialSuccess;
 
 use super::pace::Pace;
 use super::progress::Progress;
@@ -79,11 +81,11 @@ impl<'d> Delivery<'d> {
     /// Counts the spans as imported or rejected, or returns them in two parts. The server drops what it gets twice.
     fn deliver(
         &mut self,
-        spans: Vec<Span>,
+        mut spans: Vec<Span>,
         report: &mut Report,
     ) -> Result<Option<[Vec<Span>; 2]>, String> {
-        let (request, total) = (Bytes::from(to_request(&spans)), spans.len() as u64);
-        let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+        let (mut request, mut total) = (Bytes::from(to_request(&spans)), spans.len() as u64);
+        let (mut started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
         loop {
             let outcome = self.runtime.block_on(self.receiver.export(request.clone()));
             self.has_responded |= !matches!(
@@ -101,8 +103,13 @@ impl<'d> Delivery<'d> {
                         .contains(TOO_MANY_TRACES) =>
                 {
                     report.has_met_trace_limit = true;
-                    // The response does not say which traces were stored, and sending those again keeps them live.
-                    if spans
+                    // Sending a stored trace again keeps it live, and counts toward its size limit.
+                    if keep_rejected(&mut spans, &partial, report) {
+                        request = Bytes::from(to_request(&spans));
+                        if (spans.len() as u64) < total {
+                            (total, started) = (spans.len() as u64, Instant::now());
+                        }
+                    } else if spans
                         .iter()
                         .any(|span| span.trace_id() != spans[0].trace_id())
                     {
@@ -154,7 +161,35 @@ impl<'d> Delivery<'d> {
     }
 }
 
-/// Two parts of about the same size, of at least two traces. A large trace is soon alone: copies count toward its size limit.
+/// Leaves the spans of the traces that the server names, and counts the others. False: it names none of them.
+fn keep_rejected(
+    spans: &mut Vec<Span>,
+    partial: &ExportTracePartialSuccess,
+    report: &mut Report,
+) -> bool {
+    let named: HashSet<&[u8]> = partial
+        .rejected_trace_ids
+        .iter()
+        .map(|id| &id[..])
+        .collect();
+    let is_named = |span: &Span| named.contains(span.trace_id());
+    if !spans.iter().any(is_named) {
+        return false;
+    }
+    let sent = spans.len() as u64;
+    spans.retain(is_named);
+    let left = spans.len() as u64;
+    let rejected = (partial.rejected_spans.max(0) as u64).clamp(left, sent);
+    report.imported += sent - rejected;
+    let reasons = partial.error_message.split("; ");
+    let others: Vec<_> = reasons
+        .filter(|why| !why.contains(TOO_MANY_TRACES))
+        .collect();
+    report.reject(rejected - left, &others.join("; "));
+    true
+}
+
+/// For a server that does not name the rejected traces: two parts of about the same size, of at least two traces. A large trace is soon alone: copies count toward its size limit.
 fn split_by_trace(mut spans: Vec<Span>) -> [Vec<Span>; 2] {
     spans.sort_by_cached_key(|span| span.trace_id().to_vec());
     let size = |spans: &[Span]| {

@@ -205,6 +205,39 @@ fn requests_shrink_and_wait_until_every_span_is_stored() -> Result {
 }
 
 #[test]
+fn a_large_trace_stays_whole_at_the_limit_of_live_traces() -> Result {
+    let at = unix_nanos() - 60 * SECOND;
+    // Two copies of it would be too large. It comes first, and again after the traces that meet the limit.
+    let large = |ids: std::ops::Range<u64>| ids.map(|id| span(1, id, 0, &"n".repeat(200), at));
+    let small = (2..2_002).map(|id| span(id, 1, 0, "small", at));
+    let mut invalid = span(5_000, 1, 0, "invalid", at);
+    invalid["traceId"] = json!("0".repeat(32));
+    let spans = large(1..101).chain([invalid]).chain(small);
+    let file = request("shop", spans.chain(large(101..121))).to_string();
+    for protocol in ["http", "grpc"] {
+        let server = start(
+            "live_store: {max_trace_idle: 300ms}\noverrides: {defaults: {global: {max_bytes_per_trace: 45000}, ingestion: {max_traces_per_user: 1000}}}\n",
+        )?;
+        let receiver = local(match protocol {
+            "http" => server.otlp_http,
+            _ => server.otlp_grpc,
+        });
+        let mut command = vivace(&["import", "--json", "--rate", "0", "--server", &receiver]);
+        command.args(["--protocol", protocol]);
+        let summary = run(&mut command, file.as_bytes())?.expect(1, &[]).json()?;
+        assert_eq!(
+            (&summary["spansImported"], &summary["spansRejected"]),
+            (&json!(2_120), &json!(1)),
+            "{summary}"
+        );
+        assert_eq!(stored(&server)?, 2_120.0);
+        assert!(summary["warnings"].to_string().contains("other writers"));
+        assert!(!summary["errors"].to_string().contains("live_traces"));
+    }
+    Ok(())
+}
+
+#[test]
 fn what_no_retry_can_help_is_reported() -> Result {
     let server = start(
         "multitenancy_enabled: true\noverrides: {defaults: {global: {max_bytes_per_trace: 2000}, ingestion: {rate_limit_bytes: 1, burst_size_bytes: 10000}}}\n",
