@@ -120,17 +120,17 @@ fn mix(seed: u64, chunk: u64, trace: u64, what: u64) -> u64 {
 
 impl Random {
     /// Whether something happens that happens in so many of a thousand cases.
-    fn chance(&mut self, of_thousand: u64) -> bool {
+    pub(super) fn chance(&mut self, of_thousand: u64) -> bool {
         self.below(1000) < of_thousand
     }
 
     /// From 0 to 1.
-    fn unit(&mut self) -> f64 {
+    pub(super) fn unit(&mut self) -> f64 {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
     /// A number below `n`, small ones far more often: half of all results are in the lowest eighth.
-    fn skewed(&mut self, n: u64) -> u64 {
+    pub(super) fn skewed(&mut self, n: u64) -> u64 {
         let unit = self.unit();
         ((unit * unit * unit * n as f64) as u64).min(n.saturating_sub(1))
     }
