@@ -31,7 +31,8 @@ interface Answer extends Status {
   }[]
 }
 
-const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600]
+/** From 10 s on they are multiples of it, so that the server can answer from rollups. */
+const STEPS = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 900, 1800, 3600]
 const POINTS = 120
 const DAY = 86400
 
