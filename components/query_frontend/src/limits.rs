@@ -10,8 +10,13 @@ pub const ANSWER_BYTES_PER_SAMPLE: u64 = 64;
 /// Answers with more samples are put together beside the shard.
 pub const SAMPLES_ON_THE_SHARD: u64 = 20_000;
 
-/// Jobs that a search begins with; each that ends without enough makes room for two more. Live data goes first, alone.
-pub const FIRST_SEARCH_JOBS: usize = 4;
+/// Jobs that a search begins with, and those that it runs if these take longer than `FIRST_JOBS_WAIT`. Live data goes first, alone.
+pub const FIRST_SEARCH_JOBS: usize = 2;
+pub const SLOW_SEARCH_JOBS: usize = 4;
+pub const FIRST_JOBS_WAIT: Duration = Duration::from_millis(3);
+/// Jobs that a search runs in addition after each one that ends, and after each one whose block was pruned.
+pub const MORE_JOBS: usize = 2;
+pub const MORE_JOBS_IF_PRUNED: usize = 16;
 
 /// Jobs that run at once on a shard, of all queries together, unless told otherwise. They mostly wait for reads.
 pub const RUNNING_JOBS: usize = 32;

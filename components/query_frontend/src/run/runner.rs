@@ -3,20 +3,23 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
 use futures_util::StreamExt as _;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use vivace_protocol::internal::{Cost, Gaps};
-use vivace_shards::time::sleep;
+use vivace_shards::time::{Sleep, sleep};
 use vivace_shards::trace::{self, Span};
 
 use super::queue::{Permit, Place, Queue};
 use crate::error::QueryError;
 use crate::jobs::{Job, Jobs, Start};
-use crate::limits::{FIRST_SEARCH_JOBS, RETRY_AFTER, RETRY_AFTER_MAX, TRACED_JOBS};
+use crate::limits::{
+    FIRST_JOBS_WAIT, FIRST_SEARCH_JOBS, MORE_JOBS, MORE_JOBS_IF_PRUNED, RETRY_AFTER,
+    RETRY_AFTER_MAX, SLOW_SEARCH_JOBS, TRACED_JOBS,
+};
 use crate::metrics::QueueMetrics;
 use crate::partial::SharedGaps;
 use crate::source::SourceError;
@@ -108,6 +111,10 @@ pub struct Runner<T> {
     gaps: Vec<SharedGaps>,
     /// The one span of all jobs beyond [`TRACED_JOBS`].
     more_jobs: Option<Span>,
+    /// Jobs on blocks that a cautious query runs at once.
+    width: usize,
+    /// Ends when its first jobs turn out to be slow.
+    first_jobs: Option<Sleep>,
 }
 
 impl<T: 'static> Runner<T> {
@@ -145,6 +152,8 @@ impl<T: 'static> Runner<T> {
             progress,
             gaps: all_gaps,
             more_jobs: None,
+            width: FIRST_SEARCH_JOBS,
+            first_jobs: None,
         })
     }
 
@@ -197,6 +206,14 @@ impl<T: 'static> Runner<T> {
         if let Some(done) = self.ended.pop_front() {
             return Poll::Ready(Some(self.end(done)));
         }
+        if self.rules.is_cautious && self.width < SLOW_SEARCH_JOBS {
+            let first_jobs = self
+                .first_jobs
+                .get_or_insert_with(|| sleep(FIRST_JOBS_WAIT));
+            if Pin::new(first_jobs).poll(context).is_ready() {
+                self.width = SLOW_SEARCH_JOBS;
+            }
+        }
         while self.may_begin() {
             let Poll::Ready(permit) = self.place.poll_permit(context) else {
                 break;
@@ -229,8 +246,7 @@ impl<T: 'static> Runner<T> {
         if live_runs && !is_live(next.newest) {
             return false;
         }
-        let ended = usize::try_from(self.progress.completed_jobs).unwrap_or(usize::MAX);
-        is_live(next.newest) || running < FIRST_SEARCH_JOBS.saturating_add(ended.saturating_mul(2))
+        is_live(next.newest) || running < self.width
     }
 
     fn end(&mut self, done: Done<T>) -> Result<(usize, T), QueryError> {
@@ -239,6 +255,11 @@ impl<T: 'static> Runner<T> {
             self.running_newest.swap_remove(at);
         }
         let (found, cost) = done.result?;
+        let is_pruned = cost.inspected_spans == 0 && done.newest != u64::MAX;
+        self.width = self.width.saturating_add(match is_pruned {
+            true => MORE_JOBS_IF_PRUNED,
+            false => MORE_JOBS,
+        });
         self.progress.completed_jobs += 1;
         self.progress.cost.add(cost);
         Ok((done.tenant, found))

@@ -282,7 +282,7 @@ fn tags_stop_at_their_bounds() {
 /// A search that live data answers begins on no block; one that needs more begins on more and more of them.
 #[test]
 fn live_data_goes_first_and_blocks_follow_slowly() {
-    let begun_of = |live_traces: usize, wanted: u32| {
+    let begun_of = |live_traces: usize, wanted: u32, spans: u64| {
         let begun = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
         let into = std::rc::Rc::clone(&begun);
         let work = move || {
@@ -301,7 +301,11 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                             Box::pin(async move {
                                 vivace_shards::time::sleep(std::time::Duration::from_millis(1))
                                     .await;
-                                Ok((found, Cost::default()))
+                                let cost = Cost {
+                                    inspected_spans: spans,
+                                    ..Cost::default()
+                                };
+                                Ok((found, cost))
                             })
                         }),
                     }
@@ -336,9 +340,12 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
         Sim::new(1).run(work).unwrap();
         begun.take()
     };
-    assert_eq!(begun_of(20, 20), [u64::MAX; 2]);
-    let begun = begun_of(19, 20);
+    assert_eq!(begun_of(20, 20, 1), [u64::MAX; 2]);
+    let begun = begun_of(19, 20, 1);
     assert_eq!(begun[..2], [u64::MAX; 2]);
     assert!(begun.len() < 12, "{begun:?}");
-    assert_eq!(begun_of(0, 1000).len(), 102);
+    assert_eq!(begun_of(0, 1000, 1).len(), 102);
+    // Jobs that inspect no span are cheap, so many more follow each.
+    assert!(begun_of(0, 7, 1).len() < 32);
+    assert!(begun_of(0, 7, 0).len() > 40);
 }
