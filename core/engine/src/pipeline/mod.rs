@@ -1,8 +1,10 @@
 //! Spansets and what a query does with them (traceql.md §5.6 - §5.8).
 
 mod aggregate;
+mod bounds;
 mod parts;
 mod plan;
+mod required;
 mod run;
 mod spansets;
 mod structural;

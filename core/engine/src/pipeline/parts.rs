@@ -4,6 +4,7 @@ use vivace_columns::Shape;
 use vivace_model::TraceId;
 use vivace_traceql::{Form, SpansetOp};
 
+use super::bounds::SpanBound;
 use super::plan::{Plan, SetExpr, Step};
 use super::run::First;
 
@@ -13,7 +14,7 @@ const MANY: u64 = 255;
 
 /// Which filters of a plan have let a span of a trace pass. Of a whole trace it is what all of its parts say together.
 ///
-/// The highest byte says how many spans these are. `MANY` stands for any number, and so does 0, which releases send that don't count.
+/// The highest byte says how many of these spans one spanset can have. `MANY` stands for any number, and so does 0, which releases send that don't count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Met(u64);
 
@@ -62,7 +63,7 @@ pub struct Part {
 impl First {
     /// What a place says of a trace: of the filters that were looked at, those with a span in it.
     #[inline]
-    pub(super) fn met(&self, plan: &Plan, shape: &Shape, trace: u32) -> Met {
+    pub(super) fn met(&self, plan: &Plan, shape: &Shape, bound: &SpanBound, trace: u32) -> Met {
         if plan.needs.traces {
             // A part can't judge what depends on the whole.
             return Met::ANY;
@@ -76,7 +77,7 @@ impl First {
             met |= u64::from(passes) << number;
         }
         match plan.counts_parts() {
-            true => Met::new(met, self.candidates.count_of(shape.spans_of(trace)).into()),
+            true => Met::new(met, bound.of(shape, &self.candidates, trace, 2) as u64),
             false => Met::new(met, MANY),
         }
     }
@@ -87,6 +88,13 @@ impl Plan {
     pub fn may_match(&self, met: Met) -> bool {
         let has_too_few = self.counts_parts() && met.spans() < MANY.min(self.least_spans as u64);
         !has_too_few && (self.first.is_empty() || self.begins(&self.steps, met))
+    }
+
+    /// Whether `may_match` is false unless some part has met a first filter.
+    pub(super) fn needs_a_first_filter(&self) -> bool {
+        let first = self.first.iter().filter(|&&filter| filter < FILTERS);
+        let others = first.fold(u64::MAX, |met, filter| met & !(1 << filter));
+        !self.may_match(Met::new(others, MANY))
     }
 
     /// Whether it helps to count the candidates of parts. Beside a structural operator the whole may have more than its parts; with more

@@ -7,6 +7,7 @@ use vivace_columns::{Bitmap, Chunk, Column, Level, Selection};
 use vivace_model::TraceId;
 use vivace_traceql::{Intrinsic, Static};
 
+use super::bounds::SpanBound;
 use super::parts::{Met, Part};
 use super::plan::Plan;
 use super::spansets::Evaluation;
@@ -82,9 +83,10 @@ pub async fn find<C: Chunk>(
     if !plan.is_simple {
         let first = first_candidates(plan, chunk, among, pause).await?;
         let mut candidates = first.candidates.clone();
-        let met = |trace| first.met(plan, chunk.shape(), trace);
+        let bound = SpanBound::load(plan, chunk, &candidates).await?;
+        let met = |trace| first.met(plan, chunk.shape(), &bound, trace);
         let elsewhere = set_apart(plan, chunk, scope, &mut candidates, met);
-        let matches = complex(plan, chunk, first, candidates, scope.enough, pause).await?;
+        let matches = complex(plan, chunk, first, candidates, &bound, scope.enough, pause).await?;
         return Ok(Matches {
             elsewhere,
             ..matches
@@ -264,6 +266,7 @@ async fn complex<C: Chunk>(
     chunk: &mut C,
     first: First,
     candidates: Bitmap,
+    bound: &SpanBound,
     enough: Option<usize>,
     pause: &impl AsyncFn(),
 ) -> Result<Matches, EngineError<C::Error>> {
@@ -278,6 +281,20 @@ async fn complex<C: Chunk>(
         };
         merge_members(&mut selection, &of_filter);
         passing.push(of_filter.spans);
+    }
+    // The rarest filter that a match needs leads to the traces that are worth a look.
+    let required = plan.required_filters();
+    let of_required = required.iter().map(|&filter| &passing[filter]);
+    let mut leads = candidates.clone();
+    if let Some(rarest) = of_required.min_by_key(|spans| spans.count()) {
+        leads.and(rarest);
+    }
+    if leads.is_empty() {
+        return Ok(Matches {
+            selection,
+            sets: Some(Vec::new()),
+            elsewhere: Vec::new(),
+        });
     }
     let mut columns = plan.expr_columns();
     let of_level = |level| columns.iter().any(|column| column.level() == level);
@@ -322,15 +339,19 @@ async fn complex<C: Chunk>(
     let mut sets = Vec::new();
     let mut spans_passed = Bitmap::empty(candidates.len());
     let mut since_pause = 0;
-    for trace in chunk.shape().traces_with(&candidates) {
-        let range = chunk.shape().spans_of(trace);
-        let count = candidates.count_of(range.clone()) as usize;
+    let (shape, least) = (chunk.shape(), plan.least_spans);
+    for trace in shape.traces_with(&leads) {
         if Some(sets.len()) == enough {
             break;
         }
-        if count < plan.least_spans {
+        let range = shape.spans_of(trace);
+        let has = |&filter: &usize| evaluation.passing[filter].any_of(range.clone());
+        if (least > 1 && bound.of(shape, &candidates, trace, least) < least)
+            || !required.iter().all(has)
+        {
             continue;
         }
+        let count = candidates.count_of(range.clone()) as usize;
         since_pause += count;
         let mut spans = Vec::with_capacity(count);
         candidates
