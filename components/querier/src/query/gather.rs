@@ -17,13 +17,14 @@ use vivace_traceql::{Intrinsic, Query};
 use super::found::FoundMemory;
 use super::plan::QueryPlan;
 use super::room::chunk_spans;
+use super::rows::row_ranges;
 use super::search::pipeline_plan;
 use super::view::View;
 use super::walk::{VisitError, Visitor, live_error};
 use crate::error::Error;
 use crate::limits::{
     BLOCKS_AT_ONCE, FILTERS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN,
-    JOINED_GROWTH, LISTED_TRACES,
+    JOINED_GROWTH, LISTED_TRACES, ROW_RANGES_AT_ONCE,
 };
 use crate::lookup::Querier;
 
@@ -65,50 +66,57 @@ impl Querier {
         gathering: &Gathering<'_>,
         cost: &mut Cost,
     ) -> Result<(), Error> {
-        let costs = stream::iter((1..).zip(view.blocks.iter()))
+        let tenant = &view.tenant;
+        let blocks = stream::iter((1..).zip(view.blocks.iter()))
             .map(async |(place, meta)| {
-                let has_any = self.may_have_any(&view.tenant, meta, gathering.ids).await?;
-                Ok(has_any.then_some((place, meta)))
+                let ids = self.maybe_in(tenant, meta, gathering.ids).await?;
+                Ok((!ids.is_empty()).then_some((place, meta, ids)))
             })
             .buffered(FILTERS_AT_ONCE)
             .try_filter_map(async |block| Ok(block))
-            .map_ok(async |(place, meta)| {
-                let (mut place, mut cost) = (Place { place, gathering }, Cost::default());
-                self.walk_block(&view.tenant, meta, (0, 1), &mut place, &mut cost)
-                    .await?;
-                Ok::<_, Error>(cost)
+            .map_ok(async |(place, meta, ids): (u32, _, Vec<_>)| {
+                let mut cost = Cost::default();
+                let open = self.opened(tenant, meta, &mut cost).await?;
+                Ok::<_, Error>((place, meta, row_ranges(&open, &ids), cost))
             })
             .try_buffer_unordered(BLOCKS_AT_ONCE);
-        let mut costs = std::pin::pin!(costs);
+        let blocks: Vec<_> = blocks.try_collect().await?;
+        let ranges = blocks.iter().flat_map(|(place, meta, ranges, _)| {
+            let ranges = ranges.iter().cloned();
+            ranges.map(|(group, rows)| (*place, *meta, group, rows))
+        });
+        let costs = stream::iter(ranges).map(async |(place, meta, group, rows)| {
+            let (mut place, mut cost) = (Place { place, gathering }, Cost::default());
+            let walked = self.walk_range(tenant, meta, group, rows, &mut place, &mut cost);
+            walked.await.map(|_| cost)
+        });
+        let costs = costs.buffer_unordered(ROW_RANGES_AT_ONCE);
+        let costs: Vec<Cost> = costs.try_collect().await?;
         // Those that looked for the traces have counted what they inspected.
-        while let Some(of_block) = costs.try_next().await? {
-            cost.reads += of_block.reads;
-            cost.read_bytes += of_block.read_bytes;
+        for read in blocks.iter().map(|block| &block.3).chain(&costs) {
+            cost.reads += read.reads;
+            cost.read_bytes += read.read_bytes;
         }
         Ok(())
     }
 
-    /// `ids` ascending.
-    async fn may_have_any(
+    /// Those of some traces that a block may have; both ascending.
+    pub(super) async fn maybe_in(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         ids: &[TraceId],
-    ) -> Result<bool, Error> {
+    ) -> Result<Vec<TraceId>, Error> {
         // Whoever looks for many has had the block's own list a moment ago.
         if ids.len() >= LISTED_TRACES || self.caches().has_ids(tenant, meta) {
             let all = self.block_ids(tenant, meta, &mut Cost::default()).await?;
-            return Ok(in_both(ids, &all).next().is_some());
+            let both = in_both(ids, &all);
+            return Ok(both.map(|(at, _)| ids[at as usize]).collect());
         }
-        for &id in ids {
-            if self.may_have(tenant, meta, id).await? != Some(false) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        self.admitted(tenant, meta, ids).await
     }
 
-    /// Those of some traces that may have spans in more than one place of the view.
+    /// Those of some traces, these ascending, that may have spans in more than one place of the view.
     pub async fn in_several_places(
         &self,
         view: &View,
@@ -122,23 +130,12 @@ impl Querier {
             }
             breathe().await;
         }
-        let maybe = stream::iter(view.blocks.iter()).map(async |meta| {
-            let mut maybe = Vec::new();
-            for (number, &id) in ids.iter().enumerate() {
-                match self.may_have(&view.tenant, meta, id).await? {
-                    Some(true) => maybe.push(number),
-                    Some(false) => {}
-                    None => return Ok((0..ids.len()).collect()),
-                }
-            }
-            Ok::<_, Error>(maybe)
-        });
+        let blocks = stream::iter(view.blocks.iter());
+        let maybe = blocks.map(|meta| self.admitted(&view.tenant, meta, ids));
         let mut maybe = maybe.buffer_unordered(FILTERS_AT_ONCE);
-        while let Some(numbers) = maybe.try_next().await? {
-            for number in numbers {
-                if let Some(places) = places.get_mut(number) {
-                    *places += 1;
-                }
+        while let Some(admitted) = maybe.try_next().await? {
+            for (number, _) in in_both(ids, &admitted) {
+                places[number as usize] += 1;
             }
             breathe().await;
         }
@@ -236,27 +233,19 @@ impl<'i> Gathering<'i> {
     }
 }
 
-/// Adds the chunks of one block.
+/// Adds a chunk of a block.
 struct Place<'g, 'i> {
     place: u32,
     gathering: &'g Gathering<'i>,
 }
 
 impl Visitor for Place<'_, '_> {
-    fn only(&self) -> Option<&[TraceId]> {
-        Some(self.gathering.ids)
-    }
-
     async fn visit<C: Chunk>(
         &mut self,
         chunk: &mut C,
     ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
         self.gathering.add(self.place, chunk).await?;
-        let last = chunk.trace_ids().and_then(<[TraceId]>::last);
-        Ok(match last > self.gathering.ids.last() {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        })
+        Ok(ControlFlow::Continue(()))
     }
 }
 

@@ -4,15 +4,21 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, plan_rows, spans_in};
+use futures_util::{StreamExt as _, stream};
+use uuid::Uuid;
+use vivace_block::BlockMeta;
+use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
 
+use super::derived::Derived;
 use super::found::FoundMemory;
 use super::room::chunk_spans;
 use super::view::View;
 use crate::error::Error;
-use crate::limits::{CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE};
+use crate::limits::{
+    BLOCKS_AT_ONCE, CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS,
+};
 use crate::lookup::Querier;
 
 /// Traces with spans in several batches or blocks of a view.
@@ -28,7 +34,7 @@ const SEEN_TRACE_BYTES: usize = 32;
 
 impl Querier {
     /// Finds the traces of a view that lie in several places. `elsewhere` are those that other processes have, each list ascending, with a trace
-    /// as often as it has places there. Ids of blocks are kept in a cache.
+    /// as often as it has places there. The ids of blocks are cached, and so is the overlap among them.
     pub async fn overlap(
         &self,
         view: &View,
@@ -58,38 +64,74 @@ impl Querier {
         cost: &mut Cost,
         mut skip: impl FnMut(Error) -> Result<(), Error>,
     ) -> Result<Overlap, Error> {
-        let mut places = Vec::new();
-        let mut of_places = FoundMemory::default();
-        for meta in view.blocks.iter() {
-            // One block alone has each trace once.
-            if view.blocks.len() == 1 && view.live.is_empty() && elsewhere.is_empty() {
-                return Ok(Overlap::default());
-            }
-            let ids = match self.block_ids(&view.tenant, meta, cost).await {
-                Ok(ids) => ids,
-                Err(error) => {
-                    skip(error)?;
-                    continue;
-                }
-            };
+        let (tenant, blocks) = (&view.tenant, &view.blocks[..]);
+        let has_live = !view.live.is_empty() || !elsewhere.is_empty();
+        // One block alone has each trace once.
+        if blocks.len() <= 1 && !has_live {
+            return Ok(Overlap::default());
+        }
+        let key = |blocks: &[Arc<BlockMeta>]| {
+            let ids = blocks.iter().map(|meta| meta.block_id);
+            Derived::Overlap(ids.collect()).of(tenant, Uuid::nil())
+        };
+        // New blocks come first, so an earlier view is likely to be a suffix of this one.
+        let known = (0..blocks.len().min(OVERLAP_NEW_BLOCKS + 1)).find_map(|new| {
+            let known = self.caches().derived::<TraceSet>(&key(&blocks[new..]))?;
+            Some((new, known))
+        });
+        let (new, known) = known.unwrap_or((blocks.len(), Arc::default()));
+        self.count_cache("trace-overlap", new == 0);
+        let mut overlap = Overlap::default();
+        overlap.memory.grows(known.len() * SEEN_TRACE_BYTES)?;
+        overlap.traces = TraceSet::clone(&known);
+        if new == 0 && !has_live {
+            return Ok(overlap);
+        }
+        let (mut places, mut of_places) = (Vec::new(), FoundMemory::default());
+        let mut is_complete = true;
+        let mut lists = stream::iter(blocks)
+            .map(async |meta| {
+                let mut cost = Cost::default();
+                (self.block_ids(tenant, meta, &mut cost).await, cost)
+            })
+            .buffered(BLOCKS_AT_ONCE);
+        while let Some((ids, of_block)) = lists.next().await {
+            cost.add(of_block);
+            let ids = ids.or_else(|error| {
+                is_complete = false;
+                skip(error).map(|()| Arc::default())
+            })?;
             of_places.grows(size_of_val(&ids[..]))?;
             places.push(ids);
         }
+        let stored: Vec<&[TraceId]> = places.iter().map(|ids| &ids[..]).collect();
+        if new > 0 {
+            let (new, old) = stored.split_at(new);
+            overlap.add_repeated(new.to_vec(), old).await?;
+            if is_complete {
+                let bytes =
+                    (overlap.traces.len() * SEEN_TRACE_BYTES) + blocks.len() * size_of::<Uuid>();
+                let traces = Arc::new(overlap.traces.clone());
+                self.caches().put_derived(key(blocks), traces, bytes);
+            }
+        }
+        let mut live: Vec<Vec<TraceId>> = Vec::new();
         for batch in view.live.iter() {
             let ids = batch.view().trace_ids();
             of_places.grows(ids.len() * size_of::<TraceId>())?;
-            places.push(ids.iter().map(TraceId).collect());
+            live.push(ids.iter().map(TraceId).collect());
             vivace_shards::breathe().await;
         }
-        let lists = places.iter().map(|ids| &ids[..]);
-        repeated(lists.chain(elsewhere.iter().map(|ids| &ids[..])).collect()).await
+        let live = live.iter().chain(elsewhere).map(|ids| &ids[..]);
+        overlap.add_repeated(live.collect(), &stored).await?;
+        Ok(overlap)
     }
 
     /// All trace ids of a block, ascending.
     pub async fn block_ids(
         &self,
         tenant: &Arc<str>,
-        meta: &Arc<vivace_block::BlockMeta>,
+        meta: &Arc<BlockMeta>,
         cost: &mut Cost,
     ) -> Result<Arc<[TraceId]>, Error> {
         let key = (Arc::clone(tenant), meta.block_id);
@@ -109,7 +151,7 @@ impl Querier {
     async fn read_ids(
         &self,
         tenant: &Arc<str>,
-        meta: &Arc<vivace_block::BlockMeta>,
+        meta: &Arc<BlockMeta>,
         cost: &mut Cost,
     ) -> Result<Arc<[TraceId]>, Error> {
         let rows = self.rows(tenant, meta);
@@ -140,46 +182,55 @@ impl Querier {
     }
 }
 
-/// The ids that ascending lists have more than once. They are counted range by range, in a table that stays in the CPU's cache.
-async fn repeated(mut lists: Vec<&[TraceId]>) -> Result<Overlap, Error> {
-    /// Ids that are looked at for each border between two ranges.
-    const SAMPLES: usize = 8;
-    let step = IDS_PER_RANGE.max(lists.len() * IDS_PER_PLACE) / SAMPLES;
-    let mut samples: Vec<TraceId> = lists
-        .iter()
-        .copied()
-        .flatten()
-        .step_by(step)
-        .copied()
-        .collect();
-    samples.sort_unstable();
-    let borders = samples.into_iter().step_by(SAMPLES).skip(1).map(Some);
-    let mut counts: HashMap<TraceId, u32, foldhash::fast::RandomState> = HashMap::default();
-    let (mut ids, mut memory) = (Vec::new(), FoundMemory::default());
-    for border in borders.chain([None]) {
-        for list in &mut lists {
-            let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
-            for &id in list.split_off(..count).unwrap_or_default() {
-                *counts.entry(id).or_default() += 1;
+impl Overlap {
+    /// Adds the ids that `lists` have more than once, or that `others` have too; all ascending. The work grows with `lists`, not with
+    /// `others`. Ids are counted range by range, in a table that stays in the CPU's cache.
+    async fn add_repeated(
+        &mut self,
+        mut lists: Vec<&[TraceId]>,
+        others: &[&[TraceId]],
+    ) -> Result<(), Error> {
+        /// Ids that are looked at for each border between two ranges.
+        const SAMPLES: usize = 8;
+        let step = IDS_PER_RANGE.max(lists.len() * IDS_PER_PLACE) / SAMPLES;
+        let all = lists.iter().copied().flatten();
+        let mut samples: Vec<TraceId> = all.step_by(step).copied().collect();
+        samples.sort_unstable();
+        let borders = samples.into_iter().step_by(SAMPLES).skip(1).map(Some);
+        let mut counts: HashMap<TraceId, u32, foldhash::fast::RandomState> = HashMap::default();
+        let (mut ids, mut single) = (Vec::new(), Vec::new());
+        for border in borders.chain([None]) {
+            for list in &mut lists {
+                let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
+                for &id in list.split_off(..count).unwrap_or_default() {
+                    *counts.entry(id).or_default() += 1;
+                }
+                vivace_shards::breathe().await;
             }
+            single.clear();
+            for (id, count) in counts.drain() {
+                match count {
+                    2.. => ids.push(id),
+                    _ if others.is_empty() => {}
+                    _ => single.push(id),
+                }
+            }
+            single.sort_unstable();
+            for other in others {
+                ids.extend(in_both(&single, other).map(|(at, _)| single[at as usize]));
+                vivace_shards::breathe().await;
+            }
+            let bytes = (self.traces.len() + ids.len()) * SEEN_TRACE_BYTES;
+            self.memory.is_now(bytes + size_of_val(&ids[..]))?;
+        }
+        // Growing is one long step.
+        self.traces.reserve(ids.len());
+        for some in ids.chunks(IDS_PER_RANGE) {
+            self.traces.extend(some);
             vivace_shards::breathe().await;
         }
-        ids.extend(
-            counts
-                .drain()
-                .filter(|(_, count)| *count > 1)
-                .map(|(id, _)| id),
-        );
-        memory.is_now(ids.len() * (SEEN_TRACE_BYTES + size_of::<TraceId>()))?;
+        self.memory.is_now(self.traces.len() * SEEN_TRACE_BYTES)
     }
-    // Of its size from the start: growing is one long step.
-    let mut traces = TraceSet::with_capacity_and_hasher(ids.len(), Default::default());
-    for some in ids.chunks(IDS_PER_RANGE) {
-        traces.extend(some);
-        vivace_shards::breathe().await;
-    }
-    memory.is_now(traces.len() * SEEN_TRACE_BYTES)?;
-    Ok(Overlap { traces, memory })
 }
 
 #[cfg(test)]
@@ -197,14 +248,16 @@ mod tests {
             let id = |number: u128| TraceId(number.to_be_bytes());
             let lists = STEPS.map(|step| (0..END).step_by(step).map(id).collect::<Vec<_>>());
             let twice = [id(1), id(1)];
-            let found = repeated(
-                lists
-                    .iter()
-                    .map(|ids| &ids[..])
-                    .chain([&twice[..], &[]])
-                    .collect(),
-            )
-            .await?;
+            let (mut all, mut later) = (Overlap::default(), Overlap::default());
+            let lists: Vec<_> = lists
+                .iter()
+                .map(|ids| &ids[..])
+                .chain([&twice[..], &[]])
+                .collect();
+            all.add_repeated(lists.clone(), &[]).await?;
+            later.add_repeated(lists[..2].to_vec(), &[]).await?;
+            later.add_repeated(lists[2..].to_vec(), &lists[..2]).await?;
+            assert!(all.traces == later.traces);
             let places = |number: u128| {
                 STEPS
                     .iter()
@@ -212,7 +265,7 @@ mod tests {
                     .count()
             };
             let expected = (0..END).filter(|number| *number == 1 || places(*number) > 1);
-            assert!(found.traces == expected.map(id).collect::<TraceSet>());
+            assert!(all.traces == expected.map(id).collect::<TraceSet>());
             Ok(())
         });
         sim.run_until_ended(Sim::MAIN).unwrap();

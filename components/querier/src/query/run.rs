@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use vivace_protocol::internal::{Cost, Partial, QueryJob, Source};
+use vivace_protocol::internal::{Cost, Partial, QueryJob, Question, Source};
 
 use super::found::FoundMemory;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
+use super::rollup::RollupQuery;
 use super::search::Search;
+use super::sort_keys::wants_sort_keys;
 use super::tags::Tags;
 use super::view::View;
 use super::walk::Visitor;
@@ -31,12 +33,37 @@ impl Querier {
         let mut cost = Cost::default();
         let mut answer = match &plan.kind {
             Kind::Search(search) => {
+                let tenant = &job.caller.tenant;
+                match (&job.question, &source) {
+                    _ if plan.mask.is_some() => {}
+                    (Question::Search(question), Source::Block { meta, part, parts })
+                        if wants_sort_keys(question) =>
+                    {
+                        let (plan, part) = ((&*plan, search), (*part, *parts));
+                        let keys = self.sort_keys((job, question), plan, meta, part);
+                        return Box::pin(keys).await;
+                    }
+                    (_, Source::Traces { ids, live, blocks }) if live.is_empty() => {
+                        if let [meta] = &blocks[..] {
+                            let results = self.search_rows(tenant, meta, ids.clone(), search);
+                            return Box::pin(results).await;
+                        }
+                    }
+                    _ => {}
+                }
                 let mut search = Search::new(search, apart);
                 self.look(job, source, &plan, &mut search, &mut cost)
                     .await?;
                 search.answer()
             }
             Kind::Metrics(metrics) => {
+                if let Source::Block { meta, parts: 1, .. } = &source
+                    && let Some(query) = RollupQuery::new(job, metrics, plan.mask.as_ref())
+                    && let Some(answer) =
+                        Box::pin(self.run_on_rollup(&query, meta, &mut cost)).await?
+                {
+                    return Ok(answer);
+                }
                 let mut counting = Counting::new(metrics, apart, is_part);
                 self.look(job, source, &plan, &mut counting, &mut cost)
                     .await?;
@@ -44,7 +71,9 @@ impl Querier {
             }
             Kind::Tags(tags) => {
                 let mut tags = Tags::new(tags, apart);
-                self.look(job, source, &plan, &mut tags, &mut cost).await?;
+                if !Box::pin(tags.consult(self, job, &source, &mut cost)).await? {
+                    self.look(job, source, &plan, &mut tags, &mut cost).await?;
+                }
                 tags.answer()
             }
         };
@@ -91,7 +120,11 @@ impl Querier {
         match source {
             Source::Live(batches) => self.walk_live(&batches, visitor, cost).await,
             Source::Block { meta, part, parts } => {
-                self.walk_block(&job.caller.tenant, &meta, (part, parts), visitor, cost)
+                let (tenant, part) = (&job.caller.tenant, (part, parts));
+                let Some(candidates) = self.candidates(job, plan, &meta, part, cost).await else {
+                    return Ok(());
+                };
+                self.walk_candidates(tenant, &meta, (part, &candidates), visitor, cost)
                     .await
             }
             Source::Traces { ids, live, blocks } => {

@@ -62,6 +62,11 @@ impl View {
 
     /// Cuts it into units of about `target_bytes`, newest first.
     pub fn units(&self, target_bytes: u64) -> Vec<Unit> {
+        self.units_of(|meta| meta.size.div_ceil(target_bytes.max(1)))
+    }
+
+    /// The same with a number of parts for each block, which is asked for in the order of the blocks.
+    pub(super) fn units_of(&self, mut parts_of: impl FnMut(&BlockMeta) -> u64) -> Vec<Unit> {
         let mut units = Vec::new();
         let (mut batches, mut bytes) = (Vec::new(), 0);
         let mut live_unit = |batches: &mut Vec<SpanBatch>, bytes: &mut u64| {
@@ -83,7 +88,7 @@ impl View {
         }
         live_unit(&mut batches, &mut bytes);
         for meta in self.blocks.iter() {
-            let parts = meta.size.div_ceil(target_bytes.max(1)).clamp(1, 1 << 16) as u32;
+            let parts = parts_of(meta).clamp(1, 1 << 16) as u32;
             for part in 0..parts {
                 units.push(Unit {
                     source: Source::Block {

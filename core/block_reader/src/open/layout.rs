@@ -95,6 +95,23 @@ impl RowGroup {
         ids.get(before).is_some_and(|id| self.may_have(*id))
     }
 
+    /// The rows of each page of trace ids that can have one of some traces, these ascending. All rows where pages have no bounds.
+    pub fn rows_with_any(&self, ids: &[TraceId]) -> Vec<Range<u32>> {
+        if !self.may_have_any(ids) {
+            return Vec::new();
+        }
+        let Some(chunk) = self.chunks.first().filter(|_| !self.page_ids.is_empty()) else {
+            return std::iter::once(0..self.rows).collect();
+        };
+        let has_any = |(first, last): &(TraceId, TraceId)| {
+            let before = ids.partition_point(|id| id < first);
+            ids.get(before).is_some_and(|id| id <= last)
+        };
+        let pages = self.page_ids.iter().enumerate();
+        let pages = pages.filter(|(_, bounds)| has_any(bounds));
+        pages.map(|(page, _)| self.page_rows(chunk, page)).collect()
+    }
+
     /// Whether it can have the trace.
     pub(crate) fn may_have(&self, id: TraceId) -> bool {
         self.first_id.is_none_or(|first| first <= id) && self.last_id.is_none_or(|last| id <= last)

@@ -159,7 +159,9 @@ impl Inner {
         let plan = self.plan(&job)?;
         let job = with_apart(job, traces);
         let until = starts_until(&job, &plan);
-        let mut units = held.view.units(target);
+        let workers = self.workers.count();
+        let units = self.querier.units(&job, &held.view, target, workers).await;
+        let mut units = units.map_err(|error| block_error(&error))?;
         units.retain(|unit| unit.oldest <= until);
         let elsewhere = held.elsewhere.clone();
         let (blocks, block_bytes) = (held.view.blocks.len() as u32, held.view.block_bytes());

@@ -1,17 +1,25 @@
 //! Searches.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use uuid::Uuid;
+use vivace_block::BlockMeta;
 use vivace_engine::TraceResult;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Found, Question};
+use vivace_protocol::internal::{Caller, Found, QueryJob, Question};
+use vivace_querier::{View, block_of_sort_key, with_sort_keys};
 use vivace_query_frontend::{Jobs, SearchSpec, SourceError};
 
 use super::jobs::{no_jobs, taken};
 use super::source::Inner;
 use super::view::Held;
 use crate::errors::block_error;
+
+/// Jobs that run at once to complete the traces of one search.
+const COMPLETING_JOBS: usize = 8;
 
 pub(super) fn traces(found: Found) -> Option<Vec<TraceResult>> {
     match found {
@@ -26,13 +34,17 @@ impl Inner {
         caller: &Caller,
         spec: &SearchSpec,
     ) -> Result<Jobs<Vec<TraceResult>>, SourceError> {
-        let job = self.job(caller, Question::Search(spec.question.clone()));
+        let job = self.search_job(caller, spec);
         if self.plan(&job)?.is_never() {
             return Ok(no_jobs());
         }
         let held = self.view_of(caller, spec).await?;
         spec.remembered.set(&caller.tenant, held.clone());
         self.jobs(job, held, self.search.target_bytes, traces).await
+    }
+
+    fn search_job(&self, caller: &Caller, spec: &SearchSpec) -> Arc<QueryJob> {
+        self.job(caller, Question::Search(with_sort_keys(&spec.question)))
     }
 
     async fn view_of(&self, caller: &Caller, spec: &SearchSpec) -> Result<Rc<Held>, SourceError> {
@@ -48,8 +60,11 @@ impl Inner {
         spec: &SearchSpec,
         found: Vec<TraceResult>,
     ) -> Result<Vec<TraceResult>, SourceError> {
-        let job = self.job(caller, Question::Search(spec.question.clone()));
-        if self.plan(&job)?.needs_whole_traces() || found.is_empty() {
+        let job = self.search_job(caller, spec);
+        // Then each trace was evaluated whole already.
+        let are_whole = self.plan(&job)?.needs_whole_traces();
+        let has_keys = found.iter().any(|one| block_of_sort_key(one).is_some());
+        if found.is_empty() || (are_whole && !has_keys) {
             return Ok(found);
         }
         // The very data that the jobs saw: in a later view two parts of a trace may have become one that nobody would ask for.
@@ -58,27 +73,73 @@ impl Inner {
             Some(Ok(held)) => held,
             _ => self.view_of(caller, spec).await?,
         };
-        if held.elsewhere.is_empty() && held.view.live.len() + held.view.blocks.len() < 2 {
-            return Ok(found);
+        let places = held.view.live.len() + held.view.blocks.len();
+        let (mut view, mut several) = (None, BTreeSet::new());
+        if !are_whole && (places > 1 || !held.elsewhere.is_empty()) {
+            let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
+            ids.sort_unstable();
+            ids.dedup();
+            let view = view.insert(self.whole(&held, &ids).await?);
+            let ids = self.querier.in_several_places(view, &ids).await;
+            several.extend(ids.map_err(|error| block_error(&error))?);
         }
-        let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
-        ids.sort_unstable();
-        let view = self.whole(&held, &ids).await?;
-        let several = self.querier.in_several_places(&view, &ids).await;
-        let several = several.map_err(|error| block_error(&error))?;
-        if several.is_empty() {
-            return Ok(found);
+        let mut jobs = in_their_blocks(&held.view, &found, &mut several);
+        if !several.is_empty() {
+            let ids: Vec<TraceId> = several.into_iter().collect();
+            let view = match view {
+                Some(view) => view,
+                None => self.whole(&held, &ids).await?,
+            };
+            jobs.push((view, ids));
         }
-        let whole = self.run_whole(&job, &held, view, &several).await?;
-        let whole = taken(whole.partial.found, traces)?;
+        let asked: HashSet<TraceId> = jobs.iter().flat_map(|(_, ids)| ids).copied().collect();
+        let (job, held) = (&job, &held);
+        let mut answers = stream::iter(jobs)
+            .map(|(view, ids)| async move { self.run_whole(job, held, view, &ids).await })
+            .buffer_unordered(COMPLETING_JOBS);
+        let mut whole = HashMap::new();
+        while let Some(answer) = answers.try_next().await? {
+            let traces = taken(answer.partial.found, traces)?.into_iter();
+            whole.extend(traces.map(|one| (one.trace_id, one)));
+        }
         // What was found of a trace in one place gives way to the whole, or to nothing if the whole does not match.
-        let several: HashSet<TraceId> = several.into_iter().collect();
-        let whole = whole.into_iter().map(|one| (one.trace_id, one));
-        let mut whole: HashMap<TraceId, TraceResult> = whole.collect();
-        let complete = |one: TraceResult| match several.contains(&one.trace_id) {
+        let complete = |one: TraceResult| match asked.contains(&one.trace_id) {
             true => whole.remove(&one.trace_id),
             false => Some(one),
         };
         Ok(found.into_iter().filter_map(complete).collect())
     }
+}
+
+/// The traces of which only a sort key is known, by block, each block as a view of its own. Those that are not in that block alone
+/// are in `several` afterwards.
+fn in_their_blocks(
+    view: &View,
+    found: &[TraceResult],
+    several: &mut BTreeSet<TraceId>,
+) -> Vec<(View, Vec<TraceId>)> {
+    let mut by_block: BTreeMap<Uuid, Vec<TraceId>> = BTreeMap::new();
+    for one in found {
+        let Some(block) = block_of_sort_key(one) else {
+            continue;
+        };
+        let is_merged = one.services.len() > 1 || !one.span_sets.is_empty();
+        if is_merged || several.contains(&one.trace_id) {
+            several.insert(one.trace_id);
+        } else {
+            by_block.entry(block).or_default().push(one.trace_id);
+        }
+    }
+    let own_view = |meta: &Arc<BlockMeta>| {
+        let ids = by_block.remove(&meta.block_id)?;
+        let view = View {
+            tenant: Arc::clone(&view.tenant),
+            live: Arc::default(),
+            blocks: [Arc::clone(meta)].into(),
+        };
+        Some((view, ids))
+    };
+    let jobs = view.blocks.iter().filter_map(own_view).collect();
+    several.extend(by_block.into_values().flatten());
+    jobs
 }

@@ -2,7 +2,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +15,15 @@ use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Countable, Format};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_reader::Ranges;
+use vivace_block_writer::{Built, Options, Sink, write_block};
+use vivace_columns::OwnLimit;
 use vivace_config::Config;
-use vivace_ingest::{Inboxes, Message, run_job};
+use vivace_ingest::{Inboxes, Message};
 use vivace_live_store::{LiveBatch, Snapshot};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::access::Grant;
-use vivace_protocol::internal::{Caller, Gaps, Policy, SearchQuestion, wire};
+use vivace_protocol::internal::{Caller, Cost, Gaps, Policy, SearchQuestion, Source, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
 use vivace_query::{Deps, Late, Samplers, Workers, connect, frontend};
@@ -54,12 +58,22 @@ struct Tenant {
 #[derive(Default)]
 pub struct Store {
     tenants: HashMap<String, Tenant>,
-    objects: HashMap<String, Bytes>,
+    pub objects: HashMap<String, Bytes>,
+    /// Keys whose reads fail with a retryable error.
+    pub unavailable: Vec<String>,
+    /// The key of each read.
+    pub reads: RefCell<Vec<String>>,
+    /// Read of any `data.parquet`.
+    pub data_bytes: Cell<u64>,
+    /// Objects so far, sidecars left out; it numbers the blocks.
+    written: u128,
     callers: RefCell<Vec<Caller>>,
     /// Of each read of the bucket.
     pub latency: Duration,
     /// Jobs that have run.
     pub jobs: Cell<usize>,
+    /// Of the jobs on units, and of those on whole traces.
+    pub costs: Rc<RefCell<[Cost; 2]>>,
     /// What the samplers report with every lookup.
     pub gaps: Gaps,
     pub config: Config,
@@ -74,6 +88,41 @@ impl Sink for File {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
+}
+
+/// A `data.parquet`.
+pub struct Data(pub Bytes);
+
+impl Ranges for Data {
+    type Error = Infallible;
+
+    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+        Ok(self.0.slice(range.start as usize..range.end as usize))
+    }
+}
+
+pub async fn block_of(
+    batch: SpanBatch,
+    (tenant, id): (&str, Uuid),
+    format: Format,
+    row_group_bytes: u64,
+) -> (Built, Bytes) {
+    let options = Options {
+        row_group_bytes,
+        bloom_shard_bytes: 1024,
+        zstd_level: 1,
+        ..Options::new(format, tenant, id)
+    };
+    let mut file = File(Vec::new());
+    let built = write_block(&[batch], &options, &mut file, async || {}).await;
+    (built.unwrap(), file.0.into())
+}
+
+pub async fn sidecar_of(meta: &BlockMeta, data: Bytes) -> Vec<(u32, Bytes)> {
+    let (data, mut objects, pause) = (Data(data), Vec::new(), &async || {});
+    let built = vivace_sidecar::build(meta, &data, &mut objects, Rc::new(OwnLimit), pause);
+    built.await.unwrap();
+    objects
 }
 
 impl Store {
@@ -93,18 +142,15 @@ impl Store {
             }
             return None;
         };
-        let id = Uuid::from_u128(self.objects.len() as u128 + 1);
-        let options = Options {
-            row_group_bytes,
-            bloom_shard_bytes: 1024,
-            zstd_level: 1,
-            ..Options::new(format, name, id)
-        };
-        let mut file = File(Vec::new());
-        let built = write_block(&[batch], &options, &mut file, async || {}).await;
-        let mut built = built.unwrap();
+        let id = Uuid::from_u128(self.written + 1);
+        let (mut built, data) = block_of(batch, (name, id), format, row_group_bytes).await;
+        for (number, bytes) in sidecar_of(&built.meta, data.clone()).await {
+            let key = block_object(name, id, BlockObject::Sidecar(number));
+            self.objects.insert(key, bytes);
+        }
+        self.written += built.blooms.len() as u128 + 1;
         let blooms = (0..).map(BlockObject::Bloom).zip(built.blooms);
-        for (object, bytes) in blooms.chain([(BlockObject::Data, file.0.into())]) {
+        for (object, bytes) in blooms.chain([(BlockObject::Data, data)]) {
             self.objects.insert(block_object(name, id, object), bytes);
         }
         if let Some(like) = like {
@@ -147,8 +193,19 @@ impl Blocks for Store {
     ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
         Box::pin(async move {
             vivace_shards::time::sleep(self.latency).await;
+            self.reads.borrow_mut().push(key.into());
+            if self.unavailable.iter().any(|one| one == key) {
+                let (text, retryable) = ("unavailable".into(), true);
+                return Err(StoreError::Other { text, retryable });
+            }
             let object = self.objects.get(key).ok_or(StoreError::NotFound)?;
             let range = part.range().unwrap_or(0..object.len() as u64);
+            if range.end > object.len() as u64 {
+                return Err(StoreError::Damaged("truncated".into()));
+            }
+            if key.ends_with(vivace_block::keys::DATA) {
+                self.data_bytes.update(|sum| sum + range.end - range.start);
+            }
             Ok(object.slice(range.start as usize..range.end as usize))
         })
     }
@@ -202,11 +259,24 @@ impl Gate for Store {
 fn receive(store: &Store, querier: &Querier, message: Message) {
     match message {
         // As to a querier of a cluster.
-        Message::Query { job, source, reply } => {
+        Message::Query {
+            job,
+            source,
+            mut reply,
+        } => {
             let (job, source) =
                 wire::decode_job(&wire::encode_job(&job, &source).unwrap()).unwrap();
             store.jobs.set(store.jobs.get() + 1);
-            run_job(querier.clone(), Arc::new(job), source, reply);
+            let (querier, costs) = (querier.clone(), Rc::clone(&store.costs));
+            let running = async move {
+                let (job, kind) = (Arc::new(job), matches!(source, Source::Traces { .. }));
+                if let Some(answer) = reply.work(querier.run(&job, source)).await {
+                    let cost = answer.as_ref().map(|answer| answer.partial.cost);
+                    costs.borrow_mut()[usize::from(kind)].add(cost.unwrap_or_default());
+                    drop(reply.send(answer));
+                }
+            };
+            spawn(Class::Query, running).detach();
         }
         Message::Snapshot { tenant, reply, .. } => {
             let batches = (0..).zip(store.tenants[&*tenant].live.clone());

@@ -1,0 +1,131 @@
+//! Reads some traces of a block by ID: only the pages that have them.
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use vivace_block::BlockMeta;
+use vivace_block_reader::OpenBlock;
+use vivace_columns::{Bitmap, Chunk, in_both, plan_rows, spans_in};
+use vivace_engine::{Scope, TraceResult, answer, find};
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, Found, Partial};
+use vivace_shards::breathe;
+
+use super::found::FoundMemory;
+use super::room::chunk_spans;
+use super::run::Answer;
+use super::search::SearchPlan;
+use super::walk::{VisitError, Visitor};
+use crate::error::Error;
+use crate::limits::{ROW_RANGES_AT_ONCE, SPARSE_ROWS_SHARE, UNSPLIT_CHUNK_SPANS};
+use crate::lookup::Querier;
+
+impl Querier {
+    /// The block's footer and indexes.
+    pub(super) async fn opened(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        cost: &mut Cost,
+    ) -> Result<Arc<OpenBlock>, Error> {
+        let rows = self.rows(tenant, meta);
+        let open = self.open_block(tenant, meta, &rows).await;
+        let (reads, bytes) = rows.cost();
+        cost.reads += reads;
+        cost.read_bytes += bytes;
+        self.judged(meta, open).await
+    }
+
+    /// The results of a search for traces that are all in one block. Nothing is joined, so they equal those of a scan of the block.
+    pub(super) async fn search_rows(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        mut ids: Vec<TraceId>,
+        plan: &SearchPlan,
+    ) -> Result<Answer, Error> {
+        ids.sort_unstable();
+        ids.dedup();
+        let (mut cost, mut memory) = (Cost::default(), FoundMemory::default());
+        let open = self.opened(tenant, meta, &mut cost).await?;
+        let ids = &ids[..];
+        let mut found = stream::iter(row_ranges(&open, ids))
+            .map(async |(group, rows)| {
+                let (traces, mut cost) = (Vec::new(), Cost::default());
+                let mut results = Results { plan, ids, traces };
+                let walked = self.walk_range(tenant, meta, group, rows, &mut results, &mut cost);
+                walked.await.map(drop)?;
+                Ok::<_, Error>((results.traces, cost))
+            })
+            .buffer_unordered(ROW_RANGES_AT_ONCE);
+        let mut traces = Vec::new();
+        while let Some((some, of_range)) = found.try_next().await? {
+            memory.grows(some.iter().map(TraceResult::memory_bytes).sum())?;
+            traces.extend(some);
+            cost.add(of_range);
+        }
+        traces.sort_by_key(|trace| trace.trace_id);
+        let partial = Partial {
+            found: Found::Traces(traces),
+            apart: Vec::new(),
+            cost,
+        };
+        Ok(Answer { partial, memory })
+    }
+}
+
+/// Row group and rows of the chunks that may have some traces, these ascending. A chunk is one page of trace IDs. Where many of these are
+/// needed it is that of a scan, whose columns are likely to be cached.
+pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range<u32>)> {
+    let mut ranges = Vec::new();
+    for (number, group) in open.row_groups().iter().enumerate() {
+        let pages = group.rows_with_any(ids);
+        if pages.is_empty() {
+            continue;
+        }
+        for chunk in plan_rows(open, number, chunk_spans()) {
+            let clip = |rows: &Range<u32>| rows.start.max(chunk.start)..rows.end.min(chunk.end);
+            let inside = pages.iter().map(clip).filter(|rows| !rows.is_empty());
+            let rows: usize = inside.clone().map(|rows| rows.len()).sum();
+            let is_small = spans_in(open, number, &chunk) <= UNSPLIT_CHUNK_SPANS;
+            match rows > 0 && (is_small || rows * SPARSE_ROWS_SHARE > chunk.len()) {
+                true => ranges.push((number, chunk)),
+                false => ranges.extend(inside.map(|rows| (number, rows))),
+            }
+        }
+    }
+    ranges
+}
+
+/// Evaluates a search on some traces of a chunk.
+struct Results<'j> {
+    plan: &'j SearchPlan,
+    ids: &'j [TraceId],
+    traces: Vec<TraceResult>,
+}
+
+impl Visitor for Results<'_> {
+    async fn visit<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        chunk.load_trace_ids().await.map_err(VisitError::load)?;
+        let mut among = Bitmap::empty(chunk.shape().spans());
+        for (trace, _) in in_both(chunk.trace_ids().unwrap_or_default(), self.ids) {
+            among.insert_range(chunk.shape().spans_of(trace));
+        }
+        if !among.is_empty() {
+            let scope = Scope {
+                window: Some(self.plan.window.clone()),
+                among: Some(&among),
+                ..Scope::default()
+            };
+            let (plan, options) = (&self.plan.plan, self.plan.options);
+            let matches = find(plan, chunk, &scope, &breathe).await?;
+            let found = answer(plan, chunk, matches, options, None, &breathe);
+            self.traces.extend(found.await?);
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}

@@ -1,0 +1,359 @@
+//! Late materialization for ordered searches. A job on a block returns only the sort keys of its best traces. The coordinator merges
+//! them, and has the results built for the traces of the answer alone (`rows.rs`).
+
+use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::sync::Arc;
+
+use uuid::Uuid;
+use vivace_block::BlockMeta;
+use vivace_columns::{Bitmap, Chunk, Column, ServiceStats};
+use vivace_engine::{
+    AnswerOptions, Dedicated, Order, Part, Place, Scope, TraceResult, find, traces_of,
+};
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, Found, Partial, QueryJob, SearchQuestion, TraceSet};
+use vivace_shards::breathe;
+use vivace_traceql::Intrinsic;
+
+use super::derived::Derived;
+use super::found::FoundMemory;
+use super::plan::QueryPlan;
+use super::prune::{Candidates, row_groups_of};
+use super::run::Answer;
+use super::search::SearchPlan;
+use super::walk::{VisitError, Visitor};
+use crate::error::Error;
+use crate::lookup::Querier;
+
+/// Begins a query that asks for sort keys. To queriers of earlier releases it is a comment: they return full results.
+const SORT_KEYS: &str = "/* sort keys */";
+/// A sort key names its block as a service, after this prefix: services survive when the results of a trace are merged.
+const BLOCK: &str = "\0block ";
+
+/// The same search, but jobs on blocks may return sort keys if it has an order and a limit.
+pub fn with_sort_keys(question: &SearchQuestion) -> SearchQuestion {
+    let mut question = question.clone();
+    if is_top_k(question.options) {
+        question.query = format!("{SORT_KEYS}{}", question.query).into();
+    }
+    question
+}
+
+pub(super) fn wants_sort_keys(question: &SearchQuestion) -> bool {
+    is_top_k(question.options) && question.query.starts_with(SORT_KEYS)
+}
+
+fn is_top_k(options: AnswerOptions) -> bool {
+    options.order != Order::Any && options.limit > 0
+}
+
+/// The block of a result that is a sort key, or was merged with one. Such a result must not reach a client.
+pub fn block_of_sort_key(result: &TraceResult) -> Option<Uuid> {
+    let mut services = result.services.iter();
+    services.find_map(|stats| stats.service.strip_prefix(BLOCK)?.parse().ok())
+}
+
+/// The first places of an order.
+struct Top {
+    options: AnswerOptions,
+    places: Vec<Place>,
+}
+
+impl Top {
+    /// No place after this one can enter.
+    fn until(&self) -> Option<Place> {
+        self.places.get(self.options.limit as usize - 1).copied()
+    }
+
+    fn add(&mut self, places: impl Iterator<Item = Place>) {
+        let (from, until, limit) = (self.options.from, self.until(), self.options.limit as usize);
+        let places = places.filter(|place| from.is_none_or(|from| *place >= from));
+        let places = places.filter(|place| until.is_none_or(|until| *place < until));
+        self.places.extend(places);
+        if self.places.len() > limit {
+            self.places.select_nth_unstable(limit);
+            self.places.truncate(limit);
+        }
+        self.places.sort_unstable();
+    }
+
+    fn results(self, block: Uuid) -> Vec<TraceResult> {
+        let service = ServiceStats {
+            service: format!("{BLOCK}{block}").into(),
+            spans: 0,
+            errors: 0,
+        };
+        let key = |order, place: &Place| match self.options.order == order {
+            true => place.nanos,
+            false => 0,
+        };
+        let result = |place: &Place| TraceResult {
+            trace_id: place.trace,
+            root_service: Box::default(),
+            root_name: Box::default(),
+            start_unix_nano: key(Order::Newest, place),
+            duration_nano: key(Order::Slowest, place),
+            services: vec![service.clone()],
+            span_sets: Vec::new(),
+        };
+        self.places.iter().map(result).collect()
+    }
+}
+
+impl Querier {
+    /// Runs an ordered search on a part of a block. Not for restricted readers: stored times include hidden spans.
+    pub(super) async fn sort_keys(
+        &self,
+        (job, question): (&QueryJob, &SearchQuestion),
+        (query, plan): (&QueryPlan, &SearchPlan),
+        meta: &Arc<BlockMeta>,
+        part: (u32, u32),
+    ) -> Result<Answer, Error> {
+        let mut cost = Cost::default();
+        let mut scan = Scan {
+            plan,
+            apart: (!job.apart.is_empty()).then_some(&job.apart),
+            top: Top {
+                options: plan.options,
+                places: Vec::new(),
+            },
+            parts: Vec::new(),
+            memory: FoundMemory::default(),
+        };
+        let tenant = &job.caller.tenant;
+        // The index has the matches of any time range, so errors outside this one would fail the query.
+        let has_index =
+            plan.options.order == Order::Newest && plan.never_fails && job.apart.is_empty();
+        match &self.candidates(job, query, meta, part, &mut cost).await {
+            None => {}
+            Some(candidates) if has_index => {
+                let chunks = self.chunks_of(job, meta, (part, candidates), &mut cost);
+                for (group, rows) in chunks.await? {
+                    let chunk = (meta, group, rows);
+                    let index = self.time_index((job, question), plan, chunk, &mut cost);
+                    index.await?.newest(&plan.window, &mut scan.top, &mut cost);
+                    breathe().await;
+                }
+            }
+            Some(candidates) => {
+                self.walk_candidates(tenant, meta, (part, candidates), &mut scan, &mut cost)
+                    .await?;
+            }
+        }
+        let traces = scan.top.results(meta.block_id);
+        let bytes = traces.iter().map(TraceResult::memory_bytes);
+        scan.memory.grows(bytes.sum())?;
+        Ok(Answer {
+            partial: Partial {
+                found: Found::Traces(traces),
+                apart: scan.parts,
+                cost,
+            },
+            memory: scan.memory,
+        })
+    }
+
+    /// Row group and rows of each chunk of a part of a block that may match.
+    async fn chunks_of(
+        &self,
+        job: &QueryJob,
+        meta: &Arc<BlockMeta>,
+        (part, candidates): ((u32, u32), &Candidates<'_>),
+        cost: &mut Cost,
+    ) -> Result<Vec<(usize, Range<u32>)>, Error> {
+        let open = self.opened(&job.caller.tenant, meta, cost).await?;
+        let mut chunks = Vec::new();
+        for group in row_groups_of(part, open.row_groups().len()) {
+            let ranges = self.candidate_chunks(&open, group, candidates).into_iter();
+            chunks.extend(ranges.map(|rows| (group, rows)));
+        }
+        Ok(chunks)
+    }
+
+    /// From the cache; what is missing there is read.
+    async fn time_index<'p>(
+        &self,
+        (job, question): (&QueryJob, &SearchQuestion),
+        plan: &'p SearchPlan,
+        (meta, group, rows): (&Arc<BlockMeta>, usize, Range<u32>),
+        cost: &mut Cost,
+    ) -> Result<TimeIndex<'p>, Error> {
+        let (caches, tenant) = (self.caches(), &job.caller.tenant);
+        let key = |derived: Derived| derived.of(tenant, meta.block_id);
+        let by_start = key(Derived::ByStart(group, rows.clone()));
+        let query = Arc::clone(&question.query);
+        let matching = key(Derived::Matching(group, rows.clone(), query));
+        let known = caches.derived::<Matching>(&matching);
+        let mut index = TimeIndex {
+            plan,
+            dedicated: Arc::clone(&job.dedicated),
+            matching: known.filter(|known| known.dedicated == job.dedicated),
+            by_start: caches.derived(&by_start),
+        };
+        let (had_matching, had_rows) = (index.matching.is_some(), index.by_start.is_some());
+        self.count_cache("time-index", index.is_complete());
+        if index.is_complete() {
+            return Ok(index);
+        }
+        let mut read = Cost::default();
+        let walked = self.walk_range(tenant, meta, group, rows, &mut index, &mut read);
+        walked.await.map(drop)?;
+        if had_matching || plan.passes_all {
+            // Only columns of traces were read.
+            read.inspected_spans = 0;
+        }
+        cost.add(read);
+        if let Some(new) = index.matching.as_ref().filter(|_| !had_matching) {
+            let bytes = new.traces.len() as usize / 8 + question.query.len();
+            caches.put_derived(matching, Arc::clone(new), bytes);
+        }
+        if let Some(new) = index.by_start.as_ref().filter(|_| !had_rows) {
+            caches.put_derived(by_start, Arc::clone(new), size_of_val(&new[..]));
+        }
+        Ok(index)
+    }
+}
+
+/// A trace of a chunk.
+struct Row {
+    place: Place,
+    /// Never before its start.
+    end: u64,
+    number: u32,
+    spans: u32,
+}
+
+/// The traces of a chunk that pass a query's filters, whatever their times.
+struct Matching {
+    dedicated: Arc<Dedicated>,
+    traces: Bitmap,
+}
+
+/// Finds the newest matches of a chunk without its columns, for any time range and cursor.
+struct TimeIndex<'p> {
+    plan: &'p SearchPlan,
+    dedicated: Arc<Dedicated>,
+    /// Not needed if the query has no condition.
+    matching: Option<Arc<Matching>>,
+    /// The traces that have spans, newest first. Not needed if none matches.
+    by_start: Option<Arc<Vec<Row>>>,
+}
+
+impl TimeIndex<'_> {
+    fn is_complete(&self) -> bool {
+        match &self.matching {
+            Some(matching) => self.by_start.is_some() || matching.traces.is_empty(),
+            None => self.by_start.is_some() && self.plan.passes_all,
+        }
+    }
+
+    fn newest(&self, window: &RangeInclusive<u64>, top: &mut Top, cost: &mut Cost) {
+        let rows = self.by_start.as_deref().map_or(&[][..], Vec::as_slice);
+        let (from, until) = (top.options.from, top.until());
+        let first = rows.partition_point(|row| {
+            row.place.nanos > *window.end() || from.is_some_and(|from| row.place < from)
+        });
+        let matches = |row: &&Row| {
+            let matching = self.matching.as_ref();
+            row.end >= *window.start() && matching.is_none_or(|it| it.traces.contains(row.number))
+        };
+        let found = rows[first..]
+            .iter()
+            .take_while(|row| until.is_none_or(|until| row.place < until))
+            .filter(matches)
+            .take(top.options.limit as usize);
+        top.add(found.map(|row| {
+            cost.inspected_spans += u64::from(row.spans);
+            cost.inspected_bytes += size_of::<Row>() as u64;
+            row.place
+        }));
+    }
+}
+
+impl Visitor for TimeIndex<'_> {
+    async fn visit<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        let columns = [Column::TraceStart, Column::TraceEnd];
+        if self.matching.is_none() && !self.plan.passes_all {
+            let matches = find(&self.plan.plan, chunk, &Scope::default(), &breathe).await?;
+            self.matching = Some(Arc::new(Matching {
+                dedicated: Arc::clone(&self.dedicated),
+                traces: traces_of(chunk.shape(), &matches.selection.spans),
+            }));
+        }
+        if self.is_complete() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        chunk.load(&columns, None).await.map_err(VisitError::load)?;
+        chunk.load_trace_ids().await.map_err(VisitError::load)?;
+        let ids = chunk.trace_ids().unwrap_or_default();
+        let mut rows = Vec::with_capacity(ids.len());
+        if let [Some(starts), Some(ends)] = columns.map(|column| chunk.cells(&column)) {
+            let all = (0..).zip(ids).map(|(number, &trace)| {
+                let nanos = starts.bits_of(number);
+                Row {
+                    place: Place { nanos, trace },
+                    end: ends.bits_of(number).max(nanos),
+                    number,
+                    spans: chunk.shape().spans_of(number).len() as u32,
+                }
+            });
+            rows.extend(all.filter(|row| row.spans > 0));
+        }
+        rows.sort_unstable_by_key(|row| row.place);
+        self.by_start = Some(Arc::new(rows));
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+/// Evaluates any query on each chunk, and keeps the best places.
+struct Scan<'j> {
+    plan: &'j SearchPlan,
+    /// Traces that may have spans elsewhere.
+    apart: Option<&'j TraceSet>,
+    top: Top,
+    parts: Vec<Part>,
+    /// Of `parts`.
+    memory: FoundMemory,
+}
+
+impl Visitor for Scan<'_> {
+    async fn visit<C: Chunk>(
+        &mut self,
+        chunk: &mut C,
+    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+        let apart = self.apart;
+        let is_elsewhere = |id: TraceId| apart.is_some_and(|apart| apart.contains(&id));
+        let scope = Scope {
+            window: Some(self.plan.window.clone()),
+            elsewhere: apart.map(|_| &is_elsewhere as &dyn Fn(TraceId) -> bool),
+            ..Scope::default()
+        };
+        let mut matches = find(&self.plan.plan, chunk, &scope, &breathe).await?;
+        let parts = size_of_val(&matches.elsewhere[..]);
+        self.memory.grows(parts).map_err(VisitError::Other)?;
+        self.parts.append(&mut matches.elsewhere);
+        let spans = matches.selection.spans;
+        if spans.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let key = [match self.plan.options.order {
+            Order::Slowest => Column::Intrinsic(Intrinsic::TraceDuration),
+            Order::Newest | Order::Any => Column::TraceStart,
+        }];
+        chunk.load(&key, None).await.map_err(VisitError::load)?;
+        chunk.load_trace_ids().await.map_err(VisitError::load)?;
+        let (nanos, ids) = (chunk.cells(&key[0]), chunk.trace_ids().unwrap_or_default());
+        let place = |trace: u32| {
+            Some(Place {
+                nanos: nanos?.bits_of(trace),
+                trace: *ids.get(trace as usize)?,
+            })
+        };
+        let traces = chunk.shape().traces_with(&spans);
+        self.top.add(traces.filter_map(place));
+        Ok(ControlFlow::Continue(()))
+    }
+}
