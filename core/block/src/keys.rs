@@ -17,6 +17,8 @@ pub const INDEX: &str = "index";
 pub const NO_COMPACT: &str = "nocompact.flg";
 /// Followed by the number of the shard.
 pub const BLOOM_PREFIX: &str = "bloom-";
+/// Followed by the number of the object.
+pub const SIDECAR_PREFIX: &str = "sidecar-";
 pub const TENANT_INDEX_PROTOBUF: &str = "index.pb.zst";
 pub const TENANT_INDEX_JSON: &str = "index.json.gz";
 /// Of what redactions have removed, beside a tenant's blocks.
@@ -39,6 +41,8 @@ pub enum BlockObject {
     Bloom(u32),
     Index,
     NoCompact,
+    /// Optional indexes and summaries that only Vivace reads. Object 0 lists what the others hold.
+    Sidecar(u32),
 }
 
 impl BlockObject {
@@ -52,6 +56,7 @@ impl BlockObject {
             Self::Bloom(shard) => format!("{BLOOM_PREFIX}{shard}").into(),
             Self::Index => INDEX.into(),
             Self::NoCompact => NO_COMPACT.into(),
+            Self::Sidecar(number) => format!("{SIDECAR_PREFIX}{number}").into(),
         }
     }
 
@@ -65,7 +70,10 @@ impl BlockObject {
             INDEX => Self::Index,
             NO_COMPACT => Self::NoCompact,
             _ => {
-                let object = Self::Bloom(file_name.strip_prefix(BLOOM_PREFIX)?.parse().ok()?);
+                let object = match file_name.strip_prefix(SIDECAR_PREFIX) {
+                    Some(number) => Self::Sidecar(number.parse().ok()?),
+                    None => Self::Bloom(file_name.strip_prefix(BLOOM_PREFIX)?.parse().ok()?),
+                };
                 // Neither `bloom-01` nor `bloom-+1` is one.
                 return (object.file_name() == file_name).then_some(object);
             }
@@ -188,6 +196,7 @@ mod tests {
             (BlockObject::Bloom(999), "bloom-999"),
             (BlockObject::Index, "index"),
             (BlockObject::NoCompact, "nocompact.flg"),
+            (BlockObject::Sidecar(0), "sidecar-0"),
         ] {
             let key = format!("team-1/{BLOCK}/{name}");
             assert_eq!(block_object("team-1", block(), object), key);

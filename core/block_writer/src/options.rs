@@ -21,6 +21,8 @@ pub struct Options {
     /// Share of ids that a bloom filter may find by mistake, above 0 and below 1.
     pub bloom_false_positive: f64,
     pub bloom_shard_bytes: u64,
+    /// Whether the caller builds a sidecar from the finished block.
+    pub sidecar: bool,
     /// Commit that the writing program was built from, for the file's `created_by`.
     pub build: &'static str,
 }
@@ -37,6 +39,7 @@ impl Options {
             zstd_level: 3,
             bloom_false_positive: 0.01,
             bloom_shard_bytes: 102_400,
+            sidecar: true,
             build: "unknown",
         }
     }
@@ -47,7 +50,7 @@ impl Options {
 pub trait Sink {
     type Error;
 
-    /// Takes the next bytes of the file: a column chunk, or the footer.
+    /// Takes the next bytes of the file: some pages, or the footer.
     async fn append(&mut self, bytes: Bytes) -> Result<(), Self::Error>;
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use foldhash::HashSet;
 use vivace_block::WellKnown;
-use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, Members, is_told};
+use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, Members, Strings, is_told};
 use vivace_traceql::{BinaryOp, Condition, Expr, Field, Static};
 
 use crate::error::{EngineError, PlanError};
@@ -338,6 +338,16 @@ async fn distinct(
             value => found.values.extend(tag_of(value)),
         }
     }
+}
+
+/// A string as the value of a tag.
+pub fn text_tag(text: &[u8]) -> Option<Tag> {
+    tag_of(Val::Text(text))
+}
+
+/// A cell that is neither a string nor an array as the value of a tag.
+pub fn number_tag(kind: CellKind, bits: u64) -> Option<Tag> {
+    tag_of(Val::scalar(kind, bits, &Strings::none()))
 }
 
 fn tag_of(value: Val<'_>) -> Option<Tag> {

@@ -71,7 +71,7 @@ impl<'c> Val<'c> {
     }
 
     #[inline]
-    fn scalar(kind_of: CellKind, bits: u64, strings: &'c Strings) -> Self {
+    pub(crate) fn scalar(kind_of: CellKind, bits: u64, strings: &'c Strings) -> Self {
         match kind_of {
             CellKind::String => Self::Text(strings.get(bits)),
             CellKind::Int => Self::Int(bits.cast_signed()),

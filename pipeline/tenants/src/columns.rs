@@ -46,6 +46,7 @@ fn block_options(
         zstd_level: i32::try_from(block.zstd_level).unwrap_or(i32::MAX),
         bloom_false_positive: block.bloom_filter_false_positive,
         bloom_shard_bytes: block.bloom_filter_shard_size_bytes,
+        sidecar: block.write_sidecars,
         build,
     }
 }

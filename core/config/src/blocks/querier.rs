@@ -2,7 +2,7 @@
 
 use super::grpc_client::{Backoff, ClientClusterValidation, GrpcClient};
 use crate::block::block;
-use crate::effect::{unsupported, unused, why};
+use crate::effect::{own, unsupported, unused, why};
 use crate::types::{Duration, MIB, Size, hours, millis, secs};
 
 block! {
@@ -92,6 +92,9 @@ block! {
     pub struct Querier {
         search: QuerierSearch;
         trace_by_id: QuerierTraceById;
+        /// Use the sidecars of blocks. Without them, queries give the same results and read more. Query frontends use this key too.
+        #[effect(own())]
+        read_sidecars: bool = true;
         #[effect(unused(why::OWN_PACE))]
         metrics: QuerierMetrics;
         #[effect(unused(why::ONE_PROCESS).monolithic())]

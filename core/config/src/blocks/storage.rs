@@ -92,6 +92,9 @@ block! {
         /// zstd compression level of Parquet pages, from 1 (fastest) to 19 (smallest).
         #[effect(own())]
         zstd_level: u32 = 3;
+        /// Write a sidecar with each new block: indexes and summaries that speed up queries. Blocks are complete without it.
+        #[effect(own())]
+        write_sidecars: bool = true;
         /// Attributes stored in dedicated Parquet columns, which speeds up queries on them. At most 20 string and 5 integer
         /// columns per scope.
         parquet_dedicated_columns: Vec<DedicatedColumn> = default_columns();

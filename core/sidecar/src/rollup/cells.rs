@@ -1,0 +1,168 @@
+//! The builder's hash table of cells.
+
+use std::hash::BuildHasher as _;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+
+use super::limits::PAUSE_EVERY;
+
+/// Histogram buckets that one cell counts. Spans with others go to a second cell of the same series and interval.
+const BAND: usize = 16;
+
+/// Cells are allocated in slabs, so that growing never holds them twice.
+const SLAB: usize = 4096;
+
+/// Stands for a row where there are fewer than two.
+pub(super) const NO_ROW: u32 = u32::MAX;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Key {
+    /// The interval's end, divided by the resolution.
+    pub interval: u32,
+    pub series: u16,
+    band: u16,
+}
+
+/// Spans of one series and interval. Several cells may have the same key; the encoder adds them up.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cell {
+    pub key: Key,
+    counts: [u16; BAND],
+    pub least: u64,
+    pub greatest: u64,
+    pub sum: u64,
+    /// The first two rows of the block that have such a span.
+    pub rows: [u32; 2],
+}
+
+impl Cell {
+    /// Buckets with their counts. Bucket 0 has durations below 2 ns, bucket n those up to 2^n.
+    pub fn buckets(&self) -> impl Iterator<Item = (usize, u64)> {
+        let counts = (usize::from(self.key.band) * BAND..).zip(self.counts);
+        let filled = counts.filter(|(_, count)| *count > 0);
+        filled.map(|(shifted, count)| (shifted + 1 - BAND, u64::from(count)))
+    }
+
+    /// False, and unchanged, if a number would overflow.
+    fn merge(&mut self, other: &Self) -> bool {
+        let mut pairs = self.counts.iter().zip(other.counts);
+        let fits = pairs.all(|(count, more)| count.checked_add(more).is_some());
+        if !fits || !self.merge_all_but_counts(other) {
+            return false;
+        }
+        for (count, more) in self.counts.iter_mut().zip(other.counts) {
+            *count += more;
+        }
+        true
+    }
+
+    #[inline]
+    fn merge_all_but_counts(&mut self, other: &Self) -> bool {
+        let Some(sum) = self.sum.checked_add(other.sum) else {
+            return false;
+        };
+        self.sum = sum;
+        self.least = self.least.min(other.least);
+        self.greatest = self.greatest.max(other.greatest);
+        self.rows = vivace_query_metrics::first_two_rows(self.rows, other.rows);
+        true
+    }
+}
+
+#[derive(Default)]
+pub(super) struct CellTable {
+    slabs: Vec<Vec<Cell>>,
+    len: usize,
+    /// The last cell of each key.
+    index: HashTable<u32>,
+    hasher: RandomState,
+}
+
+impl CellTable {
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    #[inline]
+    pub fn get(&self, number: usize) -> &Cell {
+        &self.slabs[number / SLAB][number % SLAB]
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Cell> {
+        self.slabs.iter().flatten()
+    }
+
+    /// `duration` is below 2^63.
+    #[inline]
+    pub fn add_span(&mut self, series: u16, interval: u32, duration: u64, row: u32) {
+        let bucket = (u64::BITS - duration.saturating_sub(1).leading_zeros()) as usize;
+        // The band of buckets 17 to 32 has everything from 66 us to 4 s.
+        let (band, slot) = (bucket.div_ceil(BAND), (bucket + BAND - 1) % BAND);
+        let mut new = Cell {
+            key: Key {
+                interval,
+                series,
+                band: band as u16,
+            },
+            counts: [0; BAND],
+            least: duration,
+            greatest: duration,
+            sum: duration,
+            rows: [row, NO_ROW],
+        };
+        if let Some(cell) = self.find(new.key)
+            && cell.counts[slot] < u16::MAX
+            && cell.merge_all_but_counts(&new)
+        {
+            cell.counts[slot] += 1;
+            return;
+        }
+        new.counts[slot] = 1;
+        self.push(new);
+    }
+
+    #[inline]
+    fn find(&mut self, key: Key) -> Option<&mut Cell> {
+        let is_it = |&number: &u32| self.get(number as usize).key == key;
+        let number = *self.index.find(self.hasher.hash_one(key), is_it)? as usize;
+        Some(&mut self.slabs[number / SLAB][number % SLAB])
+    }
+
+    fn push(&mut self, cell: Cell) {
+        if self.len.is_multiple_of(SLAB) {
+            self.slabs.push(Vec::with_capacity(SLAB));
+        }
+        self.slabs[self.len / SLAB].push(cell);
+        let (slabs, hasher) = (&self.slabs, &self.hasher);
+        let key = |number: u32| slabs[number as usize / SLAB][number as usize % SLAB].key;
+        let entry = self.index.entry(
+            hasher.hash_one(cell.key),
+            |&number| key(number) == cell.key,
+            |&number| hasher.hash_one(key(number)),
+        );
+        entry.insert(self.len as u32);
+        self.len += 1;
+    }
+
+    /// Changes all keys, and merges the cells that then have the same.
+    pub async fn regroup(&mut self, change: impl Fn(&mut Key), pause: &impl AsyncFn()) {
+        self.index.clear();
+        self.len = 0;
+        for (number, slab) in std::mem::take(&mut self.slabs).into_iter().enumerate() {
+            for mut cell in slab {
+                change(&mut cell.key);
+                if !self.find(cell.key).is_some_and(|known| known.merge(&cell)) {
+                    self.push(cell);
+                }
+            }
+            if (number + 1).is_multiple_of(PAUSE_EVERY / SLAB) {
+                pause().await;
+            }
+        }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.slabs.len() * SLAB * size_of::<Cell>() + self.index.allocation_size()
+    }
+}

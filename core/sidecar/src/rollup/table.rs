@@ -1,0 +1,178 @@
+//! Series and cells while a block is read, and how they are kept within their limits.
+
+use foldhash::{HashMap, HashSet};
+
+use super::NANOS_PER_SECOND;
+use super::cells::{CellTable, Key};
+use super::limits::{CELLS, RESOLUTIONS, SERIES, TEXT_BYTES};
+use super::series::{Dimensions, Series};
+
+/// Dimensions in the order in which they are given up.
+const EXPENDABLE: [Dimensions; 5] = [
+    Dimensions::VERSION,
+    Dimensions::ROUTE,
+    Dimensions::WEIGHT,
+    Dimensions::NAME,
+    Dimensions::SERVICE,
+];
+
+/// The distinct values of a dimension.
+#[derive(Default)]
+pub(super) struct Texts {
+    codes: HashMap<Box<[u8]>, u16>,
+    bytes: usize,
+}
+
+impl Texts {
+    /// From 1 on. None: a limit is reached.
+    pub fn code(&mut self, text: &[u8]) -> Option<u16> {
+        if let Some(&code) = self.codes.get(text) {
+            return Some(code);
+        }
+        if self.codes.len() >= SERIES || self.bytes + text.len() > TEXT_BYTES {
+            return None;
+        }
+        self.bytes += text.len();
+        let code = self.codes.len() as u16 + 1;
+        self.codes.insert(text.into(), code);
+        Some(code)
+    }
+
+    /// By code.
+    pub fn all(&self) -> Vec<&[u8]> {
+        let mut all = vec![&[][..]; self.codes.len()];
+        for (text, &code) in &self.codes {
+            all[usize::from(code) - 1] = text;
+        }
+        all
+    }
+}
+
+pub(super) struct Table {
+    pub dimensions: Dimensions,
+    pub texts: [Texts; 4],
+    pub series: Vec<Series>,
+    numbers: HashMap<Series, u16>,
+    pub cells: CellTable,
+    /// Index in `RESOLUTIONS`.
+    resolution: usize,
+    pub spans: u64,
+    /// The earliest and the latest start of a span.
+    pub starts: (u64, u64),
+}
+
+impl Table {
+    pub fn new() -> Self {
+        Self {
+            dimensions: Dimensions::ALL,
+            texts: Default::default(),
+            series: Vec::new(),
+            numbers: HashMap::default(),
+            cells: CellTable::default(),
+            resolution: 0,
+            spans: 0,
+            starts: (u64::MAX, 0),
+        }
+    }
+
+    pub fn seconds(&self) -> u32 {
+        RESOLUTIONS[self.resolution]
+    }
+
+    /// Whether `make_room` has to come before the next `add`.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.series.len() >= SERIES || self.cells.len() >= CELLS
+    }
+
+    #[inline]
+    pub fn add(&mut self, series: Series, start: u64, duration: u64, row: u32) {
+        const FINEST: u64 = RESOLUTIONS[0] as u64 * NANOS_PER_SECOND;
+        let series = self.number_of(series);
+        // Below 2^31 for every u64.
+        let mut interval = start.div_ceil(FINEST) as u32;
+        if self.resolution > 0 {
+            interval = interval.div_ceil(self.seconds() / RESOLUTIONS[0]);
+        }
+        self.cells.add_span(series, interval, duration, row);
+        self.spans += 1;
+        self.starts = (self.starts.0.min(start), self.starts.1.max(start));
+    }
+
+    #[inline]
+    fn number_of(&mut self, series: Series) -> u16 {
+        let series = series.restricted_to(self.dimensions);
+        *self.numbers.entry(series).or_insert_with(|| {
+            self.series.push(series);
+            self.series.len() as u16 - 1
+        })
+    }
+
+    /// Gives up detail until the table is not full. None: there is none left to give up.
+    pub async fn make_room(&mut self, pause: &impl AsyncFn()) -> Option<()> {
+        while self.series.len() >= SERIES {
+            // If no dimension helps alone, some vary together.
+            let mut present = EXPENDABLE.into_iter();
+            let first = present.find(|dimension| self.dimensions.contains(*dimension));
+            let dimension = self.that_leaves(&EXPENDABLE, SERIES / 2).or(first)?;
+            self.drop_dimension(dimension, pause).await;
+        }
+        while self.cells.len() >= CELLS {
+            match self.that_leaves(&EXPENDABLE[..2], self.series.len() * 3 / 4) {
+                Some(dimension) => self.drop_dimension(dimension, pause).await,
+                None => self.coarsen(pause).await?,
+            }
+        }
+        Some(())
+    }
+
+    /// The first of some dimensions without which there are at most so many series.
+    fn that_leaves(&self, candidates: &[Dimensions], at_most: usize) -> Option<Dimensions> {
+        candidates.iter().copied().find(|&dimension| {
+            let rest = self.dimensions.without(dimension);
+            let series = self.series.iter().map(|series| series.restricted_to(rest));
+            rest != self.dimensions && series.collect::<HashSet<_>>().len() <= at_most
+        })
+    }
+
+    pub async fn drop_dimension(&mut self, dropped: Dimensions, pause: &impl AsyncFn()) {
+        if !self.dimensions.contains(dropped) {
+            return;
+        }
+        self.dimensions = self.dimensions.without(dropped);
+        for (texts, dimension) in self.texts.iter_mut().zip(Dimensions::TEXTS) {
+            if dimension == dropped {
+                *texts = Texts::default();
+            }
+        }
+        self.numbers.clear();
+        let before = std::mem::take(&mut self.series).into_iter();
+        let numbers: Vec<u16> = before.map(|series| self.number_of(series)).collect();
+        let change = |key: &mut Key| key.series = numbers[usize::from(key.series)];
+        self.cells.regroup(change, pause).await;
+    }
+
+    pub fn is_coarsest(&self) -> bool {
+        self.resolution + 1 == RESOLUTIONS.len()
+    }
+
+    /// Moves to the next resolution. None: there is none.
+    pub async fn coarsen(&mut self, pause: &impl AsyncFn()) -> Option<()> {
+        let factor = RESOLUTIONS.get(self.resolution + 1)? / self.seconds();
+        self.resolution += 1;
+        let change = |key: &mut Key| key.interval = key.interval.div_ceil(factor);
+        self.cells.regroup(change, pause).await;
+        Some(())
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        const TEXT_OVERHEAD: usize = 64;
+        let texts = self.texts.iter();
+        let texts = texts.map(|texts| texts.bytes + texts.codes.len() * TEXT_OVERHEAD);
+        // The encoder sorts a word for each cell.
+        self.cells.memory_bytes()
+            + self.cells.len() * size_of::<u64>()
+            + self.series.len() * 4 * size_of::<Series>()
+            + texts.sum::<usize>()
+    }
+}

@@ -1,0 +1,6 @@
+//! The container and the sections, on blocks in memory.
+
+mod container;
+mod stored;
+mod support;
+mod tags;
