@@ -54,12 +54,19 @@ impl Worker {
             let meta = meta.map_err(Error::store("read the meta of an input block"))?;
             metas.push(meta.ok_or(Error::NotThere { block: input })?);
         }
-        let _room = room_for(&metas).await;
+        // An earlier attempt may have had traces that this one leaves out.
+        let deleted = bucket.delete_sidecar(tenant, block).await;
+        deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
+        let room = room_for(&metas).await;
         let started = Instant::now();
         let Some(built) = self.merge(tenant, block, &metas, without).await? else {
             return Ok(None);
         };
         let mut meta = built.meta;
+        drop((built.blooms, built.index, room));
+        if self.deps.tenants.options(tenant).sidecar {
+            self.write_sidecar(&meta).await;
+        }
         meta.replaces = Some(Arc::new(Replaces {
             blocks: inputs.to_vec(),
             kept: metas.iter().any(|meta| !meta.expires_by_default()),
@@ -140,8 +147,8 @@ impl Worker {
 
 /// Waits for memory, but not for ever: ever more blocks would need more of it.
 async fn room_for(metas: &[BlockMeta]) -> Charge {
-    let fetched: u64 = metas.iter().map(|meta| meta.size.min(FETCHED_BYTES)).sum();
     let bytes: u64 = metas.iter().map(|meta| meta.size).sum();
+    let fetched = bytes.min(FETCHED_BYTES);
     let most = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
     room(fetched + bytes.saturating_mul(MEMORY_FACTOR).min(most)).await
 }

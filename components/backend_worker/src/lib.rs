@@ -14,6 +14,7 @@ mod redact;
 mod remembered;
 mod retain;
 mod survey;
+mod sidecar;
 mod worker;
 
 pub use error::Error;

@@ -35,6 +35,9 @@ pub(crate) struct Metrics {
     pub deleted: IntCounter,
     /// Traces that policies have removed from a block.
     pub expired: IntCounter,
+    pub sidecars: IntCounter,
+    pub sidecar_bytes: IntCounter,
+    pub sidecar_failures: IntCounter,
 }
 
 impl Metrics {
@@ -92,6 +95,18 @@ impl Metrics {
                 "Blocks marked for deletion by retention.",
             ),
             deleted: counter("tempodb_retention_deleted_total", "Blocks deleted."),
+            sidecars: counter(
+                "vivace_compaction_sidecars_total",
+                "Sidecars built for compacted blocks.",
+            ),
+            sidecar_bytes: counter(
+                "vivace_compaction_sidecar_bytes_total",
+                "Bytes of sidecars built for compacted blocks.",
+            ),
+            sidecar_failures: counter(
+                "vivace_compaction_sidecar_failures_total",
+                "Compacted blocks stored without a sidecar because building it failed.",
+            ),
             expired: counter(
                 "vivace_retention_expired_traces_total",
                 "Traces removed from single blocks by retention policies.",

@@ -120,6 +120,13 @@ pub trait Bucket {
     /// Writes a small object, durably.
     fn put<'a>(&'a self, key: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, Result<(), BoxError>>;
 
+    /// Deletes what an earlier attempt has uploaded of a block's sidecar.
+    fn delete_sidecar<'a>(
+        &'a self,
+        tenant: &'a str,
+        block: Uuid,
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>>;
+
     /// From now on everybody who asks this process finds this block, and none that it takes the place of.
     fn add(&self, meta: BlockMeta);
 

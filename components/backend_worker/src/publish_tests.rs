@@ -165,6 +165,7 @@ impl Bucket for World {
         put<'a>(&'a str, Bytes) -> Later<'a, ()>;
         mark<'a>(&'a str, Uuid) -> Later<'a, ()>;
         delete<'a>(&'a str, Uuid) -> Later<'a, ()>;
+        delete_sidecar<'a>(&'a str, Uuid) -> Later<'a, ()>;
         orphans<'a>(&'a str, Duration) -> Later<'a, Vec<Uuid>>;
     }
 }

@@ -17,6 +17,8 @@ pub(crate) struct LocalBlock {
     pub path: PathBuf,
     pub file: File,
     pub built: Built,
+    /// The objects of its sidecar by number, in upload order.
+    pub sidecar: Vec<(u32, Bytes)>,
 }
 
 impl LocalBlock {
@@ -66,7 +68,12 @@ pub(crate) async fn build(
         failed => failed,
     };
     match built {
-        Ok(built) => Ok(LocalBlock { path, file, built }),
+        Ok(built) => Ok(LocalBlock {
+            path,
+            file,
+            built,
+            sidecar: Vec::new(),
+        }),
         Err(error) => {
             let _ = disk::remove_file(&path).await;
             Err(match error {

@@ -22,6 +22,8 @@ pub(crate) struct Metrics {
     pub cut: Busy,
     /// Batches to a block in a local file.
     pub write: Busy,
+    /// That file to its sidecar.
+    pub sidecar: Busy,
     /// The shard's part of uploads; the store works elsewhere.
     pub upload: Busy,
     pub blocks_cut: IntCounterVec,
@@ -43,6 +45,9 @@ pub(crate) struct Metrics {
     pub spans: IntCounter,
     pub duplicates: IntCounter,
     pub undecodable: IntCounter,
+    pub sidecars: IntCounter,
+    pub sidecar_bytes: IntCounter,
+    pub sidecar_failures: IntCounter,
 }
 
 impl Metrics {
@@ -66,6 +71,7 @@ impl Metrics {
         Self {
             cut: Busy::new("cut"),
             write: Busy::new("write"),
+            sidecar: Busy::new("sidecar"),
             upload: Busy::new("upload"),
             blocks_cut,
             cleared,
@@ -136,6 +142,18 @@ impl Metrics {
             duplicates: counter(
                 "vivace_block_builder_duplicate_spans_total",
                 "Duplicate spans left out of blocks.",
+            ),
+            sidecars: counter(
+                "vivace_block_builder_sidecars_total",
+                "Sidecars built for new blocks.",
+            ),
+            sidecar_bytes: counter(
+                "vivace_block_builder_sidecar_bytes_total",
+                "Bytes of sidecars built for new blocks.",
+            ),
+            sidecar_failures: counter(
+                "vivace_block_builder_sidecar_failures_total",
+                "New blocks stored without a sidecar because building it failed.",
             ),
             undecodable: counter(
                 "vivace_block_builder_undecodable_records_total",

@@ -278,6 +278,9 @@ impl Inner {
             if let Some(meta) = existing.map_err(failed)? {
                 return Ok(meta);
             }
+            // This attempt may leave out traces that have been redacted since, and write fewer objects.
+            let deleted = self.deps.bucket.delete_sidecar(&tenant, block).await;
+            deleted.map_err(failed)?;
         }
         let new = NewBlock {
             tenant: &tenant,

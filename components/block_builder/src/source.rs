@@ -85,6 +85,13 @@ pub trait Bucket {
         block: Uuid,
     ) -> LocalBoxFuture<'a, Result<Option<BlockMeta>, BoxError>>;
 
+    /// Deletes what an earlier attempt has uploaded of a block's sidecar.
+    fn delete_sidecar<'a>(
+        &'a self,
+        tenant: &'a str,
+        block: Uuid,
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>>;
+
     /// Everything of a partition below an offset is in blocks, the last of it in these, and that is durable. From now on everybody who asks this
     /// process finds it there.
     fn commit(&self, partition: u32, next_offset: u64, blocks: Vec<BlockMeta>);

@@ -7,7 +7,7 @@ use crate::build::LocalBlock;
 use crate::limits::UPLOAD_CHUNK_BYTES;
 use crate::source::{BoxError, Uploads};
 
-/// Writes data, bloom filter and index, in this order.
+/// Writes data, bloom filter, index and sidecar, in this order.
 pub(crate) async fn upload(bucket: &dyn Uploads, local: &LocalBlock) -> Result<(), BoxError> {
     let meta: &BlockMeta = &local.built.meta;
     let key = |object| block_object(&meta.tenant_id, meta.block_id, object);
@@ -32,5 +32,10 @@ pub(crate) async fn upload(bucket: &dyn Uploads, local: &LocalBlock) -> Result<(
     }
     bucket
         .put(&key(BlockObject::Index), local.built.index.clone())
-        .await
+        .await?;
+    for (number, object) in &local.sidecar {
+        let key = key(BlockObject::Sidecar(*number));
+        bucket.put(&key, object.clone()).await?;
+    }
+    Ok(())
 }

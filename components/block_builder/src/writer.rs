@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::limits::{MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST};
 use crate::metrics::Metrics;
+use crate::sidecar;
 use crate::source::{BoxError, Uploads};
 use crate::upload::upload;
 
@@ -121,11 +122,15 @@ impl Writer {
     ) -> Result<Written, Error> {
         let (started, tenant, block) = (Instant::now(), new.tenant, new.id);
         let options = (self.options)(tenant);
-        let metrics = &self.metrics;
+        let (metrics, has_sidecar) = (&self.metrics, options.sidecar);
         let built = build(&self.config.folder, tenant, block, &batches, options);
         let mut local = metrics.write.polls(built).await?;
         local.built.meta.origin = Some(new.origin);
         drop(batches);
+        if has_sidecar {
+            let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
+            local.sidecar = sidecar;
+        }
         let (meta, duplicates) = (local.built.meta.clone(), local.built.duplicates);
         metrics.completed.inc();
         metrics

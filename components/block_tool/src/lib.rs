@@ -9,6 +9,7 @@ pub mod limits;
 mod list;
 mod parquet;
 mod run;
+mod sidecar;
 mod source;
 mod text;
 mod verify;

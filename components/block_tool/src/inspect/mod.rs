@@ -18,6 +18,7 @@ use crate::parquet::{
     Bounds, Chunk, DataFile, FileLeaf, Header, Logical, RowGroup, codec_name, encoding_name,
     physical,
 };
+use crate::sidecar::Sidecar;
 use crate::source::Source;
 use crate::verify::{Order, widen};
 
@@ -77,6 +78,7 @@ pub(crate) struct Facts {
     blooms: Vec<BloomFacts>,
     /// Its entries, or what is wrong with it; none: there is none.
     index: Option<Result<usize, String>>,
+    sidecar: Sidecar,
 }
 
 /// Reads footers and indexes; of pages only the headers of dictionaries, and those only if asked for.
@@ -118,6 +120,7 @@ pub(crate) fn inspect(
         row_groups: row_groups.collect(),
         blooms: read_blooms(source, place, &meta)?,
         index: index.map(|index| index.map(|index| index.last_ids().len())),
+        sidecar: Sidecar::read(source, place, &meta)?,
         place: place.clone(),
         meta,
         compacted,

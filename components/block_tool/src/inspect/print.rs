@@ -43,7 +43,8 @@ impl Facts {
             None => writeln!(out, "\nINDEX  none"),
             Some(Ok(entries)) => writeln!(out, "\nINDEX  {entries} entries"),
             Some(Err(error)) => writeln!(out, "\nINDEX  {error}"),
-        }
+        }?;
+        self.sidecar.print(self.size, out)
     }
 
     fn print_meta(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -263,6 +264,7 @@ impl Facts {
             "rowGroups": row_groups.collect::<Vec<_>>(),
             "blooms": blooms.collect::<Vec<_>>(),
             "index": index,
+            "sidecar": self.sidecar.json(),
         });
         writeln!(out, "{all:#}")
     }

@@ -76,6 +76,7 @@ pub(crate) fn verify(
     }
     walk.times.check(&meta, walk.report);
     objects::check_index(source, place, &last_ids, &mut report)?;
+    objects::check_sidecar(source, place, &meta, groups, &mut report)?;
     Ok(report)
 }
 

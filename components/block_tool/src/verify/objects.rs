@@ -11,6 +11,7 @@ use super::report::{Check, Report};
 use crate::block::Place;
 use crate::limits::MAX_BLOOM_SHARDS;
 use crate::parquet::Footer;
+use crate::sidecar::{Sidecar, check_section};
 use crate::source::{Source, SourceError};
 
 /// What follows from the meta alone, and from the sizes of the file.
@@ -184,6 +185,33 @@ impl Blooms {
             });
         }
     }
+}
+
+pub(super) fn check_sidecar(
+    source: &dyn Source,
+    place: &Place,
+    meta: &BlockMeta,
+    row_groups: usize,
+    report: &mut Report,
+) -> Result<(), SourceError> {
+    match Sidecar::read(source, place, meta)? {
+        Sidecar::None => report.skip(Check::Sidecar, "the block has no sidecar"),
+        Sidecar::UnknownFormat => report.skip(Check::Sidecar, "its format is unknown"),
+        Sidecar::Damaged(why) => report.fail(Check::Sidecar, || why),
+        Sidecar::Found(directory) => {
+            let said = directory.row_groups();
+            report.expect(Check::Sidecar, said as usize == row_groups, || {
+                format!("built for {said} row groups, but the block has {row_groups}")
+            });
+            for entry in directory.entries() {
+                report.look(Check::Sidecar);
+                if let Some(problem) = check_section(source, place, &directory, entry)? {
+                    report.fail(Check::Sidecar, || problem);
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// `last_ids`: none where the last row of a row group could not be read.

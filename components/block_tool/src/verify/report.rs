@@ -40,6 +40,7 @@ checks! {
     BloomShards "bloom-shards" "there are as many bloom shards as the meta says, of equal bits and hashes"
     BloomIds "bloom-ids" "the bloom filter has every trace id"
     Index "index" "the index, if there is one, has the last trace id of each row group"
+    Sidecar "sidecar" "the sidecar, if there is one, belongs to this block, and all of its checksums are correct"
     FileMetadata "file-metadata" "version 1 or 2, root Trace, no key-value metadata, sorting columns, bloom filters or field ids"
     Schema "schema" "leaf columns, their order, types and levels match the format and the dedicated columns"
     RowGroups "row-groups" "row groups have rows and all columns in order; row counts add up"

@@ -285,6 +285,16 @@ impl Storage {
         }
     }
 
+    /// Deletes the objects of a block's sidecar, if there are any.
+    pub async fn delete_sidecar(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
+        for (key, _) in self.list(&keys::block_folder(tenant, block)).await? {
+            if let Some((_, BlockObject::Sidecar(_))) = keys::parse_block_object(tenant, &key) {
+                self.delete(&key).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes these objects of a folder and nothing that has come since; where folders exist for themselves, those that are empty then.
     pub(crate) async fn delete_objects(&self, folder: &str, objects: Objects) -> Result<(), Error> {
         self.check(folder)?;

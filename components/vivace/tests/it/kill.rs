@@ -92,6 +92,7 @@ fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
         blocks += 1;
         eventually(PUBLISHED_MAX, || Ok(folder.join("meta.json").exists()))
             .map_err(|error| format!("{folder:?} is an orphan: {error}"))?;
+        assert!(folder.join("sidecar-0").exists(), "{folder:?}");
         let verified = vivace_block(&["verify", &folder.display().to_string()])?;
         assert!(verified.status.success(), "{folder:?}: {verified:?}");
         let traces = vivace_block(&["cat", &folder.display().to_string()])?;

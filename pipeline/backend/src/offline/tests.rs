@@ -1,11 +1,14 @@
 //! Compaction and retention on recorded blocks that share traces.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use chrono::{DateTime, TimeDelta};
 use vivace_block::BlockMeta;
+use vivace_block::keys::{self, BlockObject};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::{Invocation, Source, load};
 use vivace_querier::{Caches, Querier};
@@ -13,6 +16,7 @@ use vivace_query::ListedBlocks;
 use vivace_shards::BoxError;
 use vivace_shards::sim::{self, Sim};
 use vivace_shards::time::unix_nanos;
+use vivace_sidecar::Directory;
 use vivace_storage::sim::SimStore;
 use vivace_storage::{Blocklist, Poller, Storage};
 use vivace_tenants::{ShardLimits, SharedLimits};
@@ -124,6 +128,48 @@ fn compaction_leaves_each_trace_once() {
     });
 }
 
+/// The sidecar objects of a block, by file name.
+fn sidecar(store: &SimStore, meta: &BlockMeta) -> BTreeMap<String, Bytes> {
+    let folder = keys::block_folder(SINGLE_TENANT, meta.block_id);
+    let objects = store.objects().into_iter();
+    let own = objects.filter_map(|(key, bytes)| Some((key.strip_prefix(&folder)?.into(), bytes)));
+    own.filter(|(name, _): &(String, _)| name.starts_with(keys::SIDECAR_PREFIX))
+        .collect()
+}
+
+#[test]
+fn a_compacted_block_gets_a_sidecar_and_keeps_nothing_of_an_earlier_attempt() {
+    simulate(|| async {
+        let store = bucket(100)?;
+        let before = store.objects();
+        command(Work::Compact, false, "").await?;
+        let meta = live(&store).remove(0);
+        let first = sidecar(&store, &meta);
+        let directory = Directory::parse(&first["sidecar-0"], &meta)?;
+        assert!(directory.is_some_and(|directory| !directory.entries().is_empty()));
+
+        for key in store.objects().keys() {
+            store.remove(key);
+        }
+        for (key, bytes) in before {
+            store.insert(&key, bytes);
+        }
+        for object in [0, 7].map(BlockObject::Sidecar) {
+            let key = keys::block_object(SINGLE_TENANT, meta.block_id, object);
+            store.insert(&key, Bytes::from_static(b"a redacted value"));
+        }
+        command(Work::Compact, false, "").await?;
+        assert_eq!(live(&store)[0].block_id, meta.block_id);
+        assert!(sidecar(&store, &meta) == first);
+
+        command(Work::Retention, false, "block_retention: 98h").await?;
+        vivace_shards::time::sleep(Duration::from_secs(2 * 3600)).await;
+        command(Work::Retention, false, "block_retention: 98h").await?;
+        assert!(sidecar(&store, &meta).is_empty());
+        Ok(())
+    });
+}
+
 #[test]
 fn retention_removes_blocks_only_when_they_are_too_old() {
     simulate(|| async {
@@ -157,6 +203,10 @@ fn a_policy_keeps_the_same_traces_before_and_after_compaction() {
                     ""
                 };
                 command(work, false, policies).await?;
+            }
+            for meta in live(&store) {
+                let objects = sidecar(&store, &meta);
+                assert!(Directory::parse(&objects["sidecar-0"], &meta)?.is_some());
             }
             kept.push(
                 live(&store)

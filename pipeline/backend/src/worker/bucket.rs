@@ -124,6 +124,14 @@ impl Bucket for WorkBucket {
         async move { Ok(self.storage.put(key, bytes).await?) }.boxed_local()
     }
 
+    fn delete_sidecar<'a>(
+        &'a self,
+        tenant: &'a str,
+        block: Uuid,
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>> {
+        async move { Ok(self.storage.delete_sidecar(tenant, block).await?) }.boxed_local()
+    }
+
     fn add(&self, meta: BlockMeta) {
         self.blocklist.add(meta);
     }

@@ -39,6 +39,14 @@ impl Bucket for OwnBucket {
         .boxed_local()
     }
 
+    fn delete_sidecar<'a>(
+        &'a self,
+        tenant: &'a str,
+        block: Uuid,
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>> {
+        async move { Ok(self.storage.delete_sidecar(tenant, block).await?) }.boxed_local()
+    }
+
     fn commit(&self, partition: u32, next_offset: u64, blocks: Vec<BlockMeta>) {
         self.blocklist.commit(partition, next_offset, blocks);
     }

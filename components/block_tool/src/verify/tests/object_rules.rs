@@ -1,13 +1,18 @@
 //! Rules of the objects beside the data.
 
+use bytes::Bytes;
 use chrono::TimeDelta;
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
+use vivace_block::keys::BlockObject;
+use vivace_block_reader::Ranges;
 use vivace_model::TraceId;
 
-use super::base::{Objects, written};
+use super::base::{Objects, now, place, written};
+use crate::inspect::inspect;
 use crate::verify::report::Check;
+use crate::verify::verify;
 
 fn broken(breaks: impl FnOnce(&mut Objects)) -> Vec<Check> {
     let mut objects = written(Format::VParquet5);
@@ -129,6 +134,50 @@ fn bloom_ids() {
         block.blooms[0] = bytes.into();
     });
     assert_eq!(empty, [Check::BloomIds]);
+}
+
+struct Data<'d>(&'d Bytes);
+
+impl Ranges for Data<'_> {
+    type Error = std::convert::Infallible;
+
+    async fn read(&self, range: std::ops::Range<u64>) -> Result<Bytes, Self::Error> {
+        Ok(self.0.slice(range.start as usize..range.end as usize))
+    }
+}
+
+#[test]
+fn sidecars() {
+    let (block, mut objects) = (written(Format::VParquet5), Vec::new());
+    let (data, pause) = (Data(&block.data), &async || {});
+    let room = std::rc::Rc::new(vivace_columns::OwnLimit);
+    let built = vivace_sidecar::build(&block.meta, &data, &mut objects, room, pause);
+    now(built).unwrap();
+    let with = |change: fn(&mut Vec<u8>)| {
+        let mut bucket = block.bucket();
+        for (number, bytes) in &objects {
+            let (key, mut bytes) = (place().key(BlockObject::Sidecar(*number)), bytes.to_vec());
+            change(&mut bytes);
+            bucket.0.insert(key, bytes.into());
+        }
+        let (facts, mut text) = (inspect(&bucket, &place(), false).unwrap(), Vec::new());
+        facts.print(&mut text).unwrap();
+        let report = verify(&bucket, &place(), true, &mut std::io::sink()).unwrap();
+        let text = String::from_utf8(text).unwrap();
+        (
+            report.failed(),
+            text.split_once("SIDECAR").unwrap().1.to_owned(),
+        )
+    };
+    let (failed, text) = with(|_| ());
+    assert!(failed.is_empty() && text.contains("tags"), "{text}");
+    let (failed, text) = with(|bytes| bytes[10] ^= 1);
+    assert_eq!(failed, [Check::Sidecar]);
+    assert_eq!(text.trim(), "directory checksum mismatch");
+    assert_eq!(
+        with(|bytes| bytes.truncate(bytes.len() - 1)).0,
+        [Check::Sidecar]
+    );
 }
 
 #[test]

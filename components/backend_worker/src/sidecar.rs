@@ -1,0 +1,74 @@
+//! Builds the sidecar of a block that has just been uploaded.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use vivace_block::BlockMeta;
+use vivace_block::keys::{BlockObject, block_object};
+use vivace_columns::Room;
+use vivace_shards::memory::{self, Charge, Kind};
+use vivace_sidecar::ObjectSink;
+
+use crate::compact::File;
+use crate::needs::{BoxError, Bucket};
+use crate::worker::Worker;
+
+impl Worker {
+    /// Reads the block back and uploads its sidecar. A failure is logged and counted, and does not fail the block.
+    pub(crate) async fn write_sidecar(&self, meta: &BlockMeta) {
+        let bucket = &*self.deps.bucket;
+        let (data, mut sink) = (File::new(bucket, meta), Objects { bucket, meta });
+        let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Background))));
+        match vivace_sidecar::build(meta, &data, &mut sink, room, &vivace_shards::breathe).await {
+            Ok(built) => {
+                self.metrics.sidecars.inc();
+                self.metrics.sidecar_bytes.inc_by(built.bytes);
+            }
+            Err(error) => {
+                self.metrics.sidecar_failures.inc();
+                let (tenant, block) = (&meta.tenant_id, meta.block_id);
+                tracing::warn!(tenant, %block, %error, "failed to build a sidecar; the block is stored without one");
+            }
+        }
+    }
+}
+
+struct Objects<'a> {
+    bucket: &'a dyn Bucket,
+    meta: &'a BlockMeta,
+}
+
+impl ObjectSink for Objects<'_> {
+    type Error = BoxError;
+
+    async fn put(&mut self, number: u32, bytes: Bytes) -> Result<(), BoxError> {
+        let object = BlockObject::Sidecar(number);
+        let key = block_object(&self.meta.tenant_id, self.meta.block_id, object);
+        self.bucket.put(&key, bytes).await
+    }
+}
+
+/// Charges the shard's budget and never refuses: the pass has its own limits, and takes the place of the merge, which has waited
+/// for memory. A block that missed its sidecar would be slow to query until it expires.
+struct Charged(RefCell<Charge>);
+
+impl Charged {
+    fn resize(&self, change: impl FnOnce(u64) -> u64) {
+        let mut charge = self.0.borrow_mut();
+        let bytes = change(charge.bytes());
+        charge.shrink_to(0);
+        *charge = memory::charge(bytes, Kind::Background);
+    }
+}
+
+impl Room for Charged {
+    fn take(&self, more: usize) -> bool {
+        self.resize(|bytes| bytes + more as u64);
+        true
+    }
+
+    fn give_back(&self, less: usize) {
+        self.resize(|bytes| bytes.saturating_sub(less as u64));
+    }
+}
