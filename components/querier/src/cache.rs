@@ -14,9 +14,11 @@ use vivace_columns::{PartName, SharedPart, SharedParts};
 use vivace_model::TraceId;
 
 use crate::limits::{
-    CACHE_PART_BYTES, COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ITEM_BYTES, PART_EIGHTHS,
-    TIMED_BLOCKS,
+    CACHE_PART_BYTES, COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ID_HOT_SHARE, ITEM_BYTES,
+    PART_EIGHTHS, PART_HOT_SHARE, TIMED_BLOCKS,
 };
+use crate::query::Derived;
+use crate::sidecar::{Cached, SidecarPart};
 
 /// What a filter's part is known by: tenant, block, number.
 pub(crate) type FilterKey = (Arc<str>, Uuid, u32);
@@ -53,16 +55,21 @@ impl Weighter<BlockKey, Arc<[TraceId]>> for IdBytes {
 /// A part of a block that is kept as it is read.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum PartOf {
-    /// What queries decoded: row group, first row, and which part.
-    Chunk(u32, u32, PartName),
+    /// What queries decoded: row group, rows, and which part.
+    Chunk(u32, std::ops::Range<u32>, PartName),
     /// The page at an offset: dictionaries, and what lookups have read.
     Page(u64),
+    Sidecar(SidecarPart),
+    Derived(Derived),
 }
 
 #[derive(Clone)]
 pub(crate) enum KeptPart {
     Chunk(SharedPart),
     Page(KeptPage),
+    Sidecar(Cached),
+    /// With its bytes.
+    Derived(Arc<dyn std::any::Any + Send + Sync>, usize),
 }
 
 /// What a part is known by: tenant, block, and which part.
@@ -75,6 +82,8 @@ impl Weighter<PartKey, KeptPart> for PartBytes {
         let bytes = match part {
             KeptPart::Chunk(part) => part.memory_bytes(),
             KeptPart::Page(page) => page.memory_bytes(),
+            KeptPart::Derived(_, bytes) => *bytes,
+            KeptPart::Sidecar(cached) => cached.as_ref().map_or(0, |(_, bytes)| *bytes),
         };
         bytes as u64 + ENTRY_BYTES
     }
@@ -86,13 +95,13 @@ pub(crate) struct ChunkParts {
     pub tenant: Arc<str>,
     pub block: Uuid,
     pub group: u32,
-    pub first_row: u32,
+    pub rows: std::ops::Range<u32>,
 }
 
 impl ChunkParts {
     fn key(&self, name: &PartName) -> PartKey {
         let tenant = Arc::clone(&self.tenant);
-        let part = PartOf::Chunk(self.group, self.first_row, name.clone());
+        let part = PartOf::Chunk(self.group, self.rows.clone(), name.clone());
         (tenant, self.block, part)
     }
 }
@@ -155,12 +164,14 @@ impl KeptPages for BlockPages<'_> {
 /// An item has to fit into one of the parts that are locked apart, so their number follows the bytes and not the CPUs.
 fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
     bytes: u64,
+    hot_share: f64,
     weighter: W,
 ) -> Cache<K, V, W> {
     let items = (bytes / ITEM_BYTES).max(16) as usize;
     let mut options = OptionsBuilder::new();
     options
         .estimated_items_capacity(items)
+        .hot_allocation(hot_share)
         .weight_capacity(bytes);
     match options
         .shards(1 << (bytes / CACHE_PART_BYTES).max(1).ilog2())
@@ -179,7 +190,7 @@ pub struct Caches {
     pub(crate) blocks: Cache<BlockKey, Arc<OpenBlock>, BlockBytes>,
     /// All trace ids of blocks, for queries that look at whole traces.
     pub(crate) ids: Cache<BlockKey, Arc<[TraceId]>, IdBytes>,
-    /// Decoded columns and what else queries read of blocks, and pages of lookups.
+    /// Decoded columns and what else queries read of blocks, pages of lookups, and sidecars.
     pub(crate) parts: Cache<PartKey, KeptPart, PartBytes>,
     /// Whether the first of two blocks has what the second has.
     pub(crate) contained: Cache<(Uuid, Uuid), bool>,
@@ -199,8 +210,8 @@ impl Caches {
         Arc::new(Self {
             filters: Cache::with_weighter(items(filters), filters, FilterBytes),
             blocks: Cache::with_weighter(items(blocks), blocks, BlockBytes),
-            ids: cache(ids, IdBytes),
-            parts: cache(parts, PartBytes),
+            ids: cache(ids, ID_HOT_SHARE, IdBytes),
+            parts: cache(parts, PART_HOT_SHARE, PartBytes),
             contained: Cache::new(COMPARED_PAIRS),
             times: Cache::new(TIMED_BLOCKS),
             bytes,

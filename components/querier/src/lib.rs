@@ -7,12 +7,15 @@ mod lookup;
 mod metrics;
 mod query;
 mod requests;
+mod sidecar;
 mod source;
 
 pub use cache::Caches;
 pub use error::Error;
 pub use lookup::Querier;
 pub use query::{Answer, FoundMemory, Overlap, QueryPlan, Unit, View, matching_spans};
+pub use query::{block_of_sort_key, with_sort_keys};
 pub use requests::{Operation, RequestMetrics, RequestTimer};
+pub use sidecar::Sidecar;
 pub use source::{Blocks, Part, StoreError};
 pub use vivace_block_reader::limits::REQUEST_BYTES;

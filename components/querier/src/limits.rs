@@ -3,6 +3,9 @@
 /// Blocks whose bloom filters are asked at once for one lookup.
 pub const FILTERS_AT_ONCE: usize = 64;
 
+/// Blocks whose sidecars a query reads at once.
+pub const SIDECARS_AT_ONCE: usize = 64;
+
 /// Blocks that are read at once for one lookup.
 pub const BLOCKS_AT_ONCE: usize = 8;
 
@@ -45,6 +48,10 @@ pub const BLOCK_LINES_PER_SECOND: u32 = 5;
 /// Live batches of one unit of a query, about.
 pub const LIVE_UNIT_BYTES: u64 = 16 << 20;
 
+/// A query with fewer units than this for each worker splits blocks further, into parts of at least `SPLIT_BLOCK_BYTES`.
+pub const UNITS_PER_WORKER: u64 = 8;
+pub const SPLIT_BLOCK_BYTES: u64 = 16 << 20;
+
 /// Spans of a block that are looked at together, about: one for each `SHARE_BYTES_PER_SPAN` of a shard's memory within these bounds.
 pub const CHUNK_SPANS: u32 = 262_144;
 pub const CHUNK_SPANS_LEAST: u32 = 16_384;
@@ -75,8 +82,48 @@ pub const FIRST_JOINED_TRACES: usize = 256;
 pub const JOINED_GROWTH: usize = 8;
 pub const JOINED_BYTES_PER_SPAN: usize = 64;
 
+/// Traces that are read by ID: chunks that are open at once. A chunk is read page by page if less than one in `SPARSE_ROWS_SHARE` of its
+/// rows is in a page that is needed, unless it has no more than `UNSPLIT_CHUNK_SPANS` spans.
+pub const ROW_RANGES_AT_ONCE: usize = 16;
+pub const SPARSE_ROWS_SHARE: usize = 2;
+pub const UNSPLIT_CHUNK_SPANS: u64 = 32_768;
+
+/// Parts of one block's bloom filter that are read at once.
+pub const FILTER_PARTS_AT_ONCE: usize = 4;
+
+/// A cached overlap of blocks is extended by at most so many newer blocks; with more it is computed again.
+pub const OVERLAP_NEW_BLOCKS: usize = 8;
+
 /// What the traces of one range may take at most.
 pub const JOINED_BYTES: usize = 1 << 30;
 
 /// Ids of blocks, columns and pages are cached in parts of at least this size, if there is as much; each has a lock of its own.
 pub const CACHE_PART_BYTES: u64 = 128 << 20;
+
+/// Pages of one block's value index that are read at once.
+pub const INDEX_PAGES_AT_ONCE: usize = 16;
+
+/// Blocks whose value indexes the coordinator reads to find out whether a query is selective.
+pub const FIRST_PRUNED_BLOCKS: usize = 8;
+
+/// A block in which at most so many granules can match is not split into several jobs.
+pub const UNSPLIT_GRANULES: usize = 2;
+
+/// With more trace IDs in a query, a block's Bloom filter is not worth reading: only row group bounds are used.
+pub const PRUNED_TRACE_IDS: usize = 16;
+
+/// A search with a limit first tries the rows with about so many spans, one size after the other, if they are at most half of the first chunk.
+pub const PROBE_SPANS: [u32; 2] = [16_384, 49_152];
+
+/// Rows that the search for a rollup's exemplars reads first, and around a row that the rollup names. Each further range is so many
+/// times as large.
+pub const EXEMPLAR_ROWS: u32 = 1024;
+pub const EXEMPLAR_ROWS_GROWTH: u32 = 4;
+
+/// Ranges around named rows that are read of one chunk. With more, the whole chunk is read.
+pub const EXEMPLAR_WINDOWS: usize = 12;
+
+/// The share of a cache for entries that were used again, which also bounds one entry. The rest takes new ones: with too little of it,
+/// the columns of a repeated query are evicted before their second use.
+pub const PART_HOT_SHARE: f64 = 0.5;
+pub const ID_HOT_SHARE: f64 = 0.97;

@@ -167,6 +167,29 @@ impl Querier {
         self.inner.count(role, hit);
     }
 
+    pub(crate) fn count_sidecar(&self, section: &str, outcome: &str) {
+        let reads = &self.inner.metrics.sidecar;
+        reads.with_label_values(&[section, outcome]).inc();
+    }
+
+    pub(crate) fn warn_of_sidecar(&self, meta: &BlockMeta, section: &str, error: &str) {
+        let now = Instant::now().as_nanos();
+        if let Some(kept_back) = self.inner.lines.borrow_mut().pass(now) {
+            let (tenant, block) = (&meta.tenant_id, meta.block_id);
+            tracing::warn!(tenant, %block, section, error, kept_back, "cannot use the sidecar; scanning the block instead");
+        }
+    }
+
+    pub(crate) fn count_rollup_job(&self) {
+        self.inner.metrics.rollup_jobs.inc();
+    }
+
+    pub(crate) fn count_pruned(&self, jobs: u64, row_groups: usize) {
+        let metrics = &self.inner.metrics;
+        metrics.pruned_jobs.inc_by(jobs);
+        metrics.pruned_row_groups.inc_by(row_groups as u64);
+    }
+
     pub(crate) fn count_read(&self, reads: u64, bytes: u64) {
         self.inner.metrics.reads.inc_by(reads);
         self.inner.metrics.read_bytes.inc_by(bytes);
@@ -191,6 +214,37 @@ impl Querier {
             Err(error) if error.damaged_block().is_some() => Ok(None),
             maybe => maybe.map(Some),
         }
+    }
+
+    /// Those of some traces that the block's bloom filter admits, ascending; all of them if it is damaged.
+    pub(crate) async fn admitted(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        ids: &[TraceId],
+    ) -> Result<Vec<TraceId>, Error> {
+        let cost = Cost::default();
+        let block = Block {
+            inner: &self.inner,
+            tenant,
+            meta,
+            cost: &cost,
+        };
+        let part_of = |id: &TraceId| (bloom::shard_of(*id, meta.bloom_shard_count()), *id);
+        let mut by_part: Vec<_> = ids.iter().map(part_of).collect();
+        by_part.sort_unstable();
+        let parts = stream::iter(by_part.chunk_by(|one, other| one.0 == other.0)).map(async |ids| {
+            let filter = block.filter_part(ids[0].0).await?;
+            let ids = ids.iter().map(|(_, id)| *id);
+            Ok(ids.filter(|id| filter.contains(*id)).collect::<Vec<_>>())
+        });
+        let parts = parts.buffer_unordered(crate::limits::FILTER_PARTS_AT_ONCE);
+        let mut admitted = match block.judged(parts.try_concat().await).await {
+            Err(error) if error.damaged_block().is_some() => ids.to_vec(),
+            admitted => admitted?,
+        };
+        admitted.sort_unstable();
+        Ok(admitted)
     }
 
     /// [`Error::Outdated`] in place of an object that is not there, if the whole block has been deleted.
@@ -333,6 +387,14 @@ impl Block<'_> {
     /// What the block's bloom filter says.
     async fn may_have(&self, trace_id: TraceId) -> Result<bool, Error> {
         let number = bloom::shard_of(trace_id, self.meta.bloom_shard_count());
+        let maybe = self.filter_part(number).await?.contains(trace_id);
+        if !maybe {
+            self.inner.metrics.filtered.inc();
+        }
+        Ok(maybe)
+    }
+
+    async fn filter_part(&self, number: u32) -> Result<Arc<BloomShard>, Error> {
         let key = (Arc::clone(self.tenant), self.meta.block_id, number);
         let missed = Cell::new(false);
         let shard = self
@@ -345,11 +407,7 @@ impl Block<'_> {
             })
             .await?;
         self.inner.count("bloom", !missed.get());
-        let maybe = shard.contains(trace_id);
-        if !maybe {
-            self.inner.metrics.filtered.inc();
-        }
-        Ok(maybe)
+        Ok(shard)
     }
 
     async fn filter(&self, number: u32) -> Result<BloomShard, Error> {

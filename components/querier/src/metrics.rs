@@ -12,6 +12,10 @@ pub(crate) struct Metrics {
     pub reads: IntCounter,
     pub read_bytes: IntCounter,
     pub vanished: IntCounter,
+    pub pruned_jobs: IntCounter,
+    pub pruned_row_groups: IntCounter,
+    pub rollup_jobs: IntCounter,
+    pub sidecar: IntCounterVec,
 }
 
 impl Metrics {
@@ -47,6 +51,23 @@ impl Metrics {
             read_bytes: counter(
                 "vivace_querier_backend_read_bytes_total",
                 "Bytes read from object storage.",
+            ),
+            sidecar: counter_vec(
+                "vivace_querier_sidecar_reads_total",
+                "Lookups of sidecar directories and sections, by outcome: hit, read, missing, damaged or failed.",
+                &["section", "outcome"],
+            ),
+            rollup_jobs: counter(
+                "vivace_querier_rollup_jobs_total",
+                "Metrics query jobs that were answered from their block's rollup instead of a scan.",
+            ),
+            pruned_jobs: counter(
+                "vivace_querier_pruned_jobs_total",
+                "Query jobs that skipped their block, or their part of it, because it lacks a required value.",
+            ),
+            pruned_row_groups: counter(
+                "vivace_querier_pruned_row_groups_total",
+                "Row groups that queries skipped because they lack a required value.",
             ),
             vanished: counter(
                 "vivace_querier_blocks_vanished_total",

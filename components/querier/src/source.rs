@@ -44,14 +44,18 @@ pub enum Part {
     Footer(Range<u64>),
     /// Pages of `data.parquet`.
     Pages(Range<u64>),
+    /// The whole of `sidecar-0`.
+    SidecarDirectory,
+    /// Pages of another object of the sidecar.
+    SidecarPages(Range<u64>),
 }
 
 impl Part {
     /// None: the whole object.
     pub fn range(self) -> Option<Range<u64>> {
         match self {
-            Self::Bloom => None,
-            Self::Footer(range) | Self::Pages(range) => Some(range),
+            Self::Bloom | Self::SidecarDirectory => None,
+            Self::Footer(range) | Self::Pages(range) | Self::SidecarPages(range) => Some(range),
         }
     }
 }
@@ -91,6 +95,11 @@ pub trait Blocks {
             .iter()
             .map(|range| self.read(key, Part::Pages(range.clone())));
         try_join_all(reads).boxed_local()
+    }
+
+    /// Whether queries may use the sidecars of blocks.
+    fn reads_sidecars(&self) -> bool {
+        true
     }
 
     /// What a request costs, in bytes that could be read in its place.

@@ -4,14 +4,18 @@ use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
 use vivace_engine::{Filter, FoundTags, Met, Part, tag_filters, tag_names, tag_values};
-use vivace_protocol::internal::{Cost, Found, Partial, TagsQuestion, TraceSet, WantedTags};
+use vivace_protocol::internal::{
+    Cost, Found, Partial, QueryJob, Source, TagsQuestion, TraceSet, WantedTags,
+};
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
 use super::found::FoundMemory;
 use super::masked::{InPlace, Shortcut};
 use super::run::Answer;
+use super::tags_of_block::sees_all_spans;
 use super::walk::{VisitError, Visitor};
 use crate::error::Error;
+use crate::lookup::Querier;
 
 /// Those that have attributes.
 const LEVELS: [Level; 5] = [
@@ -25,7 +29,7 @@ const LEVELS: [Level; 5] = [
 pub(super) struct TagsPlan {
     question: TagsQuestion,
     /// Spans that pass any of them; None: all.
-    filters: Option<Vec<Filter>>,
+    pub filters: Option<Vec<Filter>>,
     /// What the filters look at.
     filtered: Vec<Column>,
 }
@@ -49,16 +53,37 @@ impl TagsPlan {
         })
     }
 
+    pub fn wanted(&self) -> &WantedTags {
+        &self.question.wanted
+    }
+
+    pub fn is_filtered(&self) -> bool {
+        self.filters.is_some()
+    }
+
+    /// The levels whose names are wanted.
+    pub fn levels(&self) -> &[Level] {
+        match &self.question.wanted {
+            WantedTags::Names(level) => level.as_ref().map_or(&LEVELS[..], std::slice::from_ref),
+            WantedTags::Values(_) => &[],
+        }
+    }
+
+    /// Whether a job has reached a limit of the request.
+    pub fn has_enough(&self, found: &FoundTags) -> bool {
+        let question = &self.question;
+        let is_full = question.max_bytes > 0 && found.bytes() as u64 >= question.max_bytes;
+        // Of names the limit is one a scope, which the front end counts.
+        is_full || (question.limit > 0 && found.values.len() >= question.limit as usize)
+    }
+
     /// What the filters look at, and what is wanted.
     pub fn looked(&self) -> Looked {
         let mut columns = self.filtered.clone();
-        let tables = match &self.question.wanted {
-            WantedTags::Names(level) => level.map_or(LEVELS.into(), |level| vec![level]),
-            WantedTags::Values(field) => {
-                columns.extend(Column::of_field(field));
-                Vec::new()
-            }
-        };
+        if let WantedTags::Values(field) = &self.question.wanted {
+            columns.extend(Column::of_field(field));
+        }
+        let tables = self.levels().into();
         Looked { columns, tables }
     }
 
@@ -79,6 +104,8 @@ pub(super) struct Tags<'j> {
     /// Traces that may have spans elsewhere.
     apart: Option<&'j TraceSet>,
     found: FoundTags,
+    /// How many values there are without the filters, if that is known.
+    distinct: Option<usize>,
     parts: Vec<Part>,
     /// Of `parts`.
     memory: FoundMemory,
@@ -90,9 +117,30 @@ impl<'j> Tags<'j> {
             plan,
             apart,
             found: FoundTags::default(),
+            distinct: None,
             parts: Vec::new(),
             memory: FoundMemory::default(),
         }
+    }
+
+    /// Uses what a block stores about its tags. True: the job is done, and no row has to be read.
+    pub async fn consult(
+        &mut self,
+        querier: &Querier,
+        job: &QueryJob,
+        source: &Source,
+        cost: &mut Cost,
+    ) -> Result<bool, Error> {
+        let (Source::Block { meta, part, parts }, true) = (source, sees_all_spans(job)) else {
+            return Ok(false);
+        };
+        let (block, part) = ((&job.caller.tenant, meta), (*part, *parts));
+        if let Some(found) = querier.tags_of_block(block, part, self.plan, cost).await? {
+            self.found = found;
+            return Ok(true);
+        }
+        self.distinct = querier.distinct_values(block, part, self.plan, cost).await;
+        Ok(self.distinct == Some(0))
     }
 
     pub fn answer(self) -> Answer {
@@ -138,8 +186,8 @@ impl Tags<'_> {
         let pause = &vivace_shards::breathe;
         let (question, filters) = (&self.plan.question, self.plan.filters.as_deref());
         match &question.wanted {
-            WantedTags::Names(level) => {
-                let levels = level.as_ref().map_or(&LEVELS[..], std::slice::from_ref);
+            WantedTags::Names(_) => {
+                let levels = self.plan.levels();
                 tag_names(chunk, levels, filters, among, &mut self.found, pause).await?;
             }
             WantedTags::Values(field) => {
@@ -157,10 +205,8 @@ impl Tags<'_> {
                 self.parts.extend(parts.iter().filter_map(part));
             }
         }
-        let is_full = question.max_bytes > 0 && self.found.bytes() as u64 >= question.max_bytes;
-        // Of names the limit is one a scope, which the front end counts.
-        let is_enough = question.limit > 0 && self.found.values.len() >= question.limit as usize;
-        Ok(match is_full || is_enough {
+        let has_all = self.distinct == Some(self.found.values.len());
+        Ok(match has_all || self.plan.has_enough(&self.found) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         })

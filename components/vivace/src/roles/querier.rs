@@ -63,6 +63,7 @@ pub fn with_blocks(process: &Process) -> Result<Querier, BoxError> {
         query_poller(process, &storage).unwrap_or_else(|| poller(process, &storage)),
         settings::span(process.config.live_store.complete_block_timeout),
     );
+    let blocks = blocks.reading_sidecars(process.config.querier.read_sidecars);
     Ok(Querier::new(Rc::new(blocks), Arc::clone(&process.caches)))
 }
 

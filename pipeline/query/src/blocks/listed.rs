@@ -24,6 +24,7 @@ pub struct ListedBlocks {
     age_most: Duration,
     /// For lists that turn out to be old. One list is read at a time.
     poller: Mutex<Poller>,
+    reads_sidecars: bool,
 }
 
 impl ListedBlocks {
@@ -41,6 +42,15 @@ impl ListedBlocks {
             blocklist,
             age_most: max_age,
             poller: Mutex::new(poller),
+            reads_sidecars: true,
+        }
+    }
+
+    /// `querier.read_sidecars`
+    pub fn reading_sidecars(self, reads_sidecars: bool) -> Self {
+        Self {
+            reads_sidecars,
+            ..self
         }
     }
 
@@ -161,6 +171,10 @@ impl Blocks for ListedBlocks {
         read.map_err(|error| store_error(&error)).boxed_local()
     }
 
+    fn reads_sidecars(&self) -> bool {
+        self.reads_sidecars
+    }
+
     fn request_bytes(&self) -> u64 {
         match self.storage.is_local() && !self.has_page_cache() {
             true => FILE_READ_BYTES,
@@ -176,8 +190,8 @@ const FILE_READ_BYTES: u64 = 16 << 10;
 fn role_of(part: &Part) -> Role {
     match part {
         Part::Bloom => Role::Bloom,
-        Part::Footer(_) => Role::ParquetFooter,
-        Part::Pages(_) => Role::ParquetPage,
+        Part::Footer(_) | Part::SidecarDirectory => Role::ParquetFooter,
+        Part::Pages(_) | Part::SidecarPages(_) => Role::ParquetPage,
     }
 }
 

@@ -63,7 +63,7 @@ async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) -> b
 }
 
 /// The answers to a request and to those that its cursors lead to.
-async fn pages(server: &Server, caller: &Caller, target: &str) -> Vec<Answer> {
+pub async fn pages(server: &Server, caller: &Caller, target: &str) -> Vec<Answer> {
     let (mut pages, mut next) = (Vec::new(), target.to_owned());
     loop {
         let answer = server.ask(std::slice::from_ref(caller), &next).await;
@@ -77,7 +77,7 @@ async fn pages(server: &Server, caller: &Caller, target: &str) -> Vec<Answer> {
 }
 
 /// What an unrestricted reader must agree with: all but what follows from how spans lie: counters, cursors, exemplars, the order of lists.
-fn content(pages: &[Answer]) -> Vec<(u16, Value)> {
+pub fn content(pages: &[Answer]) -> Vec<(u16, Value)> {
     fn sort(value: &mut Value) {
         match value {
             Value::Array(all) => {

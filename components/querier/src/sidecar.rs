@@ -1,0 +1,232 @@
+//! Reads and caches the sidecars of blocks. Nothing here fails: what cannot be read is `None`, and the caller scans the block.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use vivace_block::BlockMeta;
+use vivace_block::keys::{self, BlockObject};
+use vivace_protocol::internal::Cost;
+use vivace_shards::memory::{Kind, try_charge};
+use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
+
+use crate::cache::{KeptPart, PartOf};
+use crate::limits::SIDECARS_AT_ONCE;
+use crate::lookup::Querier;
+use crate::source::{Part, StoreError};
+
+/// What is cached of a sidecar.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum SidecarPart {
+    Directory,
+    Decoded(SectionId),
+    /// Verified pages of a section.
+    Pages(SectionId, Range<u64>),
+}
+
+/// A cached part and its weight. None: it is missing or damaged.
+pub(crate) type Cached = Option<(Arc<dyn Any + Send + Sync>, usize)>;
+
+/// Why a part is not available.
+enum Unavailable {
+    Missing,
+    Damaged(String),
+    /// The next query tries again.
+    Failed(String),
+}
+
+impl From<Damaged> for Unavailable {
+    fn from(damaged: Damaged) -> Self {
+        Self::Damaged(damaged.to_string())
+    }
+}
+
+/// The sidecar of one block, for one job. Its methods may run concurrently.
+pub struct Sidecar<'q> {
+    reader: Reader<'q>,
+    directory: Arc<Directory>,
+}
+
+struct Reader<'q> {
+    querier: &'q Querier,
+    tenant: &'q Arc<str>,
+    meta: &'q Arc<BlockMeta>,
+    /// Requests and bytes.
+    cost: &'q Cell<(u64, u64)>,
+}
+
+impl Querier {
+    /// Calls `ask` with the block's sidecar, and adds what was read to `cost`. None: there is no usable sidecar, or `ask` says so.
+    pub async fn with_sidecar<T>(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        cost: &mut Cost,
+        ask: impl AsyncFnOnce(&Sidecar<'_>) -> Option<T>,
+    ) -> Option<T> {
+        let read = Cell::default();
+        let answer = match self.sidecar(tenant, meta, &read).await {
+            Some(sidecar) => ask(&sidecar).await,
+            None => None,
+        };
+        add(cost, &read);
+        answer
+    }
+
+    /// The same for many blocks, several at a time. The answers are in the order of the blocks.
+    pub async fn with_sidecars<T>(
+        &self,
+        tenant: &Arc<str>,
+        metas: &[Arc<BlockMeta>],
+        cost: &mut Cost,
+        ask: impl AsyncFn(&Sidecar<'_>) -> Option<T>,
+    ) -> Vec<Option<T>> {
+        let (read, ask) = (&Cell::default(), &ask);
+        let answers = stream::iter(metas).map(|meta| async move {
+            vivace_shards::breathe().await;
+            ask(&self.sidecar(tenant, meta, read).await?).await
+        });
+        let answers = answers.buffered(SIDECARS_AT_ONCE).collect().await;
+        add(cost, read);
+        answers
+    }
+
+    async fn sidecar<'q>(
+        &'q self,
+        tenant: &'q Arc<str>,
+        meta: &'q Arc<BlockMeta>,
+        cost: &'q Cell<(u64, u64)>,
+    ) -> Option<Sidecar<'q>> {
+        if !self.blocks().reads_sidecars() {
+            return None;
+        }
+        let reader = Reader {
+            querier: self,
+            tenant,
+            meta,
+            cost,
+        };
+        let directory = reader.cached(SidecarPart::Directory, async {
+            let head = reader.read(0, Part::SidecarDirectory).await?;
+            let directory = Directory::parse(&head, meta)?.ok_or(Unavailable::Missing)?;
+            Ok((directory.memory_bytes(), directory))
+        });
+        let directory = directory.await?;
+        Some(Sidecar { reader, directory })
+    }
+}
+
+fn add(cost: &mut Cost, read: &Cell<(u64, u64)>) {
+    let (reads, bytes) = read.get();
+    cost.reads += reads;
+    cost.read_bytes += bytes;
+}
+
+impl Sidecar<'_> {
+    pub fn meta(&self) -> &Arc<BlockMeta> {
+        self.reader.meta
+    }
+
+    pub fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    /// A whole section, verified, decoded and cached. A section is always decoded to the same type.
+    pub async fn decoded<T: Decode>(&self, id: SectionId) -> Option<Arc<T>> {
+        let entry = self.directory.entry(id)?;
+        let decoded = self.reader.cached(SidecarPart::Decoded(id), async {
+            let decoded = T::decode(self.pages(entry, &(0..entry.length)).await?)?;
+            Ok((decoded.memory_bytes(), decoded))
+        });
+        decoded.await
+    }
+
+    /// A range of a section, in one request, verified and cached.
+    pub async fn range(&self, id: SectionId, range: Range<u64>) -> Option<Bytes> {
+        let entry = self.directory.entry(id)?;
+        let aligned = entry.aligned(&range)?;
+        let part = SidecarPart::Pages(id, aligned.clone());
+        let pages = self.reader.cached(part, async {
+            let pages = self.pages(entry, &aligned).await?;
+            Ok((pages.len(), pages))
+        });
+        let within = |offset: u64| (offset - aligned.start) as usize;
+        let pages: Arc<Bytes> = pages.await?;
+        Some(pages.slice(within(range.start)..within(range.end)))
+    }
+
+    async fn pages(&self, entry: &Entry, aligned: &Range<u64>) -> Result<Bytes, Unavailable> {
+        let stored = entry.stored(aligned);
+        if entry.object == 0 || stored.is_empty() {
+            let inline = self.directory.inline();
+            let stored = inline.get(stored.start as usize..stored.end as usize);
+            return Ok(entry.verified(aligned, stored.unwrap_or_default())?);
+        }
+        // As read, and without checksums.
+        let charge = try_charge(2 * (stored.end - stored.start), Kind::Query);
+        let _charge = charge.map_err(|error| Unavailable::Failed(error.to_string()))?;
+        let stored = self.reader.read(entry.object, Part::SidecarPages(stored));
+        Ok(entry.verified(aligned, &stored.await?)?)
+    }
+}
+
+impl Reader<'_> {
+    /// Concurrent misses load once. `load` gives the weight and the value.
+    async fn cached<T: Any + Send + Sync>(
+        &self,
+        part: SidecarPart,
+        load: impl Future<Output = Result<(usize, T), Unavailable>>,
+    ) -> Option<Arc<T>> {
+        let section = match &part {
+            SidecarPart::Directory => "directory",
+            SidecarPart::Decoded(id) | SidecarPart::Pages(id, _) => id.kind.name(),
+        };
+        let tenant = Arc::clone(self.tenant);
+        let key = (tenant, self.meta.block_id, PartOf::Sidecar(part));
+        let mut outcome = None;
+        let parts = &self.querier.caches().parts;
+        let cached = parts.get_or_insert_async(&key, async {
+            // Boxed, so that the futures of jobs stay small.
+            let (name, cached): (_, Result<Cached, ()>) = match Box::pin(load).await {
+                Ok((bytes, value)) => ("read", Ok(Some((Arc::new(value), bytes)))),
+                Err(Unavailable::Missing) => ("missing", Ok(None)),
+                Err(Unavailable::Damaged(why)) => {
+                    self.querier.warn_of_sidecar(self.meta, section, &why);
+                    ("damaged", Ok(None))
+                }
+                Err(Unavailable::Failed(why)) => {
+                    self.querier.warn_of_sidecar(self.meta, section, &why);
+                    ("failed", Err(()))
+                }
+            };
+            outcome = Some(name);
+            cached.map(KeptPart::Sidecar)
+        });
+        let value = match cached.await {
+            Ok(KeptPart::Sidecar(Some((value, _)))) => value.downcast().ok(),
+            _ => None,
+        };
+        let cached = if value.is_some() { "hit" } else { "missing" };
+        self.querier
+            .count_sidecar(section, outcome.unwrap_or(cached));
+        value
+    }
+
+    async fn read(&self, object: u32, part: Part) -> Result<Bytes, Unavailable> {
+        let object = BlockObject::Sidecar(object);
+        let key = keys::block_object(self.tenant, self.meta.block_id, object);
+        let read = self.querier.blocks().read(&key, part).await;
+        let length = read.as_ref().map_or(0, |bytes| bytes.len() as u64);
+        let (reads, bytes) = self.cost.get();
+        self.cost.set((reads + 1, bytes + length));
+        self.querier.count_read(1, length);
+        read.map_err(|error| match error {
+            StoreError::NotFound => Unavailable::Missing,
+            StoreError::Damaged(why) | StoreError::Refused(why) => Unavailable::Damaged(why),
+            StoreError::Other { text, .. } => Unavailable::Failed(text),
+        })
+    }
+}
