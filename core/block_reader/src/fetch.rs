@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::error::{Malformed, ReadError};
 use crate::kept::Here;
-use crate::limits::MAX_JOINED_BYTES;
+use crate::limits::{MAX_JOINED_BYTES, STRETCH_GAP_BYTES};
 use crate::ranges::Ranges;
 use crate::thrift::Decoded;
 
@@ -112,6 +112,38 @@ impl Fetched {
         }
     }
 
+    /// Has these ranges and no other byte afterwards: each is copied out of the request that it came with.
+    pub(crate) async fn fetch_only<R: Ranges>(
+        &mut self,
+        file: &Arc<str>,
+        ranges: &R,
+        mut wanted: Vec<Range<u64>>,
+    ) -> Result<(), ReadError<R::Error>> {
+        let mut parts = Vec::with_capacity(wanted.len());
+        wanted.retain(|range| {
+            let known = self
+                .find(range)
+                .map(|bytes| parts.push((range.start, bytes)));
+            known.is_none()
+        });
+        self.parts.clear();
+        let gap = ranges.request_bytes().min(STRETCH_GAP_BYTES);
+        self.read(file, ranges, join(wanted.clone(), gap)).await?;
+        wanted.sort_by_key(|range| range.start);
+        let mut copied_to = 0;
+        for range in wanted {
+            let mut bytes = self.find(&range).unwrap_or_default();
+            // Columns of a damaged file may overlap: no byte is copied twice.
+            if range.start >= copied_to {
+                (bytes, copied_to) = (Bytes::copy_from_slice(&bytes), range.end);
+            }
+            parts.push((range.start, bytes));
+        }
+        parts.sort_by_key(|(start, _)| *start);
+        self.parts = parts;
+        Ok(())
+    }
+
     /// Reads what of the ranges is not there yet, in as few requests as possible, all at the same time.
     pub(crate) async fn fetch<R: Ranges>(
         &mut self,
@@ -121,6 +153,16 @@ impl Fetched {
     ) -> Result<(), ReadError<R::Error>> {
         wanted.retain(|range| self.find(range).is_none());
         let joined = join(wanted, ranges.request_bytes());
+        self.read(file, ranges, joined).await
+    }
+
+    /// Reads each range with a request of its own.
+    async fn read<R: Ranges>(
+        &mut self,
+        file: &Arc<str>,
+        ranges: &R,
+        joined: Vec<Range<u64>>,
+    ) -> Result<(), ReadError<R::Error>> {
         let (Some(first), Some(last)) = (joined.first(), joined.last()) else {
             return Ok(());
         };

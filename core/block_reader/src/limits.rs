@@ -46,6 +46,9 @@ pub const MAX_PAGE_BYTES: usize = 256 << 20;
 /// Level slots of one page: eight bytes can claim two thousand million of them.
 pub const MAX_PAGE_LEVELS: usize = 1 << 26;
 
+/// Slots of a column for which memory is reserved before they are read.
+pub const RESERVED_SLOTS: usize = 4 << 20;
+
 /// What one trace may take in memory, counting each level slot and value.
 pub const MAX_TRACE_BYTES: usize = 512 << 20;
 
@@ -76,12 +79,18 @@ pub const WINDOW_SLOTS: u64 = 4 << 20;
 /// [`MAX_TRACE_BYTES`].
 pub const MAX_WINDOW_BYTES: usize = 128 << 20;
 
-/// Going through a block in stretches of rows: the leaf with most of them has about as many slots in one. With a quarter of them copying
-/// rows takes a sixth more CPU.
-pub const STRETCH_SLOTS: u64 = 192 << 10;
+/// Going through blocks in stretches of rows: the leaf with most of them has about as many slots in the stretches of all blocks
+/// together. Half as many save a merge 9 MiB.
+pub const STRETCH_SLOTS: u64 = 384 << 10;
 
-/// The same: all leaves have about as many bytes in one, as compressed.
-pub const STRETCH_BYTES: u64 = 4 << 20;
+/// The same: all leaves have about as many bytes in them, as compressed.
+pub const STRETCH_BYTES: u64 = 8 << 20;
+
+/// The same: bytes that are fetched ahead, besides dictionaries and the rest of pages that were begun.
+pub const STRETCH_FETCHED_BYTES: u64 = 16 << 20;
+
+/// The same: pages with at most this much between them are read in one request.
+pub const STRETCH_GAP_BYTES: u64 = 128 << 10;
 
 /// Values of one leaf of a stretch that are kept for the next time they are asked for.
 pub const RETURNED_BYTES: usize = 2 << 20;

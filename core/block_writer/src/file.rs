@@ -10,6 +10,7 @@ use vivace_model::TraceId;
 
 use crate::column::{Finished, Press};
 use crate::footer::Footer;
+use crate::limits::APPENDED_BYTES;
 use crate::pause::Pause;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
 
@@ -22,6 +23,8 @@ pub(crate) struct DataFile<'w, S> {
     sink: &'w mut S,
     /// Bytes of the file so far.
     offset: u64,
+    /// The last of them, which the sink has not got yet.
+    waiting: Vec<u8>,
     pub(crate) press: Press,
     footer: Footer,
     bloom: BloomBuilder,
@@ -72,6 +75,7 @@ impl<'w, S: Sink> DataFile<'w, S> {
             columns,
             sink,
             offset: 0,
+            waiting: Vec::new(),
             press: Press::new(options.zstd_level)?,
             footer: Footer::new(&schema, options.build)?,
             bloom,
@@ -82,8 +86,25 @@ impl<'w, S: Sink> DataFile<'w, S> {
         Ok((file, Leaves { schema, assigned }))
     }
 
+    /// Small pages go to the sink together: each call may cost it a system call on another thread.
     async fn append(&mut self, bytes: Bytes) -> Result<(), WriteError<S::Error>> {
         self.offset += bytes.len() as u64;
+        if self.waiting.len() + bytes.len() > APPENDED_BYTES {
+            self.flush().await?;
+        }
+        if bytes.len() > APPENDED_BYTES {
+            return self.sink.append(bytes).await.map_err(WriteError::Sink);
+        }
+        self.waiting.extend_from_slice(&bytes);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), WriteError<S::Error>> {
+        if self.waiting.is_empty() {
+            return Ok(());
+        }
+        let bytes = Bytes::copy_from_slice(&self.waiting);
+        self.waiting.clear();
         self.sink.append(bytes).await.map_err(WriteError::Sink)
     }
 
@@ -123,7 +144,7 @@ impl<'w, S: Sink> DataFile<'w, S> {
         }
         self.footer.end(row_group).map_err(EncodeError::Footer)?;
         self.last_ids.push(last);
-        Ok(())
+        self.flush().await
     }
 
     /// Ends the file, and gives the other objects.

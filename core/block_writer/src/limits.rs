@@ -1,15 +1,25 @@
 //! Every maximum of this crate.
 
-/// Slots (values, and places without one) after which a page of spans, attributes, events or links ends, at the next
+/// Slots (values, and places without one) after which a page of attributes ends, at the next
 /// end of a row. With a third of it a trace is found in a block of 6 MB with 30 % less CPU, but writing takes 5 to 25 % more,
 /// and blocks grow by 1.3 to 1.8 % (by 15 % where values repeat with a long period).
 pub const PAGE_SLOTS: usize = 49_152;
+
+/// The same for spans, resources, scopes, events and links. A merge holds one decompressed page of each leaf of each input, and a search
+/// with a limit decodes whole pages. With `PAGE_SLOTS` blocks are 1 to 2 % smaller.
+pub const PAGE_OWNERS: usize = 16_384;
+
+/// The same in blocks of copied rows, which are kept for long and merged fewer at a time.
+pub const COPIED_PAGE_OWNERS: usize = 24_576;
 
 /// The same for what a row has once: a reader finds a trace by its id with few bytes.
 pub const PAGE_ROWS: usize = 1_000;
 
 /// Bytes of texts without a dictionary after which a page ends early, at the next end of a row.
 pub const PAGE_BYTES: usize = 1 << 20;
+
+/// Bytes of small pages that go to the sink at once.
+pub const APPENDED_BYTES: usize = 512 << 10;
 
 /// Bytes of a bound in statistics and column indexes. A longer lower bound is cut, an upper one cut and raised.
 pub const BOUND_BYTES: usize = 16;
@@ -42,11 +52,18 @@ pub const FOUND_AT_ONCE: usize = 2048;
 /// Bytes of the same place of all numbers of a page from which they are a block of their own.
 pub const STREAM_BYTES: usize = 4096;
 
+/// Spans near which a row group of copied rows ends. A search with a limit, and the next merge, read a row group's dictionaries whole.
+pub const ROW_GROUP_SPANS: u64 = 256 << 10;
+
 /// What a row group of copied rows takes in memory, after which it ends: its pages as compressed, and texts of dictionaries.
 pub const COPIED_BYTES: usize = 64 << 20;
 
 /// Spans, or what hangs below them, that are taken over one by one between two pauses: some 100 us of work.
 pub const UNITS_AT_ONCE: usize = 8192;
+
+/// Slots of a group that are copied by index at most (12 bytes each), and the average length of pieces up to which that is faster.
+pub const GATHERED_SLOTS: usize = 2 << 20;
+pub const GATHERED_PIECE_SLOTS: usize = 16;
 
 /// Spans of a copied row from which it ends its row group: smaller ones take less memory than a row group of many.
 pub const LARGE_ROW_SPANS: usize = 128 << 10;

@@ -9,7 +9,7 @@ use vivace_model::{SpanBatch, TraceId};
 
 use crate::combined::{Combined, of_memory};
 use crate::error::Error;
-use crate::limits::BATCHES_BYTES;
+use crate::limits::{ALL_BATCHES_BYTES, BATCHES_BYTES};
 use crate::output;
 use crate::plan::Plan;
 use crate::source::Source;
@@ -44,7 +44,8 @@ pub async fn merge<R: Ranges, S: Sink<Error: std::error::Error + 'static>>(
     output::check(&metas)?;
     let traces = metas.iter().map(|meta| meta.total_objects).sum();
     let mut copier = BlockCopier::new(options, traces, sink).map_err(WriteError::Encode)?;
-    let sources = inputs.iter().map(|input| Source::new(input, options));
+    let bytes = (metas.iter()).fold(0, |all, meta| meta.size.saturating_add(all));
+    let sources = (inputs.iter()).map(|input| Source::new(input, bytes, options));
     let mut sources: Vec<_> = sources.collect();
     let (mut duplicates, mut halved) = (0, 0);
     loop {
@@ -93,11 +94,12 @@ async fn read<R: std::error::Error + 'static, W: std::error::Error + 'static>(
     pause: &impl AsyncFn(),
 ) -> Result<Option<Vec<SpanBatch>>, Error<R, W>> {
     let mut batches = Vec::new();
+    let most = BATCHES_BYTES.min(ALL_BATCHES_BYTES / stretches.len().max(1));
     for (stretch, rows) in stretches.iter_mut().zip(&plan.combined) {
         if rows.is_empty() {
             continue;
         }
-        let read = stretch.traces(rows, BATCHES_BYTES, &mut batches, pause);
+        let read = stretch.traces(rows, most, &mut batches, pause);
         let fits = read.await.map_err(|corrupt| ReadError::Corrupt {
             file: stretch.file().clone(),
             corrupt,

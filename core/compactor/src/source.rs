@@ -16,11 +16,12 @@ pub(crate) struct Source<'a, R> {
 }
 
 impl<'a, R: Ranges> Source<'a, R> {
-    pub(crate) fn new(input: &Input<'a, R>, options: &Options) -> Self {
+    /// `bytes`: of all inputs.
+    pub(crate) fn new(input: &Input<'a, R>, bytes: u64, options: &Options) -> Self {
         let format = input.block.format();
         let columns = |dedicated| assign(format, dedicated);
         Self {
-            rows: input.block.stretches(input.ranges),
+            rows: (input.block.stretches(input.ranges)).sharing(input.meta.size, bytes),
             is_alike: format == options.format
                 && columns(&input.meta.dedicated_columns) == columns(&options.dedicated),
             known: 0,

@@ -6,7 +6,7 @@ use super::Stretch;
 use crate::chunk::{KeptColumn, wanted};
 use crate::error::{Corrupt, Malformed, ReadError};
 use crate::fetch::Fetched;
-use crate::limits::{MAX_TRACES_READ_BYTES, STRETCH_BYTES, STRETCH_SLOTS};
+use crate::limits::{STRETCH_BYTES, STRETCH_FETCHED_BYTES, STRETCH_SLOTS};
 use crate::open::{OpenBlock, RowGroup};
 use crate::ranges::Ranges;
 use crate::row::padded;
@@ -15,10 +15,15 @@ use crate::values::Budget;
 /// `TraceID` is the first leaf in every format.
 const TRACE_ID: usize = 0;
 
+/// Of the limits, what a single block gets: larger stretches save no CPU.
+const MOST_SHARE: f64 = 0.5;
+
 /// Goes through a block in stretches of rows, none over the end of a row group.
 pub struct Stretches<'a, R> {
     block: &'a OpenBlock,
     ranges: &'a R,
+    /// Its part of the limits, which all blocks that are read side by side share.
+    share: f64,
     group: usize,
     /// The next row.
     row: u32,
@@ -38,6 +43,7 @@ impl OpenBlock {
         Stretches {
             block: self,
             ranges,
+            share: MOST_SHARE,
             group: 0,
             row: 0,
             ids: Vec::new(),
@@ -51,6 +57,18 @@ impl OpenBlock {
 }
 
 impl<R: Ranges> Stretches<'_, R> {
+    /// For one of several blocks that are read side by side, and have `all` bytes together: their stretches and what is fetched for
+    /// them take the same memory however many they are.
+    #[must_use]
+    pub fn sharing(mut self, own: u64, all: u64) -> Self {
+        self.share = (own as f64 / all.max(1) as f64).min(MOST_SHARE);
+        self
+    }
+
+    fn share_of(&self, limit: u64) -> u64 {
+        (limit as f64 * self.share) as u64
+    }
+
     /// Ids of the next rows, as far as `look_ahead` went; none at the end.
     pub fn ids(&self) -> &[TraceId] {
         &self.ids
@@ -76,7 +94,7 @@ impl<R: Ranges> Stretches<'_, R> {
         };
         let range = group.range();
         let slots = group.chunks.iter().map(|chunk| chunk.slots).max();
-        let part = |limit: u64, all: u64| u64::from(group.rows) * limit / all.max(1);
+        let part = |limit, all: u64| u64::from(group.rows) * self.share_of(limit) / all.max(1);
         let rows = part(STRETCH_SLOTS, slots.unwrap_or(0));
         let rows = rows.min(part(STRETCH_BYTES, range.end - range.start));
         u32::try_from(rows).unwrap_or(u32::MAX).max(1)
@@ -114,22 +132,20 @@ impl<R: Ranges> Stretches<'_, R> {
         }
         let whole = group.range();
         let bytes = (whole.end - whole.start).max(1);
-        let mut ranges = Vec::new();
-        if bytes <= MAX_TRACES_READ_BYTES {
+        let (file, most) = (&self.block.file, self.share_of(STRETCH_FETCHED_BYTES));
+        if bytes <= most {
             self.fetched_to = group.rows;
-            ranges.push(whole);
-        } else {
-            let rows = u64::from(group.rows) * MAX_TRACES_READ_BYTES / bytes;
-            let to = self.row.saturating_add(rows as u32).min(group.rows);
-            self.fetched_to = to.max(end);
-            let rows = self.row..self.fetched_to;
-            for chunk in group.chunks.iter().filter(|chunk| !chunk.all_null()) {
-                wanted(group, chunk, &rows, &mut ranges);
-            }
+            return self.fetched.fetch(file, self.ranges, vec![whole]).await;
         }
-        self.fetched.keep(&ranges);
-        let file = &self.block.file;
-        self.fetched.fetch(file, self.ranges, ranges).await
+        let rows = u64::from(group.rows) * most / bytes;
+        let to = self.row.saturating_add(rows as u32).min(group.rows);
+        self.fetched_to = to.max(end);
+        let rows = self.row..self.fetched_to;
+        let mut pages = Vec::new();
+        for chunk in group.chunks.iter().filter(|chunk| !chunk.all_null()) {
+            wanted(group, chunk, &rows, &mut pages);
+        }
+        self.fetched.fetch_only(file, self.ranges, pages).await
     }
 
     fn read_ids(&mut self, group: &RowGroup, from: u32, to: u32) -> Result<(), Corrupt> {

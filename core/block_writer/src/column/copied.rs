@@ -142,6 +142,18 @@ impl CopiedTexts {
         self.stored.resize(self.entries.len(), Stored::default());
     }
 
+    /// The entries that `extend` adds go to `all` instead of the page. One that never goes to a page is not in the dictionary.
+    pub(crate) fn list_with(&mut self, all: &mut Vec<u32>, extend: impl FnOnce(&mut Self)) {
+        std::mem::swap(&mut self.values, all);
+        extend(self);
+        std::mem::swap(&mut self.values, all);
+    }
+
+    /// Entries that were listed.
+    pub(crate) fn extend_listed(&mut self, entries: impl Iterator<Item = u32>) {
+        self.values.extend(entries);
+    }
+
     /// Gives the next code to an entry.
     fn store(&mut self, entry: u32) {
         self.by_code.push(entry);

@@ -9,7 +9,7 @@ use super::shared::{Row, Shared};
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
 use crate::file::{DataFile, Sums};
-use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS};
+use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS};
 use crate::pause::Pause;
 use crate::pool::Pool;
 use crate::table::Estimate;
@@ -40,6 +40,8 @@ pub struct BlockCopier<'w, S> {
     estimate: Estimate,
     /// Estimated bytes of the row group.
     bytes: u64,
+    /// Spans of the row group.
+    spans: u64,
     last: Option<TraceId>,
     sums: Sums,
 }
@@ -66,6 +68,7 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
             pool: Pool::new(),
             estimate: Estimate::new(options.format),
             bytes: 0,
+            spans: 0,
             last: None,
             sums: Sums::default(),
         })
@@ -100,7 +103,7 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
             pause: &mut pause,
             rows: 0,
         };
-        let mut kept = 0;
+        let (mut kept, mut added) = (0, 0);
         for group in &mut self.groups {
             let early = is_large.then_some(Early {
                 schema: &self.layout.schema,
@@ -110,11 +113,17 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
             let owners = copied.await?;
             self.bytes += self.estimate.of_group(group.group, owners);
             if group.group == Group::Spans {
-                self.sums.spans += owners;
+                added = owners;
             }
             kept += group.kept_bytes();
         }
-        if is_large || self.bytes > self.options.row_group_bytes || kept > COPIED_BYTES {
+        self.sums.spans += added;
+        self.spans += added;
+        // The next rows are likely as many as these: end where that is nearest to the target.
+        let is_full = self.spans + added / 2 >= ROW_GROUP_SPANS
+            || self.bytes > self.options.row_group_bytes
+            || kept > COPIED_BYTES;
+        if is_large || is_full {
             self.end_row_group(&mut pause).await?;
         }
         Ok(())
@@ -127,7 +136,7 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
         let Some(last) = self.last.filter(|_| self.file.rows_of_group() > 0) else {
             return Ok(());
         };
-        self.bytes = 0;
+        (self.bytes, self.spans) = (0, 0);
         let mut end = PageEnd {
             press: &mut self.file.press,
             pool: &self.pool,

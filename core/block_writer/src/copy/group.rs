@@ -5,13 +5,14 @@ use std::sync::Arc;
 use vivace_block::schema::{Column as Meaning, Schema};
 use vivace_block_reader::{Column, Group, Slots, Stretch};
 
+use super::gather::Gather;
 use super::leaf::CopiedLeaf;
 use super::pages::{self, Input, Page, Weights};
 use super::shared::{Row, Shared, unit_level};
 use crate::EncodeError;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
-use crate::limits::{PAGE_ROWS, PAGE_SLOTS};
+use crate::limits::{COPIED_PAGE_OWNERS, PAGE_ROWS, PAGE_SLOTS};
 use crate::pause::Pause;
 
 pub(super) struct CopiedGroup {
@@ -85,7 +86,8 @@ impl CopiedGroup {
         let (weights, heavy) = self.weigh(sources, &slots, end.pause).await?;
         let most = match self.group {
             Group::Row => PAGE_ROWS,
-            _ => PAGE_SLOTS,
+            Group::Attributes(_) => PAGE_SLOTS,
+            _ => COPIED_PAGE_OWNERS,
         };
         let page = std::mem::replace(&mut self.page, Page::new(self.group.level()));
         let input = Input {
@@ -96,6 +98,7 @@ impl CopiedGroup {
             shared,
         };
         let mut pages = page.fill(rows, &input, most, end.pause).await;
+        let gather = Gather::new(&pages, &slots);
         let mut heavy = heavy.into_iter();
         for member in &mut self.leaves {
             let mut columns = if member.leaf.is_heavy() {
@@ -108,7 +111,7 @@ impl CopiedGroup {
                 Some(made) => columns.push(made.column(shared, member.meaning)),
                 None => shared.complete(member.meaning, &mut columns, &starts),
             }
-            member.leaf.copy(&mut pages, &columns, end).await?;
+            (member.leaf.copy(&mut pages, gather.as_ref(), &columns, end)).await?;
             drop(columns);
             if let Some(Early { schema, chunks }) = &mut early {
                 if let Some(page) = pages.last_mut().filter(|page| !page.is_full) {

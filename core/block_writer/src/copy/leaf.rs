@@ -5,6 +5,7 @@ use std::ops::Range;
 use vivace_block::schema::{self, AttributeLeaf, Column as Meaning, Logical, Physical};
 use vivace_block_reader::Column;
 
+use super::gather::Gather;
 use super::pages::{Page, Piece};
 use super::places::Places;
 use super::values::Copies;
@@ -128,10 +129,14 @@ impl CopiedLeaf {
     pub(super) async fn copy<F: AsyncFn()>(
         &mut self,
         pages: &mut [Page],
+        gather: Option<&Gather>,
         columns: &[Option<Column>],
         end: &mut PageEnd<'_, '_, F>,
     ) -> Result<(), EncodeError> {
-        each!(self, filled => filled.copy(pages, columns, end).await)
+        match gather.filter(|_| columns.iter().any(Option::is_some)) {
+            Some(gather) => each!(self, filled => filled.gather(pages, gather, columns, end).await),
+            None => each!(self, filled => filled.copy(pages, columns, end).await),
+        }
     }
 
     pub(super) async fn end_page<F: AsyncFn()>(
@@ -172,9 +177,11 @@ impl<V: Copies> Filled<V> {
                     .map(|column| Places::new(column, self.repeated)),
             );
         }
+        let has_values = sources.iter().any(Option::is_some);
         for page in pages {
+            let pieces = if has_values { &page.pieces[..] } else { &[] };
             if V::ARE_TEXTS {
-                for pieces in page.pieces.chunks(UNITS_AT_ONCE) {
+                for pieces in pieces.chunks(UNITS_AT_ONCE) {
                     for piece in pieces {
                         if let Some(places) = &sources[piece.source] {
                             let values = self.values_of(places, piece);
@@ -187,7 +194,7 @@ impl<V: Copies> Filled<V> {
                 self.leaf.values.look_up(end.pause).await;
             }
             let mut slots = page.old_slots;
-            for pieces in page.pieces.chunks(UNITS_AT_ONCE) {
+            for pieces in pieces.chunks(UNITS_AT_ONCE) {
                 for piece in pieces {
                     if let Some(places) = &sources[piece.source] {
                         self.add(places, piece, slots);
@@ -196,6 +203,43 @@ impl<V: Copies> Filled<V> {
                 }
                 end.pause.now().await;
             }
+            if page.is_full {
+                self.end_page(page, end).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// As `copy`, by index.
+    async fn gather<F: AsyncFn()>(
+        &mut self,
+        pages: &mut [Page],
+        gather: &Gather,
+        columns: &[Option<Column>],
+        end: &mut PageEnd<'_, '_, F>,
+    ) -> Result<(), EncodeError> {
+        let values = &mut self.leaf.values;
+        let mut all =
+            Vec::with_capacity(columns.iter().flatten().map(|one| one.values.len()).sum());
+        for (source, column) in columns.iter().enumerate() {
+            if let Some(column) = column {
+                values.begin(source, column);
+                values.expect(source, column, 0..column.values.len());
+                values.look_up(end.pause).await;
+                values.list(source, column, &mut all);
+                end.pause.now().await;
+            }
+        }
+        let starts = (self.repeated != Repeated::Once).then(|| gather.starts(columns));
+        for (page, taken) in pages.iter_mut().zip(&gather.pages) {
+            match &starts {
+                None => self.leaf.values.gather(&all, &taken.owners),
+                Some(starts) => {
+                    let indexes = taken.values(starts, page.old_slots, &mut self.presence);
+                    self.leaf.values.gather(&all, &indexes);
+                }
+            }
+            end.pause.now().await;
             if page.is_full {
                 self.end_page(page, end).await?;
             }

@@ -14,6 +14,9 @@ pub(super) trait Copies: Values {
     /// Whether values are looked up before they are copied.
     const ARE_TEXTS: bool = false;
 
+    /// A value that waits to be copied by its index.
+    type Value<'c>;
+
     /// A column that values will come from.
     fn begin(&mut self, _source: usize, _column: &Column) {}
 
@@ -24,12 +27,30 @@ pub(super) trait Copies: Values {
     async fn look_up<F: AsyncFn()>(&mut self, _pause: &mut Pause<F>) {}
 
     fn copy(&mut self, source: usize, column: &Column, range: Range<usize>);
+
+    /// Appends all values of a column, which were expected, to `all`.
+    fn list<'c>(&mut self, source: usize, column: &'c Column, all: &mut Vec<Self::Value<'c>>);
+
+    /// Copies those with these indexes.
+    fn gather(&mut self, all: &[Self::Value<'_>], indexes: &[u32]);
 }
 
 /// Of leaves whose values are taken over as they are, or with another sign. Shared traces have many ranges of one value.
 macro_rules! copies {
-    ($($values:ty: $read:ident => $convert:expr;)*) => {
+    ($($values:ty: $read:ident($value:ty) => $convert:expr;)*) => {
         $(impl Copies for $values {
+            type Value<'c> = $value;
+
+            fn list(&mut self, _: usize, column: &Column, all: &mut Vec<$value>) {
+                if let Read::$read(values) = &column.values {
+                    all.extend_from_slice(values);
+                }
+            }
+
+            fn gather(&mut self, all: &[$value], indexes: &[u32]) {
+                self.extend(indexes.iter().map(|index| $convert(all[*index as usize])));
+            }
+
             #[inline]
             fn copy(&mut self, _: usize, column: &Column, range: Range<usize>) {
                 if let Read::$read(values) = &column.values {
@@ -44,16 +65,32 @@ macro_rules! copies {
 }
 
 copies! {
-    Numbers<i32>: I32 => std::convert::identity;
-    Numbers<u32>: I32 => i32::cast_unsigned;
-    Numbers<u64>: I64 => i64::cast_unsigned;
-    Integers: I64 => std::convert::identity;
-    Numbered: I64 => std::convert::identity;
-    Doubles: F64 => std::convert::identity;
-    Booleans: Bool => std::convert::identity;
+    Numbers<i32>: I32(i32) => std::convert::identity;
+    Numbers<u32>: I32(i32) => i32::cast_unsigned;
+    Numbers<u64>: I64(i64) => i64::cast_unsigned;
+    Integers: I64(i64) => std::convert::identity;
+    Numbered: I64(i64) => std::convert::identity;
+    Doubles: F64(f64) => std::convert::identity;
+    Booleans: Bool(bool) => std::convert::identity;
 }
 
 impl Copies for ByteArrays {
+    type Value<'c> = &'c [u8];
+
+    fn list<'c>(&mut self, _: usize, column: &'c Column, all: &mut Vec<&'c [u8]>) {
+        all.extend((0..column.values.len()).map(|value| column.text(value)));
+    }
+
+    fn gather(&mut self, all: &[&[u8]], indexes: &[u32]) {
+        for index in indexes {
+            // Ids of spans are copied without a call.
+            match <&[u8; 8]>::try_from(all[*index as usize]) {
+                Ok(id) => self.push(id),
+                Err(_) => self.push(all[*index as usize]),
+            }
+        }
+    }
+
     #[inline]
     fn copy(&mut self, _: usize, column: &Column, range: Range<usize>) {
         match (&column.values, column.dictionary.as_deref()) {
@@ -77,6 +114,18 @@ impl Copies for ByteArrays {
 
 impl Copies for CopiedTexts {
     const ARE_TEXTS: bool = true;
+
+    type Value<'c> = u32;
+
+    fn list(&mut self, source: usize, column: &Column, all: &mut Vec<u32>) {
+        self.list_with(all, |texts| {
+            Copies::copy(texts, source, column, 0..column.values.len());
+        });
+    }
+
+    fn gather(&mut self, all: &[u32], indexes: &[u32]) {
+        self.extend_listed(indexes.iter().map(|index| all[*index as usize]));
+    }
 
     fn begin(&mut self, source: usize, column: &Column) {
         if let Some(dictionary) = &column.dictionary {

@@ -7,7 +7,7 @@ use super::estimate::Estimate;
 use super::slots::Slots;
 use crate::EncodeError;
 use crate::column::{Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::{PAGE_BYTES, PAGE_SLOTS};
+use crate::limits::{PAGE_BYTES, PAGE_OWNERS};
 use crate::pool::Pool;
 use crate::trace::Source;
 
@@ -92,7 +92,7 @@ impl<'b> Events<'b> {
     ) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
-        if self.levels.len() < PAGE_SLOTS && self.slots.bytes() < PAGE_BYTES {
+        if self.levels.len() < PAGE_OWNERS && self.slots.bytes() < PAGE_BYTES {
             return Ok(());
         }
         self.end_own_page(end).await

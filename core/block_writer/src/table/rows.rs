@@ -5,7 +5,7 @@ use vivace_model::TraceId;
 
 use crate::EncodeError;
 use crate::column::{ByteArrays, Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::{PAGE_ROWS, PAGE_SLOTS};
+use crate::limits::{PAGE_OWNERS, PAGE_ROWS};
 use crate::pool::Text;
 
 /// What a trace has once.
@@ -113,7 +113,7 @@ impl Rows {
             self.end_own_page(end).await?;
         }
         self.stats.rows += 1;
-        if self.stats.levels.len() >= PAGE_SLOTS {
+        if self.stats.levels.len() >= PAGE_OWNERS {
             self.stats.end_page(end).await?;
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::attributes::Attributes;
 use super::estimate::Estimate;
 use crate::EncodeError;
 use crate::column::{Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::PAGE_SLOTS;
+use crate::limits::PAGE_OWNERS;
 use crate::pool::Pool;
 use crate::trace::Scope;
 
@@ -84,7 +84,7 @@ impl Scopes {
     ) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
-        if self.levels.len() < PAGE_SLOTS {
+        if self.levels.len() < PAGE_OWNERS {
             return Ok(());
         }
         self.end_own_page(end).await

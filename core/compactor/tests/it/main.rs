@@ -8,4 +8,5 @@ mod left_out;
 #[path = "../../../block_reader/tests/it/support/mod.rs"]
 mod support;
 mod tempo;
+mod wide;
 mod written;

@@ -8,6 +8,7 @@ use vivace_block::schema::{AttributeOwner, Column as Meaning};
 use vivace_block_reader::{Corrupt, Group, Slots, Stretch};
 
 use super::prints::{Print, Prints, Wanted};
+use super::rows::by_source;
 use super::texts::texts_of;
 use super::{NO_NAME, Orders, Part, Unit};
 use crate::column::Entries;
@@ -70,9 +71,9 @@ impl Contexts {
     ) -> Result<Self, CopyError<E>> {
         let prints = Prints::default();
         let mut contexts = Self::default();
-        for (number, source) in (0..).zip(sources) {
-            let rows = parts.iter().filter(|part| part.source == number);
-            let rows: Vec<u32> = rows.map(|part| part.row).collect();
+        let by_source = by_source(parts, sources.len());
+        for ((number, source), parts) in (0..).zip(sources).zip(by_source) {
+            let rows: Vec<u32> = parts.iter().map(|part| part.row).collect();
             let read = contexts.add(
                 source,
                 (number, &rows),

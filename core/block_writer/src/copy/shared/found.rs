@@ -5,6 +5,7 @@ use vivace_block_reader::{Column, Group, Slots, Stretch, Values};
 
 use super::Part;
 use super::contexts::Contexts;
+use super::rows::by_source;
 use crate::copy::group::slots_of;
 use crate::error::CopyError;
 use crate::pause::Pause;
@@ -50,11 +51,12 @@ pub(super) async fn find<F: AsyncFn(), E>(
         count += owners.len() as u32;
     }
     let mut all = vec![Found::default(); count as usize];
-    for (number, source) in sources.iter_mut().enumerate() {
-        let of_source = || parts.iter().filter(|part| part.source as usize == number);
-        if of_source().next().is_none() {
+    let by_source = by_source(parts, sources.len());
+    for (number, (source, parts)) in sources.iter_mut().zip(&by_source).enumerate() {
+        if parts.is_empty() {
             continue;
         }
+        let of_source = || parts.iter();
         let slots = &slots[number];
         of_source().for_each(|part| place(part, slots, contexts, &mut all));
         pause.now().await;

@@ -22,13 +22,13 @@ pub(super) async fn children<F: AsyncFn(), E>(
     pause: &mut Pause<F>,
 ) -> Result<Children, CopyError<E>> {
     let mut children = Children::default();
-    for (number, source) in (0..).zip(sources) {
-        let rows = traces.iter().flat_map(|trace| {
-            let parts = of(parts, trace.parts).iter();
-            let of_source = parts.filter(|part| part.source == number);
-            of_source.map(|part| (part.row, trace.id))
-        });
-        let rows: Vec<(u32, TraceId)> = rows.collect();
+    let mut by_source: Vec<Vec<(u32, TraceId)>> = vec![Vec::new(); sources.len()];
+    for trace in traces {
+        for part in of(parts, trace.parts) {
+            by_source[part.source as usize].push((part.row, trace.id));
+        }
+    }
+    for ((number, source), rows) in (0..).zip(sources).zip(by_source) {
         if rows.is_empty() {
             continue;
         }

@@ -23,6 +23,15 @@ pub(in crate::copy) struct Part {
     pub(super) first: u32,
 }
 
+/// The parts of each of so many sources, in the order in which they stand.
+pub(super) fn by_source(parts: &[Part], sources: usize) -> Vec<Vec<Part>> {
+    let mut by_source = vec![Vec::new(); sources];
+    for part in parts {
+        by_source[part.source as usize].push(*part);
+    }
+    by_source
+}
+
 impl Shared {
     /// Rows with equal ids, which follow each other, become one.
     pub(super) fn find(&mut self, rows: &[CopiedRow]) -> Vec<Row> {

@@ -1,0 +1,101 @@
+//! Many inputs at once, which share the memory for stretches and for what is fetched.
+
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::ops::Range;
+
+use bytes::Bytes;
+use vivace_block::Format;
+use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_writer::limits::ROW_GROUP_SPANS;
+use vivace_model::{SpanBatch, SpanBatchBuilder};
+
+use crate::common::{leaves, merged, written_block};
+use crate::support::random::Random;
+use crate::support::{Memory, load, now};
+
+/// Every `step`th span from one on.
+fn some(batch: &SpanBatch, from: usize, step: usize) -> SpanBatch {
+    let view = batch.view();
+    let rows = (from..view.span_count()).step_by(step);
+    let mut builder = SpanBatchBuilder::new();
+    let rows = rows.map(|row| row..row + 1);
+    builder.append_row_ranges(&view, rows).unwrap();
+    builder.finish().unwrap()
+}
+
+#[test]
+fn thirty_two_blocks_that_share_their_traces_become_the_block_of_all_spans() {
+    let all = load::batch(3, 6_000);
+    let written = |batch| written_block(&[batch], Format::VParquet5, u64::MAX);
+    let inputs: Vec<_> = (0..32).map(|from| written(some(&all, from, 32))).collect();
+    let (block, duplicates) = merged(&inputs, &HashSet::new()).unwrap();
+    assert_eq!(duplicates, 0);
+    assert!(leaves(&block) == leaves(&written(all)));
+}
+
+/// A store whose requests cost nothing: no byte between two pages is read.
+struct Exact<'m>(&'m Memory);
+
+impl Ranges for Exact<'_> {
+    type Error = Infallible;
+
+    fn request_bytes(&self) -> u64 {
+        0
+    }
+
+    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+        self.0.read(range).await
+    }
+}
+
+#[test]
+fn a_block_with_a_small_share_is_fetched_page_by_page() {
+    let batches = [load::batch(4, 40_000), Random(3).batch(300)];
+    let (meta, data) = written_block(&batches, Format::VParquet5, u64::MAX);
+    let file = Memory::new(data);
+    let block = now(OpenBlock::open(&meta, &file)).unwrap();
+    let exact = Exact(&file);
+    // The values of each leaf, and the most that was fetched at once.
+    let read = |share: u64| {
+        let mut rows = block.stretches(&exact).sharing(1, share);
+        let (mut values, mut most) = (vec![Vec::new(); block.leaves().len()], 0);
+        loop {
+            let before = file.bytes_read.get();
+            now(rows.look_ahead(rows.window())).unwrap();
+            most = most.max(file.bytes_read.get() - before);
+            let count = rows.ids().len() as u32;
+            if count == 0 {
+                return (values, most);
+            }
+            let mut stretch = rows.stretch(count);
+            for (leaf, values) in values.iter_mut().enumerate() {
+                if let Some(column) = now(stretch.column(leaf, &async || {})).unwrap() {
+                    let value = |at| (column.text(at).to_vec(), column.values.int(at));
+                    values.extend((0..column.values.len()).map(value));
+                }
+            }
+            rows.pass(count);
+        }
+    };
+    let ((whole, at_once), (paged, most)) = (read(1), read(100));
+    assert!(whole == paged);
+    assert!(most < at_once, "{most} of {at_once} bytes");
+}
+
+#[test]
+fn row_groups_end_near_their_number_of_spans() {
+    let spans = ROW_GROUP_SPANS * 3 / 2;
+    let written =
+        |seed| written_block(&[load::batch(seed, spans / 3)], Format::VParquet5, u64::MAX);
+    let ((meta, data), _) = merged(&[1, 2, 3].map(written), &HashSet::new()).unwrap();
+    let block = now(OpenBlock::open(&meta, &Memory::new(data))).unwrap();
+    let [first, _] = block.row_groups() else {
+        panic!("two row groups");
+    };
+    let of_first = spans * u64::from(first.rows) / meta.total_objects;
+    assert!(
+        of_first.abs_diff(ROW_GROUP_SPANS) < ROW_GROUP_SPANS / 4,
+        "{of_first}"
+    );
+}
