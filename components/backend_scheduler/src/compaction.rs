@@ -86,6 +86,7 @@ mod tests {
         let job = |n| Candidate {
             inputs: vec![Uuid::from_u128(n)],
             is_mixed: n == 0,
+            is_wide: false,
         };
         for (tenant, count) in [("a", 1000), ("b", 3), ("c", 3)] {
             let selection = Selection {

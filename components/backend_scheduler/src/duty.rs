@@ -146,8 +146,12 @@ impl Inner {
             return Selection::default();
         }
         let settings = &self.config.settings;
+        let is_narrow = now() < self.state.borrow().narrow_until;
         let now = DateTime::<Utc>::from_timestamp_nanos(now());
-        let rules = Rules::new(settings, limits, self.config.patience, now);
+        let mut rules = Rules::new(settings, limits, self.config.patience, now);
+        if is_narrow {
+            rules = rules.narrow();
+        }
         let live = self.deps.blocks.live(tenant);
         let taken = self.state.borrow().jobs.taken(tenant);
         let mut selection = if live.len() <= BLOCKS_IN_PLACE {

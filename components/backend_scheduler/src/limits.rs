@@ -8,6 +8,23 @@ pub const LARGEST_SHARE: u64 = 16;
 /// Leftovers of a window are merged when nothing has come to it for so long.
 pub const PATIENCE: Duration = Duration::from_secs(15 * 60);
 
+/// Most inputs of a wide merge, and how many blocks of one level and window accumulate before they are merged.
+pub const WIDE_BLOCKS: usize = 32;
+
+/// Most inputs for workers of Tempo and of older releases, whose memory grows with each. Also the fewest new blocks that are merged
+/// because they have waited.
+pub const NARROW_BLOCKS: usize = 4;
+
+/// One row group of each input of a wide merge, together: the worker holds their dictionaries. [`NARROW_BLOCKS`] inputs may have more.
+pub const WIDE_ROW_GROUP_BYTES: u64 = 144 << 20;
+
+/// New blocks are merged when the oldest ended so long ago, or the newest so long ago: ingest has paused then.
+pub const NEW_BLOCKS_WAIT: Duration = Duration::from_secs(10 * 60);
+pub const NEW_BLOCKS_IDLE: Duration = Duration::from_secs(45);
+
+/// No wide merges are planned for so long after a worker that can't do them has asked for a job.
+pub const NARROW_WORKER_LASTS: Duration = Duration::from_secs(10 * 60);
+
 /// Blocks that are chosen from on the shard itself; longer lists go to another thread.
 pub const BLOCKS_IN_PLACE: usize = 500;
 

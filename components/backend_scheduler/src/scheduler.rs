@@ -64,8 +64,12 @@ impl Scheduler {
 
     /// A job for this worker: the one that it has not finished, or the next. None: there was none within `job_timeout`.
     pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, Refused> {
-        let merges_any = true;
-        self.next_for(Asking { worker, merges_any }).await
+        let asking = Asking {
+            worker,
+            merges_any: true,
+            merges_wide: true,
+        };
+        self.next_for(asking).await
     }
 
     pub(crate) async fn next_for(&self, asking: Asking<'_>) -> Result<Option<Assigned>, Refused> {

@@ -10,7 +10,7 @@ use vivace_protocol::tempopb::backend_scheduler::JobType;
 use crate::compaction::Plans;
 use crate::compactors::{Heard, is_compactor};
 use crate::jobs::{Job, Jobs, Stage, Task, nanos};
-use crate::limits::{REASON_BYTES, RETENTION_LATER};
+use crate::limits::{NARROW_WORKER_LASTS, REASON_BYTES, RETENTION_LATER};
 use crate::looks::Looks;
 use crate::needs::Tenants;
 use crate::redaction::Batches;
@@ -27,6 +27,8 @@ pub(crate) struct State {
     pub heard: Heard,
     /// Which kind of job goes first next time.
     pub turn: usize,
+    /// Until then no wide merges are planned: a worker that can't do them has asked for a job.
+    pub narrow_until: i64,
 }
 
 /// Who asks for a job.
@@ -35,6 +37,8 @@ pub(crate) struct Asking<'a> {
     pub worker: &'a str,
     /// It can merge blocks of different formats and dedicated columns.
     pub merges_any: bool,
+    /// Its memory does not grow with the number of blocks that it merges.
+    pub merges_wide: bool,
 }
 
 /// A job that has ended, as it was before.
@@ -52,6 +56,9 @@ impl State {
         tenants: &dyn Tenants,
         now: i64,
     ) -> Option<String> {
+        if !asking.merges_wide {
+            self.narrow_until = now.saturating_add(nanos(NARROW_WORKER_LASTS));
+        }
         if is_compactor(asking.worker) {
             let id = self.next_compaction(asking, tenants, now)?;
             self.jobs.change(&id, |job| job.start(asking.worker, now));
@@ -117,6 +124,7 @@ impl State {
             // It was chosen a while ago.
             let is_free = |block| jobs.holder(tenant, block).is_none();
             (asking.merges_any || !candidate.is_mixed)
+                && (asking.merges_wide || !candidate.is_wide)
                 && !batches.applies_to(tenant)
                 && candidate.inputs.iter().all(is_free)
         })?;

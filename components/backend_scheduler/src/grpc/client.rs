@@ -17,7 +17,8 @@ use vivace_shards::metrics::counter_vec;
 
 use super::convert::{assigned_of, mode};
 use super::{
-    HEARTBEAT, Heartbeat, MERGES_ANY, NEXT, NEXT_COMPACTION, SUBMIT_REDACTION, UPDATE_JOB,
+    HEARTBEAT, Heartbeat, MERGES_ANY, MERGES_WIDE, NEXT, NEXT_COMPACTION, SUBMIT_REDACTION,
+    UPDATE_JOB,
 };
 use crate::Submitted;
 use crate::compactors::is_compactor;
@@ -40,7 +41,8 @@ impl Client {
             ..CallOptions::default()
         };
         let yes = HeaderValue::from_static("1");
-        options.metadata.insert(MERGES_ANY, yes);
+        options.metadata.insert(MERGES_ANY, yes.clone());
+        options.metadata.insert(MERGES_WIDE, yes);
         Self { grpc, options }
     }
 

@@ -29,3 +29,6 @@ struct Heartbeat {
 
 /// Metadata of a worker that can merge blocks of different formats and dedicated columns. Tempo's can't.
 const MERGES_ANY: &str = "vivace-merges-any";
+
+/// Metadata of a worker that merges many blocks in bounded memory. Tempo's and those of older releases don't.
+const MERGES_WIDE: &str = "vivace-merges-wide";

@@ -17,7 +17,8 @@ use vivace_shards::grpc::{Call, Code, Server, Status};
 
 use super::convert::{block_ids, job_of};
 use super::{
-    HEARTBEAT, Heartbeat, MERGES_ANY, NEXT, NEXT_COMPACTION, SUBMIT_REDACTION, UPDATE_JOB,
+    HEARTBEAT, Heartbeat, MERGES_ANY, MERGES_WIDE, NEXT, NEXT_COMPACTION, SUBMIT_REDACTION,
+    UPDATE_JOB,
 };
 use crate::compactors::is_compactor;
 use crate::redaction::submit::criteria;
@@ -31,6 +32,8 @@ pub struct Request {
     message: Bytes,
     /// The worker merges blocks of different formats.
     merges_any: bool,
+    /// And many at once.
+    merges_wide: bool,
     /// For whom a redaction is submitted.
     tenant: String,
 }
@@ -73,6 +76,7 @@ pub fn add_with(
             let request = Request {
                 method,
                 merges_any: call.metadata.contains_key(MERGES_ANY),
+                merges_wide: call.metadata.contains_key(MERGES_WIDE),
                 tenant: match method {
                     Method::SubmitRedaction => call.grant::<Grant>()?.tenant().to_owned(),
                     _ => String::new(),
@@ -96,6 +100,7 @@ pub async fn answer(scheduler: &Scheduler, request: &Request) -> Result<Bytes, S
             let asking = Asking {
                 worker: &next.worker_id,
                 merges_any: request.merges_any,
+                merges_wide: request.merges_wide,
             };
             match scheduler.next_for(asking).await.map_err(status)? {
                 Some(job) => Ok(wire(&job_of(&job))),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::member::{Member, Place};
-use super::{Candidate, Rules, Selection};
-use crate::limits::LARGEST_SHARE;
+use super::{Candidate, Rules, Selection, wide};
+use crate::limits::{LARGEST_SHARE, NARROW_BLOCKS, WIDE_ROW_GROUP_BYTES};
 use crate::status::Backlog;
 
 /// The jobs found so far.
@@ -25,6 +25,7 @@ struct Run<'a> {
     members: Vec<Member<'a>>,
     objects: u64,
     bytes: u64,
+    row_group_bytes: u64,
 }
 
 impl<'r> Jobs<'r> {
@@ -50,9 +51,13 @@ impl<'r> Jobs<'r> {
             let id = one.meta.block_id;
             (one.level, one.class, one.source, one.offset, one.end, id)
         });
-        let mut rest = self.full(place, members, |one| (one.level, one.class, one.source));
-        rest.sort_unstable_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
-        let mut rest = self.full(place, rest, |one| (one.level, one.class, None));
+        let mut rest = if self.rules.is_wide {
+            self.wide(place, &members)
+        } else {
+            let mut rest = self.full(place, members, |one| (one.level, one.class, one.source));
+            rest.sort_unstable_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
+            self.full(place, rest, |one| (one.level, one.class, None))
+        };
         if !is_quiet || self.found.len() > before || newest > Some(self.settled) {
             return;
         }
@@ -94,10 +99,32 @@ impl<'r> Jobs<'r> {
         rest
     }
 
+    /// Makes jobs of all blocks of the levels that are due. Gives back what is left.
+    fn wide<'a>(&mut self, place: Place, members: &[Member<'a>]) -> Vec<Member<'a>> {
+        let mut rest = Vec::new();
+        for alike in members.chunk_by(|a, b| (a.level, a.class) == (b.level, b.class)) {
+            if !wide::is_due(alike, self.rules) {
+                rest.extend(alike);
+                continue;
+            }
+            for batch in wide::batches(alike, self.rules) {
+                let mut run = Run::default();
+                for member in batch {
+                    if !run.has_room(member, self.rules) {
+                        rest.extend(self.end(place, std::mem::take(&mut run), true));
+                    }
+                    run.add(*member);
+                }
+                rest.extend(self.end(place, run, true));
+            }
+        }
+        rest
+    }
+
     /// Makes one job of the smallest. The others wait for its block, and the last job, which writes everything again, has as many blocks as
     /// a job may have.
     fn leftovers(&mut self, place: Place, by_size: &[Member<'_>]) {
-        let (all, most) = (by_size.len(), self.rules.blocks.1);
+        let (all, most) = (by_size.len(), wide::width(by_size, self.rules));
         let count = match all <= most {
             true => all,
             false => (all - 2) % (most - 1) + 2,
@@ -130,6 +157,7 @@ impl<'r> Jobs<'r> {
         let first = members.first().map(|one| one.class);
         let candidate = Candidate {
             is_mixed: members.iter().any(|one| Some(one.class) != first),
+            is_wide: self.rules.is_wide && members.len() > NARROW_BLOCKS,
             inputs: members.iter().map(|one| one.meta.block_id).collect(),
         };
         let urgency = (is_old, level.unwrap_or(0), place.age);
@@ -150,8 +178,11 @@ impl<'a> Run<'a> {
     fn has_room(&self, member: &Member<'_>, rules: &Rules) -> bool {
         let objects = self.objects.saturating_add(member.meta.total_objects);
         let bytes = self.bytes.saturating_add(member.meta.size);
+        let row_groups = (self.row_group_bytes).saturating_add(member.row_group_bytes());
+        let is_bounded = rules.is_wide && self.members.len() >= wide::least_width(rules);
         self.members.is_empty()
             || (self.members.len() < rules.blocks.1
+                && (!is_bounded || row_groups <= WIDE_ROW_GROUP_BYTES)
                 && objects <= rules.max_objects
                 && bytes <= rules.max_bytes)
     }
@@ -159,6 +190,7 @@ impl<'a> Run<'a> {
     fn add(&mut self, member: Member<'a>) {
         self.objects = self.objects.saturating_add(member.meta.total_objects);
         self.bytes = self.bytes.saturating_add(member.meta.size);
+        self.row_group_bytes = (self.row_group_bytes).saturating_add(member.row_group_bytes());
         self.members.push(member);
     }
 

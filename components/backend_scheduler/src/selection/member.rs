@@ -75,6 +75,11 @@ pub(super) struct Member<'a> {
 }
 
 impl<'a> Member<'a> {
+    /// Of its average row group.
+    pub(super) fn row_group_bytes(&self) -> u64 {
+        self.meta.size / u64::from(self.meta.total_records.max(1))
+    }
+
     pub(super) fn new(meta: &'a BlockMeta, class: u32) -> Self {
         let origin = meta.origin.as_ref();
         let end = meta.retention_start();

@@ -3,7 +3,7 @@
 //! Only blocks whose ends are in one window, and that were written equally often, become one block. In each window:
 //!
 //! 1. As many blocks of one level as a job may have. First those that follow each other in one partition of the ingest log: they share
-//!    traces, and queries have to put such traces together. Then by time.
+//!    traces, and queries have to put such traces together. Then by time. For wide merges blocks accumulate first (`wide.rs`).
 //! 2. When nothing new comes to the window and none of its jobs is under way, what is left over, of whatever level, small blocks first:
 //!    those of equal formats and dedicated columns, then any.
 //!
@@ -14,6 +14,7 @@ mod member;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod wide;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -35,6 +36,10 @@ pub struct Rules {
     pub window: Duration,
     /// Least and most blocks of a job.
     pub blocks: (usize, usize),
+    /// Blocks accumulate, and many are merged at once: less write amplification.
+    pub is_wide: bool,
+    /// New blocks stop accumulating when the newest ended so long ago.
+    pub idle: Duration,
     /// Most traces of a job's blocks.
     pub max_objects: u64,
     /// Most bytes of a job's blocks.
@@ -60,6 +65,8 @@ pub struct Candidate {
     pub inputs: Vec<Uuid>,
     /// Formats or dedicated columns differ; Tempo's workers can't merge such blocks.
     pub is_mixed: bool,
+    /// More inputs than workers of Tempo and of older releases have memory for, and nobody has configured that many.
+    pub is_wide: bool,
 }
 
 /// What is to be done for a tenant, most urgent first.

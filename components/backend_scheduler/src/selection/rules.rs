@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use vivace_config::blocks::backend_work::BackendScheduler;
 
 use super::Rules;
+use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_IDLE, WIDE_BLOCKS};
 use crate::needs::TenantLimits;
 
 impl Rules {
@@ -26,12 +27,23 @@ impl Rules {
             window,
             blocks: (
                 count(settings.min_input_blocks),
-                count(settings.max_input_blocks),
+                settings.max_input_blocks.map_or(WIDE_BLOCKS, count),
             ),
+            is_wide: settings.max_input_blocks.is_none(),
+            idle: NEW_BLOCKS_IDLE,
             max_objects: settings.compaction.max_compaction_objects,
             max_bytes: settings.compaction.max_block_bytes,
             max_level: settings.max_compaction_level,
             patience,
         }
+    }
+
+    /// The same without wide merges. A configured number of inputs stays.
+    #[must_use]
+    pub fn narrow(mut self) -> Self {
+        if std::mem::take(&mut self.is_wide) {
+            self.blocks.1 = NARROW_BLOCKS;
+        }
+        self
     }
 }

@@ -4,8 +4,10 @@ use chrono::TimeDelta;
 use proptest::prelude::*;
 use vivace_block::Origin;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
+use vivace_config::blocks::backend_work::BackendScheduler;
 
 use super::*;
+use crate::limits::{NARROW_BLOCKS, PATIENCE, WIDE_BLOCKS, WIDE_ROW_GROUP_BYTES};
 
 fn at(seconds: i64) -> DateTime<Utc> {
     DateTime::from_timestamp(1_767_225_600 + seconds, 0).unwrap()
@@ -16,11 +18,19 @@ fn rules(now: i64) -> Rules {
         now: at(now),
         window: Duration::from_secs(3600),
         blocks: (2, 4),
+        is_wide: false,
+        idle: Duration::ZERO,
         max_objects: 6_000_000,
         max_bytes: 100 << 30,
         max_level: 0,
         patience: Duration::ZERO,
     }
+}
+
+/// The defaults.
+fn wide(now: i64) -> Rules {
+    let limits = crate::TenantLimits::default();
+    Rules::new(&BackendScheduler::default(), limits, PATIENCE, at(now))
 }
 
 fn block(id: u128, end: i64) -> BlockMeta {
@@ -161,6 +171,86 @@ fn equal_blocks_go_first_and_replicas_never_mix() {
     assert_eq!(selection.backlog.oldest, Duration::from_secs(60));
 }
 
+fn sizes(blocks: impl Iterator<Item = BlockMeta>, rules: &Rules) -> Vec<usize> {
+    jobs(blocks.collect(), rules).iter().map(Vec::len).collect()
+}
+
+#[test]
+fn new_blocks_accumulate_until_they_fill_a_job_have_waited_or_ingest_pauses() {
+    // So many blocks, so many seconds apart, of which the last ended so long ago.
+    let due = |count: i64, apart: i64, ago: i64, level: u32| {
+        let end = |n| 3000 - ago - n * apart;
+        let block = |n| with(n as u128, end(n), |meta| meta.compaction_level = level);
+        sizes((0..count).map(block), &wide(3000))
+    };
+    assert!(due(31, 5, 0, 0).is_empty());
+    assert_eq!(due(32, 5, 0, 0), [32]);
+    assert_eq!(due(70, 5, 0, 0), [24, 24, 22]);
+    assert!(due(20, 30, 29, 0).is_empty());
+    assert_eq!(due(20, 30, 30, 0), [20]);
+    assert!(due(4, 5, 44, 0).is_empty());
+    assert_eq!(due(4, 5, 45, 0), [4]);
+    // Clocks that are ahead.
+    assert!(due(4, 5, -44, 0).is_empty());
+    assert_eq!(due(4, 5, -300, 0), [4]);
+    // Few blocks, and merged ones, are leftovers.
+    assert!(due(3, 5, 899, 0).is_empty() && due(31, 5, 899, 1).is_empty());
+    assert_eq!((due(3, 5, 900, 0), due(31, 5, 900, 1)), (vec![3], vec![31]));
+}
+
+#[test]
+fn wide_merges_keep_partitions_together() {
+    let of = |counts: &[u64]| {
+        let blocks = (0..).zip(counts).flat_map(|(partition, count)| {
+            (0..*count).map(move |first_offset| {
+                let id = u128::from(partition) * 100 + u128::from(first_offset);
+                let origin = Origin {
+                    log: 7,
+                    partition,
+                    first_offset,
+                };
+                with(id, first_offset as i64, |meta| meta.origin = Some(origin))
+            })
+        });
+        let jobs = jobs(blocks.collect(), &wide(200));
+        let ends = jobs.iter().map(|job| (job[0], job[job.len() - 1]));
+        ends.collect::<Vec<_>>()
+    };
+    assert_eq!(of(&[29, 28]), [(0, 28), (100, 127)]);
+    assert_eq!(of(&[40, 10]), [(0, 19), (20, 39), (100, 109)]);
+    assert_eq!(of(&[10, 10, 10, 10]), [(0, 209), (300, 309)]);
+    assert_eq!(of(&[32, 2]), [(0, 16), (17, 101)]);
+}
+
+#[test]
+fn large_row_groups_make_narrower_jobs() {
+    let of = |row_group: u64| {
+        let large = |meta: &mut BlockMeta| (meta.size, meta.total_records) = (row_group * 3, 3);
+        sizes((0..16).map(|n| with(n, 0, large)), &wide(100))
+    };
+    assert_eq!(of(WIDE_ROW_GROUP_BYTES / 16), [16]);
+    assert_eq!(of(WIDE_ROW_GROUP_BYTES / 10), [8, 8]);
+    assert_eq!(of(WIDE_ROW_GROUP_BYTES), [NARROW_BLOCKS; 4]);
+}
+
+#[test]
+fn a_configured_number_of_inputs_is_kept_for_all_workers() {
+    let mut settings = BackendScheduler::default();
+    settings.provider.compaction.max_input_blocks = Some(8);
+    let configured = Rules::new(&settings, crate::TenantLimits::default(), PATIENCE, at(1));
+    let blocks: Vec<_> = (0..17).map(|n| Arc::new(block(n, 0))).collect();
+    for (rules, expected) in [
+        (configured.clone(), vec![(8, false); 2]),
+        (configured.narrow(), vec![(8, false); 2]),
+        (wide(1).narrow(), vec![(4, false); 4]),
+        (wide(100), vec![(17, true)]),
+    ] {
+        let jobs = select(&blocks, &HashMap::new(), &rules).jobs;
+        let jobs = jobs.iter().map(|job| (job.inputs.len(), job.is_wide));
+        assert_eq!(jobs.collect::<Vec<_>>(), expected);
+    }
+}
+
 fn any_block() -> impl Strategy<Value = BlockMeta> {
     let times = (0..40_i64 * 3600, 0_u32..4, 0_u32..2);
     let sizes = (0_u64..4_000, 0_u64..4_000);
@@ -188,9 +278,11 @@ proptest! {
         max_objects in 1_000_u64..12_000,
         max_bytes in 1_000_u64..12_000,
         patience in 0_u64..7_200,
+        is_wide: bool,
     ) {
         let rules = Rules {
             blocks: (least, least + more),
+            is_wide,
             max_objects,
             max_bytes,
             patience: Duration::from_secs(patience),
@@ -215,67 +307,92 @@ proptest! {
     }
 }
 
-/// A month of two tenants, one with a block a minute, one with two builders. What is selected is done at once.
-fn month(patience: Duration) -> (Vec<Vec<usize>>, f64) {
-    const MINUTE: i64 = 60;
-    let (mut id, mut by_day) = (0_u128, Vec::new());
+/// What a simulation has seen.
+struct Simulated {
+    /// Blocks at the end of each day.
+    by_day: Vec<usize>,
+    most_uncompacted: usize,
+    /// Bytes that compactions wrote for each byte ingested.
+    amplification: f64,
+}
+
+/// Days of a tenant with so many new blocks a minute, of 6 MB each. What is selected is done at once.
+fn simulate(days: i64, blocks_a_minute: usize, rules: impl Fn(i64) -> Rules) -> Simulated {
+    const BLOCK_BYTES: u64 = 6_000_000;
+    const ROW_GROUP_BYTES: u64 = 15_000_000;
+    let (mut id, mut by_day, mut most_uncompacted) = (0_u128, Vec::new(), 0);
     let (mut written, mut ingested) = (0_u64, 0_u64);
-    for builders in 1..=2 {
-        let mut blocks: Vec<Arc<BlockMeta>> = Vec::new();
-        let mut days = Vec::new();
-        for minute in 1..=30 * 24 * 60_i64 {
-            let now = minute * MINUTE;
-            for _ in 0..builders {
-                id += 1;
-                blocks.push(Arc::new(block(id, now)));
-                ingested += 1 << 20;
-            }
-            let rules = Rules {
-                patience,
-                ..rules(now)
-            };
-            // Retention.
-            let keep = at(now) - TimeDelta::hours(336);
-            // Between full hours nothing happens to old blocks.
-            let first = match minute % 60 {
-                0 => 0,
-                _ => blocks.len().saturating_sub(80),
-            };
-            let selection = select(&blocks[first..], &HashMap::new(), &rules);
-            for job in &selection.jobs {
-                let gone: Vec<_> = blocks
-                    .extract_if(.., |meta| job.inputs.contains(&meta.block_id))
-                    .collect();
-                id += 1;
-                let mut output = block(id, 0);
-                output.end_time = gone.iter().map(|meta| meta.end_time).max().unwrap();
-                output.size = gone.iter().map(|meta| meta.size).sum();
-                output.total_objects = gone.iter().map(|meta| meta.total_objects).sum();
-                let level = gone.iter().map(|meta| meta.compaction_level).max().unwrap();
-                output.compaction_level = level + 1;
-                written += output.size;
-                blocks.push(Arc::new(output));
-            }
-            if minute % (24 * 60) == 0 {
-                blocks.retain(|meta| meta.end_time >= keep);
-                days.push(blocks.len());
-            }
+    let mut blocks: Vec<Arc<BlockMeta>> = Vec::new();
+    let template = block(0, 0);
+    let mut new = |end_time, size: u64, compaction_level| {
+        id += 1;
+        Arc::new(BlockMeta {
+            block_id: Uuid::from_u128(id),
+            end_time,
+            size,
+            total_objects: size / 1200,
+            total_records: size.div_ceil(ROW_GROUP_BYTES) as u32,
+            compaction_level,
+            ..template.clone()
+        })
+    };
+    for minute in 1..=days * 24 * 60 {
+        let now = minute * 60;
+        for _ in 0..blocks_a_minute {
+            blocks.push(new(at(now), BLOCK_BYTES, 0));
+            ingested += BLOCK_BYTES;
         }
-        by_day.push(days);
+        // Between full hours nothing happens to old blocks.
+        let first = match minute % 60 {
+            0 => 0,
+            _ => blocks.len().saturating_sub(80 + blocks_a_minute),
+        };
+        for job in select(&blocks[first..], &HashMap::new(), &rules(now)).jobs {
+            let is_input = |meta: &mut Arc<BlockMeta>| job.inputs.contains(&meta.block_id);
+            let gone: Vec<_> = blocks.extract_if(first.., is_input).collect();
+            let end = gone.iter().map(|meta| meta.end_time).max().unwrap();
+            let level = gone.iter().map(|meta| meta.compaction_level).max().unwrap();
+            let size = gone.iter().map(|meta| meta.size).sum();
+            written += size;
+            blocks.push(new(end, size, level + 1));
+        }
+        let uncompacted = blocks.iter().filter(|meta| meta.compaction_level == 0);
+        most_uncompacted = most_uncompacted.max(uncompacted.count());
+        if minute % (24 * 60) == 0 {
+            // Retention.
+            blocks.retain(|meta| meta.end_time >= at(now) - TimeDelta::hours(336));
+            by_day.push(blocks.len());
+        }
     }
-    (by_day, written as f64 / ingested as f64)
+    Simulated {
+        by_day,
+        most_uncompacted,
+        amplification: written as f64 / ingested as f64,
+    }
 }
 
 #[test]
-fn the_number_of_blocks_becomes_steady() {
-    for minutes in [15] {
-        let (by_day, rewritten) = month(Duration::from_secs(minutes * 60));
-        println!("{minutes} min of patience, each byte written {rewritten:.2} times:");
-        for days in by_day {
-            println!("  blocks by day: {days:?}");
+fn the_number_of_blocks_becomes_steady_and_wide_merges_write_less() {
+    for (days, blocks_a_minute, most) in [(30, 1, 2.0), (2, 2, 2.0), (1, 12, 3.1), (1, 120, 3.1)] {
+        let narrow = simulate(days, blocks_a_minute, |now| wide(now).narrow());
+        let wide = simulate(days, blocks_a_minute, wide);
+        for (name, of) in [("narrow", &narrow), ("wide", &wide)] {
+            println!(
+                "{blocks_a_minute} blocks a minute, {name}: write amplification {:.2}, at most {} uncompacted blocks, {:?} blocks at the end",
+                of.amplification,
+                of.most_uncompacted,
+                of.by_day.last()
+            );
             // One an hour for 14 days, and those that are under way.
-            assert!(days[14..].iter().all(|count| *count <= 14 * 24 + 20));
+            assert!(
+                of.by_day
+                    .iter()
+                    .skip(14)
+                    .all(|count| *count <= 14 * 24 + 40)
+            );
         }
+        assert!(wide.amplification <= most && wide.amplification < narrow.amplification * 0.7);
+        assert!(wide.most_uncompacted < WIDE_BLOCKS + NARROW_BLOCKS);
     }
 }
 

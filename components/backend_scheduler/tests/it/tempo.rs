@@ -10,6 +10,7 @@ use prost::Message as _;
 use serde_json::{Value, json};
 use uuid::Uuid;
 use vivace_backend_scheduler::grpc::{Client, add};
+use vivace_backend_scheduler::limits::NARROW_WORKER_LASTS;
 use vivace_backend_scheduler::{Criteria, Outcome, Role, Work};
 use vivace_protocol::tempopb::backend_scheduler::{
     NextJobRequest, NextJobResponse, RedactionBatch, RedactionBatches, UpdateJobStatusRequest,
@@ -305,4 +306,49 @@ fn workers_ask_over_grpc() {
         }
     })
     .unwrap();
+}
+
+#[test]
+fn wide_merges_are_planned_only_while_all_workers_can_do_them() {
+    let world = Rc::new(World::default());
+    world.poll();
+    let main = move || {
+        let world = Rc::clone(&world);
+        async move {
+            let mut config = config("a");
+            config.settings.provider.compaction.max_input_blocks = None;
+            let scheduler = scheduler(&world, config);
+            spawn(Class::Background, scheduler.clone().run(pending())).detach();
+            let router = Router::open().mount_grpc(add(&scheduler, Server::new()));
+            let address: SocketAddr = "10.0.0.1:9095".parse()?;
+            let listener = TcpListener::bind(address, ListenOptions::default())?;
+            let options = ServerOptions::default();
+            let server = serve(listener, Rc::new(router), options, shutdown::signal());
+            spawn(Class::Background, server).detach();
+            let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
+            let client = Client::new(connection.clone(), Duration::from_secs(60));
+            for _ in 0..24 {
+                world.add("t", Duration::from_secs(7200), false);
+            }
+            world.poll();
+            sleep(Duration::from_secs(61)).await;
+
+            // The wide merge that is planned is not for Tempo's worker. The next plan is.
+            let next = || NextJobRequest {
+                worker_id: "tempo".to_owned(),
+            };
+            let none = call::<NextJobResponse>(&connection, "Next", next()).await;
+            assert_eq!(none.unwrap_err().code, Code::NotFound);
+            sleep(Duration::from_secs(60)).await;
+            let job = call::<NextJobResponse>(&connection, "Next", next()).await?;
+            let compaction = job.detail.and_then(|detail| detail.compaction);
+            assert_eq!(compaction.map(|job| job.input.len()), Some(4));
+
+            sleep(NARROW_WORKER_LASTS + Duration::from_secs(60)).await;
+            let job = client.next("ours").await?.ok_or("a job")?;
+            assert!(matches!(job.work, Work::Compaction { inputs } if inputs.len() == 20));
+            Ok(())
+        }
+    };
+    assert_eq!(Sim::new(1).run(main).unwrap(), Ended::Finished);
 }

@@ -34,7 +34,7 @@ backend_scheduler:
   maintenance_interval: 1s
   backend_flush_interval: 1s
   provider:
-    compaction: {min_cycle_interval: 100ms, measure_interval: 1s}
+    compaction: {max_input_blocks: 4, min_cycle_interval: 100ms, measure_interval: 1s}
     retention: {interval: 2s}
 backend_worker: {compaction: {compacted_block_retention: 4s}}
 ";

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use chrono::DateTime;
 use uuid::Uuid;
@@ -32,7 +33,11 @@ impl Bench {
         loop {
             let now = DateTime::from_timestamp_nanos(unix_nanos().cast_signed());
             let settings = &self.context.config().backend_scheduler;
-            let rules = Rules::new(settings, limits, PATIENCE, now);
+            let rules = Rules {
+                // There is no later round to wait for.
+                idle: Duration::ZERO,
+                ..Rules::new(settings, limits, PATIENCE, now)
+            };
             let live = self.context.blocklist.for_queries(tenant).live;
             let jobs = select(&live, &taken, &rules).jobs;
             if dry_run {

@@ -167,6 +167,7 @@ pub fn settings() -> BackendScheduler {
         local_work_path: "/work".to_owned(),
         ..BackendScheduler::default()
     };
+    settings.provider.compaction.max_input_blocks = Some(4);
     settings.provider.redaction.poll_interval = seconds(10);
     settings.provider.redaction.rescan_delay = seconds(120);
     settings.work.dead_job_timeout = seconds(1200);

@@ -149,7 +149,7 @@ fn trouble(
 }
 
 fn add_backend(cluster: &mut Cluster) -> Result {
-    let scheduler = "backend_scheduler: {local_work_path: ./scheduler, provider: {compaction: {min_cycle_interval: 1s, measure_interval: 1s}}}\n";
+    let scheduler = "backend_scheduler: {local_work_path: ./scheduler, provider: {compaction: {max_input_blocks: 4, min_cycle_interval: 1s, measure_interval: 1s}}}\n";
     cluster.add("backend-scheduler-0", "backend-scheduler", scheduler)?;
     let [_, port] = cluster.ports("backend-scheduler-0")?;
     let worker = format!("backend_worker: {{backend_scheduler_addr: '127.0.0.1:{port}'}}\n");

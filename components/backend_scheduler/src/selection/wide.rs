@@ -1,0 +1,60 @@
+//! Wide merges: when the blocks of one level and window are due, and how they are divided into jobs.
+
+use super::Rules;
+use super::member::Member;
+use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES};
+
+/// Blocks are due when they fill a job. New ones also when they have waited long, or when no more are coming.
+pub(super) fn is_due(alike: &[Member<'_>], rules: &Rules) -> bool {
+    let is_full = alike.len() >= rules.blocks.1
+        || sum(alike, |one| one.meta.total_objects) > rules.max_objects
+        || sum(alike, |one| one.meta.size) > rules.max_bytes;
+    let are_new = alike.len() >= NARROW_BLOCKS && alike.iter().all(|one| one.level == 0);
+    let age = |one: &Member<'_>| rules.now - one.meta.retention_start();
+    let has_waited = |one| age(one).to_std().is_ok_and(|age| age >= NEW_BLOCKS_WAIT);
+    // An end far in the future does not tell when the block was written.
+    let is_recent = |one| age(one).abs().to_std().is_ok_and(|age| age < rules.idle);
+    is_full || (are_new && (alike.iter().any(has_waited) || !alike.iter().any(is_recent)))
+}
+
+/// Divides blocks that are sorted by partition. Those of one partition share traces: they stay together if they fit into a job, and are
+/// divided evenly otherwise.
+pub(super) fn batches<'m, 'a>(alike: &'m [Member<'a>], rules: &Rules) -> Vec<&'m [Member<'a>]> {
+    let most = width(alike, rules);
+    let mut batches = Vec::new();
+    let (mut start, mut end) = (0, 0);
+    let mut close = |blocks: &'m [Member<'a>]| {
+        let jobs = blocks.len().div_ceil(most).max(1);
+        batches.extend(blocks.chunks(blocks.len().div_ceil(jobs).max(1)));
+    };
+    for partition in alike.chunk_by(|a, b| a.source == b.source) {
+        // A few blocks are not worth a job of their own.
+        let are_enough = (end - start).min(alike.len() - end) >= NARROW_BLOCKS;
+        if are_enough && end - start + partition.len() > most {
+            close(&alike[start..end]);
+            start = end;
+        }
+        end += partition.len();
+    }
+    close(&alike[start..]);
+    batches
+}
+
+/// How many of such blocks a job takes.
+pub(super) fn width(blocks: &[Member<'_>], rules: &Rules) -> usize {
+    if !rules.is_wide {
+        return rules.blocks.1;
+    }
+    let average = sum(blocks, Member::row_group_bytes).div_ceil(blocks.len().max(1) as u64);
+    let fit = usize::try_from(WIDE_ROW_GROUP_BYTES / average.max(1)).unwrap_or(usize::MAX);
+    fit.max(least_width(rules)).min(rules.blocks.1)
+}
+
+/// So many blocks fit into a job however large their row groups are.
+pub(super) fn least_width(rules: &Rules) -> usize {
+    rules.blocks.0.max(NARROW_BLOCKS)
+}
+
+fn sum<'a>(blocks: &[Member<'a>], of: impl Fn(&Member<'a>) -> u64) -> u64 {
+    blocks.iter().map(of).fold(0, u64::saturating_add)
+}
