@@ -19,6 +19,8 @@ pub struct Bucket {
     pub by_name: BTreeMap<String, u64>,
     /// The objects with the rows.
     pub data: Vec<PathBuf>,
+    /// Bytes of compacted blocks that are not deleted yet. The other fields leave these blocks out.
+    pub replaced_bytes: u64,
 }
 
 impl Bucket {
@@ -34,6 +36,12 @@ impl Bucket {
         for entry in fs::read_dir(folder).map_err(Error::io(&shown))? {
             let entry = entry.map_err(Error::io(&shown))?;
             let metadata = entry.metadata().map_err(Error::io(&shown))?;
+            if entry.path().join("meta.compacted.json").exists() {
+                let mut block = Self::default();
+                block.walk(&entry.path())?;
+                self.replaced_bytes += block.bytes;
+                continue;
+            }
             if metadata.is_dir() {
                 self.walk(&entry.path())?;
                 continue;
@@ -66,6 +74,8 @@ mod tests {
             ("b/index.pb.zst", 3),
             ("b/2/bloom-0", 4),
             ("b/2/bloom-11", 5),
+            ("b/3/data.parquet", 20),
+            ("b/3/meta.compacted.json", 7),
         ] {
             let path = folder.path().join(name);
             let parent = path.parent().unwrap_or(folder.path());
@@ -78,6 +88,7 @@ mod tests {
             (2, 169, 150)
         );
         assert_eq!((bucket.by_name["bloom-"], bucket.data.len()), (9, 2));
+        assert_eq!(bucket.replaced_bytes, 27);
         Ok(())
     }
 }

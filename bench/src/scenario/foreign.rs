@@ -48,11 +48,13 @@ fn block(data: &Path, model: &Path) -> Result<(), Box<dyn std::error::Error>> {
     meta["footerSize"] = u32::from_le_bytes([a, b, c, d]).into();
     fs::write(data, bytes)?;
     fs::write(path, meta.to_string())?;
-    // The tenant's indexes have the old sizes.
-    for entry in fs::read_dir(data.ancestors().nth(2).ok_or("no tenant")?)? {
-        let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with("index.") {
-            fs::remove_file(entry.path())?;
+    // Tempo writes no sidecars, and the tenant's indexes have the old sizes.
+    for (folder, prefix) in data.ancestors().skip(1).zip(["sidecar-", "index."]) {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(prefix) {
+                fs::remove_file(entry.path())?;
+            }
         }
     }
     Ok(())

@@ -24,6 +24,7 @@ mod queries;
 mod receivers;
 mod results;
 mod sampling;
+mod scale;
 mod server;
 mod shards;
 mod stages;
@@ -37,6 +38,7 @@ use thiserror::Error;
 pub use machine::Machine;
 pub use options::{Options, Scenario};
 pub use results::{deciding, rewrite};
+pub use scale::ScaleOptions;
 pub use server::{External, S3, Server, Setup};
 pub use summary::{Measured, Row, Summary, Table, TableRow, Target};
 
@@ -65,6 +67,10 @@ impl Error {
     fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }
+    }
+
+    fn at(path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
+        Self::io(path.display().to_string())
     }
 }
 
@@ -127,6 +133,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Criterion => times(1, &criterion::run),
         Scenario::Explorer => times(1, &|_| explorer::explorer()),
         Scenario::Queries => queries::queries(options),
+        Scenario::Scale => scale::scale(options),
         Scenario::CutTraces => queries::cut_traces(options),
         Scenario::ForeignBlocks => queries::foreign_blocks(options),
     }

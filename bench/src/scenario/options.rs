@@ -7,6 +7,7 @@ use clap::{Parser, ValueEnum};
 
 use super::cluster::kafka_home;
 use super::moto::python;
+use super::scale::ScaleOptions;
 use super::server::External;
 use crate::load::Protocol;
 
@@ -68,6 +69,8 @@ pub enum Scenario {
     CutTraces,
     /// The same over one large block, as Vivace writes it and with Tempo's pages, encodings and codecs.
     ForeignBlocks,
+    /// Ingest with compaction and queries at up to 60 million spans, beside another binary and ClickHouse. Runs only when it is named.
+    Scale,
     /// The criterion benches.
     Criterion,
     /// The web page in Chromium, with traces of up to 50,000 spans. Runs only when it is named.
@@ -152,7 +155,7 @@ pub struct Options {
     /// Bytes after which a section of the log ends and cuts traces: more blocks than these then (0 = blocks end between traces).
     #[arg(long, default_value_t = 0)]
     pub query_section_bytes: u64,
-    /// Runs of a query at least; quick ones run for a second.
+    /// Runs of a query at least; quick ones run for 250 ms.
     #[arg(long, default_value_t = 15)]
     pub query_runs: usize,
     /// Minutes that these spans are spread over.
@@ -215,6 +218,9 @@ pub struct Options {
     /// Its bucket, where that is a folder of this machine.
     #[arg(long, requires = "external_http")]
     pub external_bucket: Option<PathBuf>,
+    /// Those of the scale scenario.
+    #[command(flatten)]
+    pub scale: ScaleOptions,
 }
 
 impl Options {
@@ -232,9 +238,11 @@ impl Options {
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::TwoHours | Scenario::Explorer | Scenario::Sampling | Scenario::Gateway => {
-                false
-            }
+            Scenario::TwoHours
+            | Scenario::Explorer
+            | Scenario::Sampling
+            | Scenario::Gateway
+            | Scenario::Scale => false,
             Scenario::ColdS3 => python(self.moto_python.as_deref()).is_some(),
             Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
@@ -263,6 +271,7 @@ impl Options {
             Scenario::Sampling,
             Scenario::Gateway,
             Scenario::Receivers,
+            Scenario::Scale,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);
         asked.into_iter().filter(possible).collect()

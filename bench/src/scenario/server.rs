@@ -41,6 +41,14 @@ pub struct Setup {
     pub keeps_blocks: bool,
     /// `runtime.disk`
     pub disk: Option<&'static str>,
+    /// More keys of `backend_scheduler`: entries of a YAML flow mapping, each followed by a comma.
+    pub scheduler: &'static str,
+    /// Another binary than the `vivace` beside this program.
+    pub program: Option<PathBuf>,
+    /// A local bucket outside the data folder, which outlives the server.
+    pub bucket: Option<PathBuf>,
+    /// The data folder stays small, so its removal is not waited for.
+    pub skips_settling: bool,
 }
 
 /// A bucket of an S3 server without TLS.
@@ -74,11 +82,14 @@ pub struct Server {
 /// A server's data. When it is removed, the file system frees gigabytes with its next commits, which whoever syncs meanwhile waits for:
 /// the next server's figures are to be its own.
 #[derive(Debug)]
-struct Folder(Option<tempfile::TempDir>);
+struct Folder {
+    temporary: Option<tempfile::TempDir>,
+    skips_settling: bool,
+}
 
 impl Folder {
     fn path(&self) -> &Path {
-        self.0
+        self.temporary
             .as_ref()
             .map_or(Path::new(""), |folder| folder.path())
     }
@@ -86,15 +97,19 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        drop(self.0.take());
-        rustix::fs::sync();
-        std::thread::sleep(SETTLE);
+        drop(self.temporary.take());
+        if !self.skips_settling {
+            rustix::fs::sync();
+            std::thread::sleep(SETTLE);
+        }
     }
 }
 
 #[derive(Debug)]
 struct Own {
     folder: Folder,
+    program: Option<PathBuf>,
+    bucket: PathBuf,
     http: SocketAddr,
     grpc: SocketAddr,
     child: Option<Child>,
@@ -144,7 +159,12 @@ impl Server {
         let server = Self {
             at,
             own: Some(Own {
-                folder: Folder(Some(folder)),
+                program: setup.program.clone(),
+                bucket: (setup.bucket.clone()).unwrap_or_else(|| folder.path().join(BLOCKS)),
+                folder: Folder {
+                    temporary: Some(folder),
+                    skips_settling: setup.skips_settling,
+                },
                 http,
                 grpc,
                 child: None,
@@ -177,7 +197,7 @@ impl Server {
         let data = folder.path().display();
         let shards = options.shards;
         let store = setup.store.as_ref().map_or_else(
-            || format!("backend: local, local: {{path: '{data}/{BLOCKS}'}}"),
+            || format!("backend: local, local: {{path: '{}'}}", own.bucket.display()),
             |s3| {
                 format!(
                     "backend: s3, s3: {{bucket: {}, endpoint: '{}', region: us-east-1, access_key: bench, secret_key: bench, insecure: true, forcepathstyle: true}}",
@@ -185,7 +205,7 @@ impl Server {
                 )
             },
         );
-        let (extra, receivers) = (&setup.yaml, &setup.receivers);
+        let (extra, receivers, scheduler) = (&setup.yaml, &setup.receivers, setup.scheduler);
         let pin = if setup.beside_others {
             "never"
         } else {
@@ -197,7 +217,7 @@ impl Server {
         let yaml = format!(
             "shards: {shards}\n\
              runtime: {{pin: {pin}, disk: {disk}}}\n\
-             backend_scheduler: {{local_work_path: '{data}/scheduler'}}\n\
+             backend_scheduler: {{{scheduler}local_work_path: '{data}/scheduler'}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{{receivers}otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
              storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
@@ -216,7 +236,7 @@ impl Server {
                 "only a server of our own can be started".into(),
             ));
         };
-        let program = sibling("vivace")?;
+        let program = own.program.clone().map_or_else(|| sibling("vivace"), Ok)?;
         let log = File::options()
             .create(true)
             .append(true)
@@ -254,7 +274,7 @@ impl Server {
     /// The folder that is its bucket, if it is one of our own with a local bucket, or another's whose folder is known.
     pub fn bucket(&self) -> Option<PathBuf> {
         let own = self.own.as_ref();
-        let own = own.map(|own| own.folder.path().join(BLOCKS));
+        let own = own.map(|own| own.bucket.clone());
         own.or_else(|| self.at.bucket.clone())
             .filter(|path| path.is_dir())
     }
@@ -263,6 +283,12 @@ impl Server {
     pub fn samples(&self) -> Result<Samples, Error> {
         let answer = http::get(&self.at.query, "/metrics")?;
         Ok(Samples::parse(&String::from_utf8_lossy(&answer)))
+    }
+
+    /// What one of our own has logged.
+    pub fn log(&self) -> String {
+        let log = self.own.as_ref().map(|own| fs::read_to_string(own.log()));
+        log.and_then(Result::ok).unwrap_or_default()
     }
 
     /// SIGKILL, and waits for the end.
@@ -320,7 +346,8 @@ fn probe(address: SocketAddr) -> bool {
 /// Ports that were free a moment ago, below the range that outgoing connections take theirs from.
 pub fn free_ports() -> Result<[SocketAddr; 4], Error> {
     let mut free = Vec::new();
-    let from = 12_000 + (std::process::id() % 18_000) as u16;
+    // Runs that start together have adjacent process IDs, and must not take the ports of each other's restarting servers.
+    let from = 12_000 + (std::process::id() % 281 * 64) as u16;
     for port in from..from + 2_000 {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         if TcpListener::bind(address).is_ok() {

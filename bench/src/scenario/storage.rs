@@ -7,7 +7,7 @@ use super::bucket::Bucket;
 use super::footer::{Column, Columns};
 use super::options::{Options, Scenario};
 use super::queries::fill_all;
-use super::server::Server;
+use super::server::{Server, Setup};
 use super::stages::{stages, waiting};
 use super::summary::{Measured, Summary, Table, TableRow, Target};
 use crate::load::Process;
@@ -22,7 +22,12 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Fills a server that makes blocks as it likes, and looks at its bucket.
 pub fn storage(options: &Options) -> Result<Summary, Error> {
-    let server = Server::start(options)?;
+    // A compaction that is under way would show its spans twice.
+    let setup = Setup {
+        keeps_blocks: true,
+        ..Setup::default()
+    };
+    let server = Server::start_with(options, &setup)?;
     let used = || Process::read(server.at().pid).map(|process| process.cpu);
     let before = used();
     let otlp = format!("http://{}", server.at().otlp_http);
@@ -158,7 +163,7 @@ mod tests {
             bytes: 600,
             data_bytes: 500,
             by_name: [("data.parquet".to_owned(), 500), ("bloom-".to_owned(), 100)].into(),
-            data: Vec::new(),
+            ..Bucket::default()
         };
         let summary = summary(&bucket, &columns, Vec::new());
         let rows = summary.table.expect("a table").rows;

@@ -170,6 +170,13 @@ impl Summary {
             )
         });
         let mut text: String = rows.collect();
+        if let Some(table) = &self.table {
+            text.push_str(&format!(
+                "  {}: {}\n",
+                self.scenario,
+                table.columns.join(" | ")
+            ));
+        }
         for row in self.table.iter().flat_map(|table| &table.rows) {
             let values = row.values.iter().map(|value| cell(*value));
             let values: String = values.map(|value| format!("{value:>10}")).collect();

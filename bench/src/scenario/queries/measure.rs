@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 use super::answer::{self, Answer};
 use super::list::{Kind, Query};
 use crate::data::varied::{order_id, trace_id};
-use crate::load::Process;
 use crate::scenario::Error;
 use crate::scenario::connection::{Connection, escape};
+use crate::scenario::cpu::cpu_time;
 use crate::scenario::summary::quantile;
 
 /// Asked without being measured, at first.
 const WARM_UP: usize = 2;
-/// A query is repeated for that long, so that ticks of 10 ms tell its CPU, but not more often.
-const MEASURED: Duration = Duration::from_secs(1);
+/// A query is repeated for that long, but not more often.
+const MEASURED: Duration = Duration::from_millis(250);
 const REPEATED_MOST: usize = 400;
 /// Characters of a refusal that are told.
 const QUOTE_MOST: usize = 120;
@@ -118,7 +118,7 @@ pub fn warm(
             return Ok(Err(text));
         }
     }
-    let used = || pid.and_then(Process::read).map(|process| process.cpu);
+    let used = || pid.and_then(|pid| cpu_time(pid).ok());
     let (before, started) = (used(), Instant::now());
     let mut took = Vec::new();
     let mut last = Answer::default();

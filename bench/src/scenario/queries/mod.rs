@@ -9,10 +9,12 @@ mod measure;
 use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+pub use self::fill::post;
 use self::fill::{Part, fill};
 pub use self::layouts::{cut_traces, foreign_blocks};
 use self::list::{Kind, QUERIES, Query};
-use self::measure::{About, Cold, Warm, cold, geometric_mean, warm};
+pub use self::measure::geometric_mean;
+use self::measure::{About, Cold, Warm, cold, warm};
 use super::Error;
 use super::bucket::Bucket;
 use super::connection::Connection;

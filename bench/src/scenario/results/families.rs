@@ -28,6 +28,31 @@ pub fn place(column: &str) -> Option<(usize, usize)> {
 /// In the order of the page.
 pub const FAMILIES: &[Family] = &[
     Family {
+        title: "Scale",
+        scenarios: &[Scenario::Scale],
+        figures: &[
+            "31 queries, ms",
+            "31 queries, % of baseline",
+            "the worst of them, % of baseline",
+            "31 queries, cold, % of baseline",
+            "31 queries, cold, object store, % of baseline",
+            "searches with a limit, worst time ratio",
+            "tags, worst time ratio",
+            "`order=newest`, worst time ratio",
+            "metrics with rollups, worst time ratio",
+            "metrics without rollups, CPU, % of baseline",
+            "`rate()` without rollups, CPU, ns/span",
+            "five queries, CPU, % of ClickHouse",
+            "the worst of them, % of ClickHouse",
+            "the worst of all in SQL, % of ClickHouse",
+            "cold needles, bytes read, worst % of baseline",
+            "ingest CPU, us/span",
+            "ingest CPU, % of baseline",
+            "peak RSS, MiB",
+            "bucket size, % of baseline",
+        ],
+    },
+    Family {
         title: "Ingest",
         scenarios: &[
             Scenario::RateHttp,
@@ -164,6 +189,7 @@ pub const FAMILIES: &[Family] = &[
             "all objects, B/span",
             "data.parquet, B/span",
             "bloom, B/span",
+            "sidecar, B/span",
             "rs.ss.Spans.Attrs.Value, B/span",
             "rs.ss.Spans.SpanID, B/span",
             "rs.ss.Spans.Attrs.ValueInt, B/span",

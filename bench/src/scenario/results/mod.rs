@@ -1,10 +1,10 @@
 //! RESULTS.md: one page with the last run of each scenario.
 
+mod details;
 mod families;
 mod page;
 
-use std::fs;
-use std::io::ErrorKind;
+use std::fs::{self, File};
 use std::path::Path;
 
 use self::page::{Column, LOAD, MACHINE, MEASURED, OPTIONS, Page};
@@ -15,7 +15,7 @@ use super::summary::{Row, Summary, Table, Target, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 8] = [
+const ASIDE: [&str; 10] = [
     "--only",
     "--repeat",
     "--results",
@@ -24,9 +24,12 @@ const ASIDE: [&str; 8] = [
     "--moto-python",
     "--kafka-home",
     "--collector",
+    "--scale-keep",
+    "--chdb-python",
 ];
 
-/// Puts these runs in the place of earlier ones of the same scenarios. Everything else on the page stays.
+/// Puts these runs in the place of earlier ones of the same scenarios. Everything else on the page stays. Several processes may do
+/// so at once. The long tables of `scale` go to a page of their own in the same folder.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -36,15 +39,26 @@ pub fn rewrite(
     options: &str,
     summaries: &[Summary],
 ) -> Result<(), Error> {
-    let old = match fs::read_to_string(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => HEAD.to_owned(),
-        other => other.map_err(Error::io(path.display().to_string()))?,
-    };
-    let mut page = Page::read(&old);
+    let locked = File::options().create(true).append(true).open(path);
+    let locked = locked.map_err(Error::at(path))?;
+    locked.lock().map_err(Error::at(path))?;
+    let old = fs::read_to_string(path).map_err(Error::at(path))?;
+    let mut page = Page::read(if old.is_empty() { HEAD } else { &old });
     for summary in summaries {
         page.put(column(machine, options, summary));
     }
-    fs::write(path, page.text()).map_err(Error::io(path.display().to_string()))
+    fs::write(path, page.text()).map_err(Error::at(path))?;
+    let about = format!(
+        "{}, {}, {}.",
+        machine.date,
+        machine.commit,
+        hardware(machine)
+    );
+    let path = path.with_file_name(details::FILE);
+    match details::text(&about, summaries) {
+        Some(text) => fs::write(&path, text).map_err(Error::at(&path)),
+        None => Ok(()),
+    }
 }
 
 /// Those words of a command line that decide figures.
@@ -143,4 +157,4 @@ fn code(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

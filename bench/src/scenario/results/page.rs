@@ -133,7 +133,7 @@ impl Section {
     }
 }
 
-fn line<'a>(first: &str, others: impl Iterator<Item = &'a str>) -> String {
+pub fn line<'a>(first: &str, others: impl Iterator<Item = &'a str>) -> String {
     let others: String = others.map(|cell| format!(" {cell} |")).collect();
     format!("| {first} |{others}\n")
 }

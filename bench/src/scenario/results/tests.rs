@@ -31,6 +31,29 @@ fn written(path: &Path, options: &str, summaries: &[Summary]) -> Result<String, 
     fs::read_to_string(path).map_err(Error::io("read"))
 }
 
+/// RESULTS.md and SCALE.md with only these runs.
+pub fn page_with(summaries: &[Summary]) -> (String, String) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let page = written(&folder.path().join("RESULTS.md"), "", summaries).expect("the page");
+    let details = fs::read_to_string(folder.path().join(details::FILE));
+    (page, details.expect("the details"))
+}
+
+#[test]
+fn concurrent_runs_keep_each_others_columns() -> Result<(), Error> {
+    let folder = tempfile::tempdir().map_err(Error::io("folder"))?;
+    let path = &folder.path().join("RESULTS.md");
+    let all = Scenario::value_variants();
+    std::thread::scope(|scope| {
+        for scenario in all {
+            scope.spawn(move || written(path, "", &[one(*scenario, "x", 1.0)]).expect("a page"));
+        }
+    });
+    let page = written(path, "", &[])?;
+    assert_eq!(page.matches("abc, 1 run").count(), all.len(), "{page}");
+    Ok(())
+}
+
 #[test]
 fn the_page_is_short_and_as_the_writer_leaves_it() -> Result<(), Error> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("RESULTS.md");

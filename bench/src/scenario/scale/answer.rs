@@ -1,0 +1,206 @@
+//! Responses in a form that can be compared: with each other, with ClickHouse's, and with what the dataset is known to have.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::dataset::Dataset;
+use super::list::{Kind, Query, RATE};
+
+/// Sums of floats depend on their order.
+const TOLERANCE: f64 = 1e-9;
+
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// Samples other than zero, by label values and timestamp. Trace IDs, tag names and tag values have the value 1.
+    pub items: BTreeMap<String, f64>,
+    /// The start, duration, root and number of matching spans of each trace.
+    traces: BTreeSet<String>,
+    /// Object store reads and their bytes, as the server reports them.
+    pub reads: (u64, u64),
+}
+
+fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
+    of[name].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> String {
+    let text = value.as_str();
+    text.map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// As in search results.
+fn trace_id(hex: &str) -> String {
+    hex.trim_start_matches('0').to_ascii_lowercase()
+}
+
+impl Answer {
+    pub fn from_json(kind: Kind, body: &[u8]) -> Result<Self, String> {
+        let json: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+        if json["status"] == "PARTIAL" {
+            return Err(format!("partial response: {}", json["message"]));
+        }
+        // Protobuf's JSON has 64-bit numbers as strings, and omits zeros.
+        let count = |name: &str| text(&json["metrics"][name]).parse().unwrap_or(0);
+        let mut answer = Self {
+            reads: (count("backendReads"), count("backendBytes")),
+            ..Self::default()
+        };
+        match kind {
+            Kind::Search(_) | Kind::Newest => {
+                (list(&json, "traces").iter()).for_each(|trace| answer.add_trace(trace));
+            }
+            Kind::Metrics(_) => {
+                (list(&json, "series").iter()).for_each(|series| answer.add_series(series));
+            }
+            Kind::Tags => {
+                for scope in list(&json, "scopes") {
+                    let name = |tag| (format!("{}.{}", text(&scope["name"]), text(tag)), 1.0);
+                    answer.items.extend(list(scope, "tags").iter().map(name));
+                }
+            }
+            Kind::Values => {
+                let values = list(&json, "tagValues").iter();
+                (answer.items).extend(values.map(|value| (text(&value["value"]), 1.0)));
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Rows are a trace ID in hex, or a tag value, or label values followed by a timestamp in milliseconds and a sample.
+    pub fn from_tsv(kind: Kind, rows: &str) -> Self {
+        let items = rows.lines().map(|row| match (kind, row.rsplit_once('\t')) {
+            (Kind::Metrics(_), Some((key, value))) => {
+                (key.replace('\t', " "), value.parse().unwrap_or(f64::NAN))
+            }
+            (Kind::Search(_) | Kind::Newest, _) => (trace_id(row), 1.0),
+            _ => (row.to_owned(), 1.0),
+        });
+        Self {
+            items: items.filter(|(_, value)| *value != 0.0).collect(),
+            ..Self::default()
+        }
+    }
+
+    fn add_trace(&mut self, trace: &Value) {
+        let id = trace_id(&text(&trace["traceID"]));
+        let sets = list(trace, "spanSets").iter();
+        let matched: u64 = sets.filter_map(|set| set["matched"].as_u64()).sum();
+        let facts = ["startTimeUnixNano", "durationMs", "rootTraceName"];
+        let facts = facts.map(|name| text(&trace[name])).join(" ");
+        self.traces.insert(format!("{id} {facts} {matched}"));
+        self.items.insert(id, 1.0);
+    }
+
+    fn add_series(&mut self, series: &Value) {
+        let labels = list(series, "labels").iter();
+        let values = labels.filter_map(|label| label["value"].as_object()?.values().next());
+        let labels = values.map(text).collect::<Vec<_>>().join(" ");
+        for sample in list(series, "samples") {
+            if let Some(value) = sample["value"].as_f64().filter(|value| *value != 0.0) {
+                let key = format!("{labels} {}", text(&sample["timestampMs"]));
+                self.items.insert(key, value);
+            }
+        }
+    }
+
+    /// Checks what is known without a second server: needles find their trace or nothing, and `rate()` counts every span.
+    pub fn check(&self, query: &Query, dataset: &Dataset) -> Result<(), String> {
+        let found: Vec<&String> = self.items.keys().collect();
+        if query.text.contains("ORDER_") {
+            let id = format!(
+                "{:x}",
+                u128::from_be_bytes(dataset.present_order().trace_id)
+            );
+            if found != [&id] {
+                return Err(format!("found {found:?}, expected trace {id}"));
+            }
+        }
+        if query.text.contains("ABSENT_") && !found.is_empty() {
+            return Err(format!("found {found:?}, expected nothing"));
+        }
+        if let (Kind::Metrics(step), RATE) = (query.kind, query.text) {
+            let counts = self.items.values().map(|rate| (rate * step as f64).round());
+            let (counted, sent) = (counts.sum::<f64>(), dataset.spans());
+            if counted != sent as f64 {
+                return Err(format!("counted {counted} of {sent} spans"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails with the first difference. An unordered search that reaches its limit may return any traces.
+    pub fn compare(&self, kind: Kind, other: &Self) -> Result<(), String> {
+        let (count, others) = (self.items.len(), other.items.len());
+        if kind == Kind::Search(count) && count == others {
+            return Ok(());
+        }
+        for key in self.items.keys().chain(other.items.keys()) {
+            match (self.items.get(key), other.items.get(key)) {
+                (Some(a), Some(b)) if (a - b).abs() <= TOLERANCE * a.abs() => {}
+                (a, b) => {
+                    return Err(format!(
+                        "{key}: {a:?} against {b:?}, of {count} and {others} results"
+                    ));
+                }
+            }
+        }
+        // ClickHouse returns only IDs.
+        let mut traces = self.traces.iter().zip(&other.traces);
+        match traces.find(|(a, b)| a != b) {
+            Some((a, b)) => Err(format!("trace {a} against {b}")),
+            None => Ok(()),
+        }
+    }
+
+    /// For quantiles, which Vivace estimates from buckets that double in width: the same samples exist, and their sums are within a factor of 2.
+    pub fn compare_roughly(&self, other: &Self) -> Result<(), String> {
+        let [a, b] = [self, other].map(|answer| answer.items.values().sum::<f64>());
+        match self.items.keys().eq(other.items.keys()) && (0.5..=2.0).contains(&(a / b)) {
+            true => Ok(()),
+            false => Err(format!(
+                "{} samples with the sum {a} against {} with {b}",
+                self.items.len(),
+                other.items.len()
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_are_compared_one_by_one() -> Result<(), String> {
+        let body = br#"{"series":[{"labels":[{"key":"name","value":{"stringValue":"GET /"}}],
+            "samples":[{"timestampMs":"1000","value":0.30000000000000004},{"timestampMs":"2000"}]}],
+            "metrics":{"backendReads":"3","backendBytes":"1024"}}"#;
+        let kind = Kind::Metrics(1);
+        let answer = Answer::from_json(kind, body)?;
+        assert_eq!(answer.reads, (3, 1024));
+        let compare = |rows| answer.compare(kind, &Answer::from_tsv(kind, rows));
+        compare("GET /\t1000\t0.3\n")?;
+        assert!(compare("GET /\t1000\t0.31\n").is_err());
+        assert!(compare("GET /\t1000\t0.3\nGET /\t2000\t1\n").is_err());
+        assert!(compare("").is_err());
+        Ok(())
+    }
+
+    #[test]
+    fn traces_are_compared_where_they_are_determined() -> Result<(), String> {
+        let found = |id: &str, matched: u32| {
+            let body = format!(
+                r#"{{"traces":[{{"traceID":"{id}","spanSets":[{{"matched":{matched}}}]}}]}}"#
+            );
+            Answer::from_json(Kind::Newest, body.as_bytes())
+        };
+        let answer = found("a1", 2)?;
+        answer.compare(Kind::Search(1), &found("b2", 2)?)?;
+        answer.compare(Kind::Newest, &Answer::from_tsv(Kind::Newest, "00A1\n"))?;
+        assert!(answer.compare(Kind::Search(1), &Answer::default()).is_err());
+        assert!(answer.compare(Kind::Search(2), &found("b2", 2)?).is_err());
+        assert!(answer.compare(Kind::Newest, &found("a1", 3)?).is_err());
+        Ok(())
+    }
+}
