@@ -6,6 +6,7 @@ use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
 use super::metrics::CountPlan;
+use super::prune::Pruning;
 use super::search::SearchPlan;
 use super::tags::TagsPlan;
 use crate::error::Error;
@@ -15,6 +16,7 @@ pub struct QueryPlan {
     pub(super) kind: Kind,
     /// Of a restricted reader.
     pub(super) mask: Option<Mask>,
+    pub(super) pruning: Pruning,
 }
 
 pub(super) enum Kind {
@@ -34,7 +36,12 @@ impl QueryPlan {
             }
             Question::Tags(question) => Kind::Tags(TagsPlan::new(question)?),
         };
-        Ok(Self { kind, mask })
+        let pruning = Pruning::new(&kind, mask.is_some());
+        Ok(Self {
+            kind,
+            mask,
+            pruning,
+        })
     }
 
     /// Nothing can match, so no job is needed.

@@ -6,6 +6,7 @@ mod domain;
 mod evaluate;
 mod general;
 mod numbers;
+mod required;
 mod truth;
 
 pub use compile::{Compiler, Filter, Needs};

@@ -5,6 +5,8 @@ use std::cmp::Ordering;
 use vivace_traceql::Compare;
 use vivace_traceql::fold::int_with_float;
 
+use crate::required::Needle;
+
 /// Integers and doubles from a first to a last one, or all others.
 #[derive(Clone, Copy, Debug)]
 pub struct Numbers {
@@ -121,6 +123,16 @@ impl Numbers {
     #[inline]
     pub fn has_float(&self, value: f64) -> bool {
         (self.floats.0 <= value && value <= self.floats.1) != self.are_others
+    }
+
+    /// The only number among them, if there is one.
+    pub fn only(&self) -> Option<Needle> {
+        let (ints, floats) = (self.ints, self.floats);
+        match self.are_others {
+            false if ints.0 == ints.1 && floats.0 >= floats.1 => Some(Needle::Int(ints.0)),
+            false if ints.0 > ints.1 && floats.0 == floats.1 => Some(Needle::Float(floats.0)),
+            _ => None,
+        }
     }
 
     /// Whether -1 is the greatest integer among them.

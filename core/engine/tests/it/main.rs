@@ -14,6 +14,7 @@ mod optional;
 mod pipeline;
 mod properties;
 mod queries;
+mod required;
 mod size;
 mod tags;
 mod tree;

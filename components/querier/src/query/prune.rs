@@ -1,0 +1,265 @@
+//! Skips blocks and row groups that lack a value which the query requires, using the sidecar's value index and the Bloom filters
+//! of trace IDs. Whatever cannot be read rules nothing out.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, stream};
+use vivace_block::BlockMeta;
+use vivace_block_reader::{OpenBlock, RowGroup};
+use vivace_columns::plan_rows;
+use vivace_engine::Required;
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, QueryJob};
+use vivace_query_metrics::Sampling;
+use vivace_sidecar::values::{INDEX, Lookup, ValueIndex};
+
+use super::plan::{Kind, QueryPlan};
+use super::room::chunk_spans;
+use crate::limits::{
+    FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_TRACE_IDS, SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
+};
+use crate::lookup::Querier;
+use crate::sidecar::Sidecar;
+
+/// What the block jobs of a query look up before they read anything else.
+#[derive(Default)]
+pub(super) struct Pruning {
+    /// For jobs without traces apart, and with them.
+    lookups: [Lookups; 2],
+}
+
+#[derive(Default)]
+struct Lookups {
+    values: Option<Lookup>,
+    /// Ascending; only these traces can match.
+    trace_ids: Option<Vec<TraceId>>,
+}
+
+impl Pruning {
+    /// Nothing is pruned for a restricted reader: what a query reads would show which values hidden spans have.
+    pub fn new(kind: &Kind, is_masked: bool) -> Self {
+        if is_masked {
+            return Self::default();
+        }
+        let lookups = [false, true].map(|has_parts| {
+            let required = required(kind, has_parts);
+            let mut trace_ids = required.trace_ids();
+            trace_ids.iter_mut().for_each(|ids| ids.sort_unstable());
+            Lookups {
+                values: Lookup::new(&required),
+                trace_ids,
+            }
+        });
+        Self { lookups }
+    }
+
+    fn of(&self, job: &QueryJob) -> &Lookups {
+        &self.lookups[usize::from(!job.apart.is_empty())]
+    }
+}
+
+fn required(kind: &Kind, has_parts: bool) -> Required {
+    match kind {
+        Kind::Search(search) => search.plan.required(has_parts),
+        // A sample is drawn by position, which skipped spans would shift.
+        Kind::Metrics(count) if count.metrics.sampling() != Sampling::None => Required::NOTHING,
+        Kind::Metrics(count) => {
+            Required::any(count.plans.iter().map(|plan| plan.required(has_parts)))
+        }
+        Kind::Tags(tags) => match &tags.filters {
+            Some(filters) => Required::any(filters.iter().map(|filter| filter.required())),
+            None => Required::NOTHING,
+        },
+    }
+}
+
+/// The rows of a job's row groups that may match. The default is all of them.
+#[derive(Default)]
+pub(crate) struct Candidates<'p> {
+    /// Row groups and rows, ascending.
+    rows: Option<Vec<(u32, Range<u32>)>>,
+    trace_ids: Option<&'p [TraceId]>,
+    /// Some granule has no match, so the first rows of another will hardly have enough of them.
+    pub are_rare: bool,
+}
+
+impl Candidates<'_> {
+    /// Whether some rows of row group number `number` may match.
+    fn overlap(&self, number: usize, group: &RowGroup, rows: &Range<u32>) -> bool {
+        let overlaps = |candidates: &Vec<(u32, Range<u32>)>| {
+            let first = candidates
+                .partition_point(|(of, own)| (*of as usize, own.end) <= (number, rows.start));
+            (candidates.get(first))
+                .is_some_and(|(of, own)| *of as usize == number && own.start < rows.end)
+        };
+        self.rows.as_ref().is_none_or(overlaps)
+            && self.trace_ids.is_none_or(|ids| group.may_have_any(ids))
+    }
+}
+
+/// The row groups of part number `part` of `parts`, in a block that has `count`.
+pub(super) fn row_groups_of((part, parts): (u32, u32), count: usize) -> Range<usize> {
+    let border = |part: u64| (count as u64 * part / u64::from(parts.max(1))) as usize;
+    border(part.into())..border(u64::from(part) + 1)
+}
+
+/// What the value index says of a part of a block.
+struct Indexed {
+    /// The granules that may match.
+    rows: Vec<(u32, Range<u32>)>,
+    /// Of the part.
+    row_groups: usize,
+    granules: usize,
+}
+
+impl Querier {
+    /// What a job has to read of its part of a block. None: nothing, not even the footer.
+    pub(super) async fn candidates<'p>(
+        &self,
+        job: &QueryJob,
+        plan: &'p QueryPlan,
+        meta: &Arc<BlockMeta>,
+        part: (u32, u32),
+        cost: &mut Cost,
+    ) -> Option<Candidates<'p>> {
+        let (tenant, lookups) = (&job.caller.tenant, plan.pruning.of(job));
+        let trace_ids = lookups.trace_ids.as_deref();
+        if let Some(ids) = trace_ids
+            && self.lacks_traces(tenant, meta, ids).await
+        {
+            self.count_pruned(1, row_groups_of(part, meta.total_records as usize).len());
+            return None;
+        }
+        let indexed = match &lookups.values {
+            Some(lookup) => {
+                let ask = async |sidecar: &Sidecar<'_>| look_up(sidecar, lookup, part).await;
+                // Boxed, so that other jobs stay small.
+                Box::pin(self.with_sidecar(tenant, meta, cost, ask)).await
+            }
+            None => None,
+        };
+        if let Some(indexed) = indexed.as_ref().filter(|indexed| indexed.rows.is_empty()) {
+            self.count_pruned(1, indexed.row_groups);
+            return None;
+        }
+        let is_sparse = |indexed: &Indexed| indexed.rows.len() < indexed.granules;
+        Some(Candidates {
+            are_rare: trace_ids.is_some() || indexed.as_ref().is_some_and(is_sparse),
+            rows: indexed.map(|indexed| indexed.rows),
+            trace_ids,
+        })
+    }
+
+    /// The rows of the chunks of a row group that may match.
+    pub(super) fn candidate_chunks(
+        &self,
+        open: &OpenBlock,
+        number: usize,
+        candidates: &Candidates<'_>,
+    ) -> Vec<Range<u32>> {
+        let group = &open.row_groups()[number];
+        let mut chunks = plan_rows(open, number, chunk_spans());
+        let count = chunks.len();
+        chunks.retain(|rows| candidates.overlap(number, group, rows));
+        if chunks.is_empty() && count > 0 {
+            self.count_pruned(0, 1);
+        }
+        chunks
+    }
+
+    async fn lacks_traces(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        ids: &[TraceId],
+    ) -> bool {
+        if ids.len() > PRUNED_TRACE_IDS {
+            return false;
+        }
+        for &id in ids {
+            if !matches!(
+                Box::pin(self.may_have(tenant, meta, id)).await,
+                Ok(Some(false))
+            ) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// For each of some blocks, whether so little of it can match that one job should take all of it. Missing entries are false.
+    ///
+    /// This reads the indexes of many more blocks at a time than their jobs would. It stops when the query turns out not to be selective:
+    /// a search then ends after a few jobs.
+    pub(super) async fn mostly_pruned(
+        &self,
+        job: &QueryJob,
+        plan: &QueryPlan,
+        mut blocks: &[Arc<BlockMeta>],
+    ) -> Vec<bool> {
+        let Lookups { values, trace_ids } = plan.pruning.of(job);
+        if (trace_ids.as_ref()).is_some_and(|ids| ids.len() <= UNSPLIT_GRANULES) {
+            return vec![true; blocks.len()];
+        }
+        let Some(lookup) = values else {
+            return Vec::new();
+        };
+        let ask = async |sidecar: &Sidecar<'_>| {
+            let Indexed {
+                rows, row_groups, ..
+            } = look_up(sidecar, lookup, (0, 1)).await?;
+            Some(rows.len() <= UNSPLIT_GRANULES.min(row_groups / 4))
+        };
+        let (mut pruned, mut count) = (Vec::new(), FIRST_PRUNED_BLOCKS);
+        while !blocks.is_empty() {
+            let some = blocks.split_off(..count.min(blocks.len()));
+            let (tenant, mut cost) = (&job.caller.tenant, Cost::default());
+            let answers = self.with_sidecars(tenant, some.unwrap_or_default(), &mut cost, &ask);
+            let answers = answers.await;
+            pruned.extend(answers.iter().map(|answer| *answer == Some(true)));
+            if !answers.contains(&Some(true)) {
+                break;
+            }
+            count = SIDECARS_AT_ONCE;
+        }
+        pruned
+    }
+}
+
+/// Reads one page for each term and segment.
+async fn look_up(sidecar: &Sidecar<'_>, lookup: &Lookup, part: (u32, u32)) -> Option<Indexed> {
+    let index = sidecar.decoded::<ValueIndex>(INDEX).await?;
+    let groups = row_groups_of(part, sidecar.directory().row_groups() as usize);
+    let groups = groups.start as u32..groups.end as u32;
+    let segments = index.segments().iter();
+    let segments = segments.map(|segment| (segment, segment.within(&groups)));
+    let segments: Vec<_> = segments.filter(|(_, within)| *within != 0).collect();
+    let terms = lookup.terms();
+    let answers = stream::iter(0..segments.len() * terms.len()).map(|number| {
+        let (segment, within) = segments[number / terms.len()];
+        let term = terms[number % terms.len()];
+        async move {
+            let (section, range) = segment.page(term);
+            let page = sidecar.range(section, range).await;
+            vivace_shards::breathe().await;
+            let matching = page.and_then(|page| segment.matching(term, &page, within).ok());
+            matching.unwrap_or(within)
+        }
+    });
+    let answers: Vec<_> = answers.buffered(INDEX_PAGES_AT_ONCE).collect().await;
+    let mut rows = Vec::new();
+    for (number, (segment, within)) in segments.iter().enumerate() {
+        let by_term = &answers[number * terms.len()..][..terms.len()];
+        let granules = segment.granules(lookup.evaluate(by_term) & within);
+        rows.extend(granules.map(|granule| (granule.row_group, granule.rows.clone())));
+    }
+    Some(Indexed {
+        rows,
+        row_groups: groups.len(),
+        granules: segments
+            .iter()
+            .map(|(_, within)| within.count_ones() as usize)
+            .sum(),
+    })
+}

@@ -1,0 +1,152 @@
+//! The values and columns that a filter needs.
+
+use vivace_columns::Column;
+use vivace_traceql::{Compare, Field};
+
+use super::compile::{Filter, Node};
+use super::condition::{Literal, Test};
+use crate::required::{Needle, Required};
+
+impl Filter {
+    /// What spans must contain for one to pass, or for the filter to fail with an error.
+    pub fn required(&self) -> Required {
+        // Terms run in order, those on events and links last. Only a term that runs before the first fallible one can prevent its error.
+        let can_fail = self.can_fail();
+        let terms = self.terms.iter().take_while(|term| !term.can_fail());
+        let terms = terms.filter(|term| !(can_fail && term.needs().members()));
+        Required::all(terms.map(|term| term.required(true)))
+    }
+
+    /// Whether some data makes it fail with an error.
+    pub(crate) fn can_fail(&self) -> bool {
+        self.terms.iter().any(Node::can_fail)
+    }
+}
+
+impl Node {
+    fn can_fail(&self) -> bool {
+        match self {
+            Self::General(_) => true,
+            Self::Not(inner) => inner.can_fail(),
+            Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::can_fail),
+            Self::Constant(_) | Self::Compare(..) | Self::Truthy(_) => false,
+            Self::Exists(_) | Self::NotExists(_) => false,
+        }
+    }
+
+    /// What it takes for the node to be `outcome` on some row. A comparison with a missing value is neither true nor false.
+    fn required(&self, outcome: bool) -> Required {
+        match self {
+            Self::Constant(value) if *value != outcome => Required::Any(Vec::new()),
+            Self::Compare(field, test) => match needles(test).filter(|_| outcome) {
+                Some(needles) => Required::any(needles.iter().map(|needle| {
+                    in_any_column(field, |column| Required::Value(column, needle.clone()))
+                })),
+                None => in_any_column(field, Required::Column),
+            },
+            Self::Truthy(field) => in_any_column(field, Required::Column),
+            Self::Exists(field) if outcome => in_any_column(field, Required::Column),
+            Self::Not(inner) => inner.required(!outcome),
+            Self::And(parts) | Self::Or(parts) => {
+                let parts = parts.iter().map(|part| part.required(outcome));
+                match matches!(self, Self::And(_)) == outcome {
+                    true => Required::all(parts),
+                    false => Required::any(parts),
+                }
+            }
+            Self::Constant(_) | Self::Exists(_) | Self::NotExists(_) | Self::General(_) => {
+                Required::NOTHING
+            }
+        }
+    }
+}
+
+fn in_any_column(field: &Field, required: impl Fn(Column) -> Required) -> Required {
+    Required::any(Column::of_field(field).into_iter().map(required))
+}
+
+/// All values that pass a test. None: they can't be listed.
+fn needles(test: &Test) -> Option<Vec<Needle>> {
+    let text = |bytes: &[u8]| Needle::Text(bytes.into());
+    match (test.op, &test.literal) {
+        (Compare::Equal, Literal::Text(one)) => Some(Vec::from([text(one.as_bytes())])),
+        (Compare::Equal, Literal::Texts(set)) => {
+            let mut texts: Vec<&[u8]> = set.iter().map(|one| one.as_bytes()).collect();
+            texts.sort_unstable();
+            Some(texts.into_iter().map(text).collect())
+        }
+        (Compare::Equal, Literal::Bool(value)) => Some(Vec::from([Needle::Bool(*value)])),
+        (Compare::Equal, Literal::Numbers(numbers)) => Some(Vec::from([numbers.only()?])),
+        (Compare::Regex, Literal::Regex(matcher)) => match matcher.exact() {
+            Some(exact) => Some(Vec::from([text(exact)])),
+            None => {
+                let texts = alternatives(matcher.pattern())?;
+                Some(texts.iter().map(|one| text(one)).collect())
+            }
+        },
+        _ => None,
+    }
+}
+
+/// The texts of a pattern like `a|b\.c`, `(a|b)` or `^(?:a|b)$`, as Grafana writes multi-value variables. None: it has other operators.
+fn alternatives(pattern: &str) -> Option<Vec<Vec<u8>>> {
+    let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
+    let pattern = pattern.strip_suffix('$').unwrap_or(pattern);
+    let group = pattern.strip_prefix("(?:").or(pattern.strip_prefix('('));
+    let pattern = group.map_or(Some(pattern), |group| group.strip_suffix(')'))?;
+    let (mut texts, mut text) = (Vec::new(), Vec::new());
+    let mut bytes = pattern.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'|' => texts.push(std::mem::take(&mut text)),
+            b'\\' => text.push(bytes.next().filter(u8::is_ascii_punctuation)?),
+            _ if b".+*?()[]{}^$".contains(&byte) => return None,
+            _ => text.push(byte),
+        }
+    }
+    texts.push(text);
+    Some(texts)
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_traceql::regex::Matcher;
+
+    use super::*;
+
+    /// All strings of up to `length` pieces.
+    fn strings(pieces: &[&str], length: usize) -> Vec<String> {
+        let mut all = Vec::from([String::new()]);
+        for _ in 0..length {
+            let longer = all
+                .iter()
+                .flat_map(|start| pieces.iter().map(move |piece| format!("{start}{piece}")));
+            all = longer.chain([String::new()]).collect();
+        }
+        all
+    }
+
+    #[test]
+    fn alternatives_are_exactly_what_the_pattern_matches() {
+        let pieces = ["a", "|", "\\", ".", "(", "(?:", ")", "^", "$", "*"];
+        let values = strings(&["a", "|", "\\", ".", "(", ")", "^", "$", "*"], 2);
+        let mut listed = 0;
+        for pattern in strings(&pieces, 4) {
+            let Some(texts) = alternatives(&pattern) else {
+                continue;
+            };
+            let Ok(matcher) = Matcher::new(&pattern) else {
+                continue;
+            };
+            listed += 1;
+            assert!(texts.iter().all(|text| matcher.is_match(text)), "{pattern}");
+            for value in values.iter().map(String::as_bytes) {
+                let is_listed = texts.iter().any(|text| text == value);
+                assert_eq!(matcher.is_match(value), is_listed, "{pattern} {value:?}");
+            }
+        }
+        assert!(listed > 200, "{listed}");
+        let texts = alternatives(r"^(cart\-1|käse\.eu)$").unwrap();
+        assert_eq!(texts, ["cart-1".as_bytes(), "käse.eu".as_bytes()]);
+    }
+}
