@@ -32,7 +32,7 @@ pub(super) struct Keys {
     pub names: Strings,
     /// First attribute of each owner that was read, and the number of all.
     pub starts: Vec<u32>,
-    slots: usize,
+    pub slots: usize,
     /// By attribute; None: the same number, because each slot has one.
     slot_of: Option<Vec<u32>>,
 }
@@ -107,7 +107,7 @@ impl LevelAttributes {
         extent.map_or(traces, |extent| extent.traces.clone())
     }
 
-    fn covers(&self, traces: &Range<u32>) -> bool {
+    pub fn covers(&self, traces: &Range<u32>) -> bool {
         self.extent.as_ref().is_some_and(|extent| {
             extent.traces.start <= traces.start && traces.end <= extent.traces.end
         })
@@ -366,6 +366,46 @@ impl LevelAttributes {
             }
         }
         self.without_value(attribute)
+    }
+
+    /// After `read_all`: the first value of each slot of `Key`, leaf by leaf, which is much faster than `value` for each.
+    pub async fn first_values<R: Ranges, P: AsyncFn()>(
+        &self,
+        source: &mut Source<R, P>,
+    ) -> Vec<(CellKind, u64)> {
+        let count = self.keys.as_ref().map_or(0, |keys| keys.slots);
+        let mut firsts = vec![(CellKind::Nil, 0); count];
+        // The first leaf with a value counts.
+        for (leaf, (kind, _)) in KINDS.into_iter().enumerate().rev() {
+            let Some(slots) = self.slots(leaf) else {
+                continue;
+            };
+            slots.for_each_first(|slot, value| {
+                if let Some(first) = firsts.get_mut(slot) {
+                    *first = (kind, bits_at(&slots.values, value));
+                }
+            });
+            source.worked(slots.values.len()).await;
+        }
+        firsts
+    }
+
+    /// The same as `value`, given `first_values`.
+    #[inline]
+    pub fn value_among(
+        &self,
+        firsts: &[(CellKind, u64)],
+        attribute: usize,
+        elements: &mut Vec<u64>,
+    ) -> (CellKind, u64) {
+        let slot = match self.keys.as_ref().and_then(|keys| keys.slot_of.as_ref()) {
+            None => Some(attribute),
+            Some(slot_of) => slot_of.get(attribute).map(|&slot| slot as usize),
+        };
+        match slot.and_then(|slot| firsts.get(slot)) {
+            Some(first) if !self.is_array_at(attribute) => *first,
+            _ => self.value(attribute, elements),
+        }
     }
 
     /// The column of a key.

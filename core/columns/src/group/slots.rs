@@ -77,6 +77,33 @@ impl ValueSlots {
         Some(((self.ranks.get(slot / 64)? + before) as usize, count))
     }
 
+    /// Calls `each` with every slot of `Key` that has a value, and its first value: what `find` says, in one pass.
+    #[inline]
+    pub fn for_each_first(&self, mut each: impl FnMut(usize, usize)) {
+        // The slot of this leaf at which an array goes on.
+        let going_on = |at: usize| {
+            self.further
+                .get(at)
+                .map_or(usize::MAX, |&of| of as usize + at + 1)
+        };
+        let (mut value, mut before, mut next) = (0, 0, going_on(0));
+        for (number, &word) in self.present.iter().enumerate() {
+            let mut word = word;
+            while word != 0 {
+                let slot = number * 64 + word.trailing_zeros() as usize;
+                word &= word - 1;
+                while next < slot {
+                    before += 1;
+                    next = going_on(before);
+                }
+                if next != slot {
+                    each(slot - before, value);
+                }
+                value += 1;
+            }
+        }
+    }
+
     /// Strings not counted: dictionaries are by whoever keeps them.
     pub fn memory_bytes(&self) -> usize {
         let further = self.further.capacity() + self.further_before.capacity();
@@ -118,5 +145,8 @@ mod tests {
         assert_eq!(slots.find(1), Some((3, 3)));
         assert_eq!(slots.find(66), Some((198, 2)));
         assert_eq!(slots.find(67), None);
+        let mut firsts = Vec::new();
+        slots.for_each_first(|slot, value| firsts.push((slot, value)));
+        assert!(firsts.into_iter().eq((0..67).map(|slot| (slot, slot * 3))));
     }
 }

@@ -36,9 +36,11 @@ pub(super) async fn load<R: Ranges, P: AsyncFn()>(
         .map(|number| is_named(keys.names.get(number)))
         .collect();
     let count = keys.codes.len();
-    // Owners, keys, kinds and bits of each.
-    source.hold(attributes.leaves.key, count * 17)?;
-    source.release(count * 17);
+    // Owners, keys, kinds and bits of each, and the first values.
+    let bytes = count * 17 + keys.slots * 16;
+    source.hold(attributes.leaves.key, bytes)?;
+    source.release(bytes);
+    let firsts = attributes.first_values(source).await;
     table.owners.reserve_exact(count);
     table.keys.reserve_exact(count);
     table.kinds.reserve_exact(count);
@@ -56,7 +58,7 @@ pub(super) async fn load<R: Ranges, P: AsyncFn()>(
             if left_out.get(code as usize) != Some(&false) {
                 continue;
             }
-            let value = attributes.value(attribute, rows.elements());
+            let value = attributes.value_among(&firsts, attribute, rows.elements());
             rows.push(owner, code, value);
         }
         source.worked(codes.len() * 4).await;
