@@ -1,0 +1,249 @@
+//! Answers a metrics job from its block's rollup, where that gives what a scan would.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use vivace_block::BlockMeta;
+use vivace_columns::{Bitmap, Column};
+use vivace_engine::{Scope, find};
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, Found, Mask, Partial, QueryJob};
+use vivace_query_metrics::{Aggregate, ExemplarSearch, Partials, RollupAdder, Sampling};
+use vivace_shards::breathe;
+use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summary, Tier};
+use vivace_traceql::{Field, Intrinsic};
+
+use super::found::FoundMemory;
+use super::metrics::CountPlan;
+use super::run::Answer;
+use crate::error::Error;
+use crate::lookup::Querier;
+use crate::sidecar::Sidecar;
+
+/// A metrics query that a rollup with these dimensions can answer.
+pub(super) struct RollupQuery<'j> {
+    pub job: &'j QueryJob,
+    pub plan: &'j CountPlan,
+    pub mask: Option<&'j Mask>,
+    dimensions: Dimensions,
+}
+
+/// The values of an answer, still without exemplars.
+struct Counted {
+    partials: Partials,
+    search: ExemplarSearch,
+    /// Of the pages.
+    bytes: u64,
+}
+
+impl<'j> RollupQuery<'j> {
+    /// None: every block has to be scanned.
+    pub fn new(job: &'j QueryJob, plan: &'j CountPlan, mask: Option<&'j Mask>) -> Option<Self> {
+        // This leaves only the use of `nestedSetParent` that asks for roots.
+        if plan.needs_whole_traces() {
+            return None;
+        }
+        let mut dimensions = Dimensions::NONE;
+        let mut fields = Vec::new();
+        for leaf in plan.metrics.leaves() {
+            leaf.aggregate()?;
+            fields.extend_from_slice(leaf.fields());
+            if leaf.is_weighted() {
+                dimensions = dimensions.with(Dimensions::WEIGHT);
+            }
+        }
+        if let Some(restriction) = job.caller.policy.restriction() {
+            // A restricted scan builds trees, and sets traces apart, among the visible spans only. Whether a block has a rollup
+            // depends on hidden spans, and would show in whether a sampled answer is exact.
+            if fields.contains(&Field::Intrinsic(Intrinsic::NestedSetParent))
+                || !job.apart.is_empty()
+                || plan.metrics.sampling() != Sampling::None
+            {
+                return None;
+            }
+            // A policy reads only resource attributes.
+            (restriction.filter.expr()).fields(&mut |field| fields.push(field.clone()));
+        }
+        for column in fields.iter().flat_map(Column::of_field) {
+            dimensions = dimensions.with(Dimensions::of_column(&column)?);
+        }
+        Some(Self {
+            job,
+            plan,
+            mask,
+            dimensions,
+        })
+    }
+
+    /// For each leaf, the cheapest tier that answers it.
+    fn tiers<'s>(&self, summary: &'s Summary) -> Option<Vec<(&'s Tier, Vec<Stream>)>> {
+        let metrics = &self.plan.metrics;
+        if !summary.dimensions().contains(self.dimensions) {
+            return None;
+        }
+        let tiers = metrics.leaves().iter().map(|leaf| {
+            let mut streams = match leaf.aggregate()? {
+                Aggregate::Count => vec![Stream::Counts],
+                Aggregate::Histogram => vec![Stream::Counts, Stream::Histograms],
+                Aggregate::Min | Aggregate::Max | Aggregate::Sum => {
+                    vec![Stream::Counts, Stream::Durations]
+                }
+            };
+            streams.extend((metrics.exemplars() > 0).then_some(Stream::Rows));
+            let mut usable = summary.tiers().iter().filter(|tier| {
+                streams.iter().all(|stream| tier.has(*stream))
+                    && metrics.is_aligned_with(tier.resolution(), &tier.starts())
+            });
+            let tier = match metrics.has_slots_within_intervals() {
+                true => usable.next(),
+                false => usable.next_back(),
+            };
+            Some((tier?, streams))
+        });
+        tiers.collect()
+    }
+
+    /// None: the block has to be scanned. The scan also reports what went wrong, if it concerns the query.
+    async fn count(&self, sidecar: &Sidecar<'_>, memory: &mut FoundMemory) -> Option<Counted> {
+        let summary: Arc<Summary> = sidecar.decoded(SUMMARY).await?;
+        let tiers = self.tiers(&summary)?;
+        let metrics = &self.plan.metrics;
+        let mut series = summary.series();
+        let visible: Option<Bitmap> = match self.mask {
+            Some(mask) => Some(mask.visible(&mut series, &breathe).await.ok()?),
+            None => None,
+        };
+        let mut counted = Counted {
+            partials: metrics.new_partials(),
+            search: ExemplarSearch::default(),
+            bytes: 0,
+        };
+        if visible.as_ref().is_some_and(Bitmap::is_empty) {
+            // A job that has run makes series of zeros, which would tell that there are hidden spans.
+            counted.partials = metrics.no_partials();
+            return Some(counted);
+        }
+        let scope = Scope {
+            among: visible.as_ref(),
+            ..Scope::default()
+        };
+        for (leaf, (plan, (tier, streams))) in self.plan.plans.iter().zip(tiers).enumerate() {
+            let matches = find(plan, &mut series, &scope, &breathe).await.ok()?;
+            let selection = &matches.selection;
+            if selection.spans.is_empty() {
+                continue;
+            }
+            let (partials, weights) = (&mut counted.partials, summary.weights());
+            let adder = metrics.rollup_adder(leaf, partials, &series, selection, weights);
+            let source = (sidecar, &*summary, tier);
+            let added = self.add_pages(source, &streams, adder.ok()?, &mut counted.search);
+            counted.bytes += added.await?;
+            memory.is_now(counted.partials.memory_bytes()).ok()?;
+        }
+        // Which series a limit leaves out depends on the order of the spans.
+        let (_, is_partial) = counted.partials.series();
+        (!is_partial).then_some(counted)
+    }
+
+    /// Returns the bytes of the pages.
+    async fn add_pages(
+        &self,
+        (sidecar, summary, tier): (&Sidecar<'_>, &Summary, &Tier),
+        streams: &[Stream],
+        mut adder: RollupAdder<'_>,
+        search: &mut ExemplarSearch,
+    ) -> Option<u64> {
+        let request = self.plan.metrics.request();
+        let pages = tier.pages(request.start, request.end);
+        let (Some(first), Some(last)) = (pages.first(), pages.last()) else {
+            return Some(0);
+        };
+        let reads = streams
+            .iter()
+            .map(|&stream| sidecar.range(PAGES, first.bytes(stream).start..last.bytes(stream).end));
+        let mut unread: Vec<_> = join_all(reads).await.into_iter().collect::<Option<_>>()?;
+        let bytes: usize = unread.iter().map(bytes::Bytes::len).sum();
+        let (mut cells, mut memory) = (PageCells::default(), FoundMemory::default());
+        for page in pages {
+            for (&stream, unread) in streams.iter().zip(&mut unread) {
+                let range = page.bytes(stream);
+                let stored = unread.split_to((range.end - range.start) as usize);
+                if let Err(error) = cells.read(summary, stream, &stored) {
+                    let block = sidecar.meta().block_id;
+                    tracing::debug!(%block, %error, "cannot decode the rollup; scanning the block instead");
+                    return None;
+                }
+            }
+            memory.is_now(bytes + cells.memory_bytes()).ok()?;
+            for (starts, cells) in cells.intervals(tier) {
+                adder.add(starts, cells, search);
+            }
+            breathe().await;
+        }
+        Some(bytes as u64)
+    }
+}
+
+impl Querier {
+    /// For each of some blocks, whether `run_on_rollup` is expected to answer for it.
+    pub(super) async fn have_rollups(
+        &self,
+        query: &RollupQuery<'_>,
+        blocks: &[Arc<BlockMeta>],
+    ) -> Vec<bool> {
+        let (tenant, cost) = (&query.job.caller.tenant, &mut Cost::default());
+        let usable = self.with_sidecars(tenant, blocks, cost, async |sidecar| {
+            query.tiers(&*sidecar.decoded(SUMMARY).await?)?;
+            self.has_none_apart(query.job, sidecar.meta())
+                .await
+                .then_some(())
+        });
+        usable.await.iter().map(Option::is_some).collect()
+    }
+
+    /// The answer of a job over a whole block. None: the block has to be scanned.
+    pub(super) async fn run_on_rollup(
+        &self,
+        query: &RollupQuery<'_>,
+        meta: &Arc<BlockMeta>,
+        cost: &mut Cost,
+    ) -> Result<Option<Answer>, Error> {
+        let mut memory = FoundMemory::default();
+        let counted = self.with_sidecar(&query.job.caller.tenant, meta, cost, async |sidecar| {
+            sidecar.directory().entry(SUMMARY)?;
+            self.has_none_apart(query.job, meta).await.then_some(())?;
+            query.count(sidecar, &mut memory).await
+        });
+        let Some(mut counted) = counted.await else {
+            return Ok(None);
+        };
+        cost.inspected_bytes += counted.bytes;
+        self.add_exemplars(query, meta, &counted.search, &mut counted.partials, cost)
+            .await?;
+        self.count_rollup_job();
+        let partial = Partial {
+            found: Found::Metrics(counted.partials),
+            apart: Vec::new(),
+            cost: *cost,
+        };
+        Ok(Some(Answer { partial, memory }))
+    }
+
+    /// Whether the block is sure to have none of the traces that pending redactions hide.
+    async fn has_none_apart(&self, job: &QueryJob, meta: &Arc<BlockMeta>) -> bool {
+        if job.apart.is_empty() {
+            return true;
+        }
+        let mut memory = FoundMemory::default();
+        if memory
+            .grows(job.apart.len() * size_of::<TraceId>())
+            .is_err()
+        {
+            return false;
+        }
+        let mut hidden: Vec<_> = job.apart.iter().copied().collect();
+        hidden.sort_unstable();
+        let maybe = self.maybe_in(&job.caller.tenant, meta, &hidden).await;
+        maybe.is_ok_and(|maybe| maybe.is_empty())
+    }
+}
