@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::error::{Corrupt, Malformed};
 use crate::fetch::Fetched;
 use crate::kept::Content;
+use crate::limits::RESERVED_SLOTS;
 use crate::open::{Chunk, Leaf, PageAt, RowGroup};
 use crate::page::{
     Beside, Codec, ColumnPage, Header, MarkedPage, PageKind, RawPage, RowRange, Wanted, dictionary,
@@ -144,7 +145,18 @@ impl<'a> ColumnReader<'a> {
         budget: &mut Budget,
         pause: &impl AsyncFn(),
     ) -> Result<ColumnPage, Corrupt> {
-        let reading = Reading::new(self, rows, wanted, Beside::default());
+        let mut reading = Reading::new(self, rows.clone(), wanted, Beside::default());
+        if reading.pages.len() > 2 {
+            // The first pages tell how much there will be: growing by doubling would copy it, and leave up to half unused.
+            reading.next_page(budget)?;
+            reading.next_page(budget)?;
+            let next = self.group.page_rows(self.chunk, reading.pages.start).start;
+            let times = rows.len() as f64 / f64::from(next.saturating_sub(rows.start).max(1));
+            let slots = usize::try_from(self.chunk.slots).unwrap_or(usize::MAX);
+            let most = slots.min(budget.left() / 16).min(RESERVED_SLOTS);
+            reading.out.expect(times * 1.06, most);
+            pause().await;
+        }
         reading.finish(budget, pause).await
     }
 

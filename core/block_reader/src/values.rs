@@ -50,6 +50,11 @@ impl ByteArrays {
         (0..self.len()).filter_map(|index| self.get(index))
     }
 
+    /// The bytes of all, and for each where the next begins.
+    pub fn concatenated(&self) -> (&[u8], &[u32]) {
+        (&self.data, &self.ends)
+    }
+
     /// The bytes of several, one behind the other, and the length of each.
     pub fn several(&self, range: Range<usize>) -> Option<(&[u8], impl Iterator<Item = u32>)> {
         let ends = self.ends.get(range.clone())?;
@@ -129,6 +134,7 @@ impl Values {
     }
 
     /// An integer of either width.
+    #[inline]
     pub fn int(&self, index: usize) -> Option<i64> {
         match self {
             Self::I32(values) => values.get(index).map(|&value| i64::from(value)),
@@ -245,6 +251,11 @@ impl BytesDictionary {
         self.len() == 0
     }
 
+    /// The bytes of all with lengths between them, and for each where the next begins.
+    pub fn concatenated(&self) -> (&[u8], &[u32]) {
+        (&self.page, &self.starts[1..])
+    }
+
     #[inline]
     pub fn get(&self, code: u32) -> Option<&[u8]> {
         let start = *self.starts.get(code as usize)? as usize;
@@ -335,6 +346,10 @@ impl Budget {
                 ))
             }
         }
+    }
+
+    pub(crate) fn left(&self) -> usize {
+        self.left
     }
 
     /// Whether something failed because it did not fit: fewer rows may.

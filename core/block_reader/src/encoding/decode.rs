@@ -3,11 +3,14 @@
 use vivace_block::schema::Physical;
 
 use super::delta::DeltaInts;
-use super::hybrid::{Hybrid, load};
+use super::hybrid::Hybrid;
 use super::number;
 use crate::error::Malformed;
 use crate::thrift::Decoded;
 use crate::values::{Budget, ByteArrays, Values};
+
+/// Values of split streams that are put together in one go.
+const SPLIT_AT_ONCE: usize = 512;
 
 /// Which values of a page are asked for.
 #[derive(Clone, Copy, Debug)]
@@ -123,40 +126,41 @@ fn split<const N: usize, T>(
         return Err(ends());
     }
     out.reserve(pick.take);
-    let streams: [&[u8]; N] = std::array::from_fn(|number| {
-        let start = number * stream + pick.skip;
-        &body[start..start + pick.take]
-    });
-    let (groups, rest) = (pick.take / 8, pick.take % 8);
-    for group in 0..groups {
-        let mut words = [0; 8];
-        for (word, stream) in words.iter_mut().zip(streams) {
-            *word = load(stream, group * 8);
+    let mut halves = [[0_u32; SPLIT_AT_ONCE]; 2];
+    for first in (pick.skip..end).step_by(SPLIT_AT_ONCE) {
+        let count = SPLIT_AT_ONCE.min(end - first);
+        for (half, words) in halves.iter_mut().enumerate().take(N / 4) {
+            interleave(
+                &body[half * 4 * stream + first..],
+                stream,
+                &mut words[..count],
+            );
         }
-        let words = transposed(words).map(u64::to_le_bytes);
-        out.extend(words.map(|word| value(std::array::from_fn(|number| word[number]))));
+        let words = halves[0][..count].iter().zip(&halves[1][..count]);
+        out.extend(words.map(|(low, high)| {
+            let word = u64::from(*low) | u64::from(*high) << 32;
+            let mut bytes = [0; N];
+            bytes.copy_from_slice(&word.to_le_bytes()[..N]);
+            value(bytes)
+        }));
     }
-    let last = pick.take - rest..pick.take;
-    out.extend(last.map(|index| value(streams.map(|stream| stream[index]))));
     Ok(())
 }
 
-/// Byte k of word i becomes byte i of word k.
-fn transposed(mut words: [u64; 8]) -> [u64; 8] {
-    const STEPS: [(usize, u64); 3] = [
-        (1, 0x00ff_00ff_00ff_00ff),
-        (2, 0x0000_ffff_0000_ffff),
-        (4, 0x0000_0000_ffff_ffff),
-    ];
-    for (distance, mask) in STEPS {
-        for low in (0..8).filter(|word| word & distance == 0) {
-            let high = low + distance;
-            let swapped = (words[low] >> (8 * distance) ^ words[high]) & mask;
-            words[high] ^= swapped;
-            words[low] ^= swapped << (8 * distance);
-        }
-    }
-    words
+/// Word i gets byte i of four streams, each of which begins `stream` bytes after the one before.
+fn interleave(bytes: &[u8], stream: usize, words: &mut [u32]) {
+    let len = words.len();
+    let of = |number: usize| &bytes[number * stream..][..len];
+    let (a, b, c, d) = (of(0), of(1), of(2), of(3));
+    vivace_simd::wide(
+        #[inline(always)]
+        || {
+            for ((((word, a), b), c), d) in words.iter_mut().zip(a).zip(b).zip(c).zip(d) {
+                *word =
+                    u32::from(*a) | u32::from(*b) << 8 | u32::from(*c) << 16 | u32::from(*d) << 24;
+            }
+        },
+    );
 }
 
 fn delta<T>(

@@ -35,7 +35,7 @@ pub(crate) struct Position {
 }
 
 /// Eight bytes from `at` on, zeros where there are none.
-#[inline]
+#[inline(always)]
 pub(crate) fn load(bytes: &[u8], at: usize) -> u64 {
     if let Some(word) = bytes.get(at..).and_then(|rest| rest.first_chunk::<8>()) {
         return u64::from_le_bytes(*word);
@@ -46,7 +46,7 @@ pub(crate) fn load(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(word)
 }
 
-#[inline]
+#[inline(always)]
 fn unpack(bytes: &[u8], index: usize, width: u32) -> u32 {
     let bit = index * width as usize;
     let word = load(bytes, bit / 8) >> (bit % 8);
@@ -119,53 +119,68 @@ fn count_packed(
     }
 }
 
-/// Groups of eight packed numbers, the first of which is number `next` (a multiple of eight); says how many groups were
-/// appended: the last ones, for which a load would go beyond the bytes, are left to the caller.
-fn unpack_groups<const W: usize, T: Copy>(
-    bytes: &[u8],
-    next: usize,
-    groups: usize,
-    out: &mut Vec<T>,
+/// The first eight numbers of at most eight bits in a word, one in each byte.
+#[inline(always)]
+fn spread<const W: usize>(word: u64) -> u64 {
+    let width = W.min(8);
+    let low = |bits: usize, lanes: u64| ((1_u64 << bits) - 1) * lanes;
+    let mask = low(4 * width, 1);
+    let word = word & mask | (word >> (4 * width) & mask) << 32;
+    let mask = low(2 * width, 0x1_0000_0001);
+    let word = word & mask | (word >> (2 * width) & mask) << 16;
+    let mask = low(width, 0x0001_0001_0001_0001);
+    word & mask | (word >> width & mask) << 8
+}
+
+/// Fills groups of eight from the packed numbers, and says how many: the last ones, for which a load would go beyond the bytes, are
+/// left to the caller. Plain loops, as closures over arrays are not always inlined.
+fn unpack_groups<const W: usize, T>(
+    packed: &[u8],
+    out: &mut [[T; 8]],
     cast: &impl Fn(u32) -> T,
 ) -> usize {
-    out.reserve(groups * 8);
-    let packed = bytes.get(next / 8 * W..).unwrap_or_default();
-    for number in 0..groups {
+    for (number, group) in out.iter_mut().enumerate() {
         let Some(window) = packed.get(number * W..number * W + W + 8) else {
             return number;
         };
-        let group: [T; 8] = std::array::from_fn(|index| {
-            let bit = index * W;
-            let word = window.get(bit / 8..).and_then(|rest| rest.first_chunk());
-            let word = word.map_or(0, |word| u64::from_le_bytes(*word)) >> (bit % 8);
-            cast((word & ((1 << W) - 1)) as u32)
-        });
-        out.extend_from_slice(&group);
+        if W <= 8 {
+            let bytes = spread::<W>(load(window, 0)).to_le_bytes();
+            for (place, byte) in group.iter_mut().zip(&bytes) {
+                *place = cast(u32::from(*byte));
+            }
+        } else {
+            for (index, place) in group.iter_mut().enumerate() {
+                *place = cast(unpack(window, index, W as u32));
+            }
+        }
     }
-    groups
+    out.len()
 }
 
-/// Numbers `next..end` of a packed sequence.
-fn unpack_all<T: Copy>(
-    bytes: &[u8],
-    width: u32,
-    (mut next, end): (usize, usize),
-    out: &mut Vec<T>,
-    cast: &impl Fn(u32) -> T,
-) {
-    let aligned = end.min(next.next_multiple_of(8));
-    out.extend((next..aligned).map(|index| cast(unpack(bytes, index, width))));
-    next = aligned;
+/// Fills `out` with the numbers of a packed sequence from `next` on.
+#[inline]
+fn unpack_all<T>(bytes: &[u8], width: u32, next: usize, out: &mut [T], cast: &impl Fn(u32) -> T) {
+    let one_by_one = |next: usize, out: &mut [T]| {
+        for (place, index) in out.iter_mut().zip(next..) {
+            *place = cast(unpack(bytes, index, width));
+        }
+    };
+    let aligned = next.next_multiple_of(8);
+    let (before, out) = out.split_at_mut((aligned - next).min(out.len()));
+    one_by_one(next, before);
+    let packed = bytes
+        .get(aligned / 8 * width as usize..)
+        .unwrap_or_default();
     macro_rules! groups {
         ($($width:literal)*) => {
             match width {
-                $($width => unpack_groups::<$width, T>(bytes, next, (end - next) / 8, out, cast),)*
+                $($width => unpack_groups::<$width, T>(packed, out.as_chunks_mut().0, cast),)*
                 _ => 0,
             }
         };
     }
-    next += 8 * groups!(1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20);
-    out.extend((next..end).map(|index| cast(unpack(bytes, index, width))));
+    let done = 8 * groups!(1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 24);
+    one_by_one(aligned + done, &mut out[done..]);
 }
 
 impl<'a> Hybrid<'a> {
@@ -365,34 +380,38 @@ impl<'a> Hybrid<'a> {
         Ok((passed, equal))
     }
 
-    /// Appends the next `count` values.
-    pub fn read<T>(
+    /// Appends the next `count` values. After an error, what was appended means nothing.
+    pub fn read<T: Copy>(
         &mut self,
-        mut count: usize,
+        count: usize,
         out: &mut Vec<T>,
         cast: impl Fn(u32) -> T,
-    ) -> Decoded<()>
-    where
-        T: Copy,
-    {
-        out.reserve(count);
-        while count > 0 {
+    ) -> Decoded<()> {
+        /// A run of at most so many values is written with a fixed length; the next run overwrites what is too much.
+        const SHORT_RUN: usize = 16;
+        let start = out.len();
+        out.resize(start + count, cast(0));
+        let mut rest = &mut out[start..];
+        while !rest.is_empty() {
             self.fill()?;
-            let width = self.width;
-            match &mut self.run {
+            let step = match &mut self.run {
                 Run::Repeated { value, left } => {
-                    let step = count.min(*left);
-                    out.resize(out.len() + step, cast(*value));
+                    let step = rest.len().min(*left);
+                    match rest.first_chunk_mut() {
+                        Some(short) if step <= SHORT_RUN => *short = [cast(*value); SHORT_RUN],
+                        _ => rest[..step].fill(cast(*value)),
+                    }
                     *left -= step;
-                    count -= step;
+                    step
                 }
                 Run::Packed { bytes, next, end } => {
-                    let step = count.min(*end - *next);
-                    unpack_all(bytes, width, (*next, *next + step), out, &cast);
+                    let step = rest.len().min(*end - *next);
+                    unpack_all(bytes, self.width, *next, &mut rest[..step], &cast);
                     *next += step;
-                    count -= step;
+                    step
                 }
-            }
+            };
+            rest = &mut rest[step..];
         }
         Ok(())
     }

@@ -95,6 +95,24 @@ impl ColumnPage {
         }
     }
 
+    /// Makes room for `times` as much as it holds, but for no more than `most` slots.
+    pub(crate) fn expect(&mut self, times: f64, most: usize) {
+        fn grow<T>(all: &mut Vec<T>, times: f64, most: usize) {
+            let wanted = ((all.len() as f64 * times) as usize).min(most);
+            all.reserve_exact(wanted.saturating_sub(all.len()));
+        }
+        grow(&mut self.rep_levels, times, most);
+        grow(&mut self.def_levels, times, most);
+        match &mut self.values {
+            Values::Codes(values) => grow(values, times, most),
+            Values::Bool(values) => grow(values, times, most),
+            Values::I32(values) => grow(values, times, most),
+            Values::I64(values) => grow(values, times, most),
+            Values::F64(values) => grow(values, times, most),
+            Values::Bytes(_) => {}
+        }
+    }
+
     /// Appends what a page has of `rows`, when `before` rows began in earlier pages. Returns how many rows begin in it.
     /// `dictionary` is asked for when a page with codes follows one without, or the other way round.
     pub(crate) fn append(
