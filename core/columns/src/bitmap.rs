@@ -76,6 +76,12 @@ impl Bitmap {
         self.len
     }
 
+    /// Number `n` is bit `n % 64` of word `n / 64`.
+    #[inline]
+    pub fn words(&self) -> &[u64] {
+        &self.words
+    }
+
     /// No number is in the set.
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|&word| word == 0)

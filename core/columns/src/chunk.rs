@@ -35,6 +35,18 @@ pub trait Chunk {
     /// missing or wrong. A column that was loaded for fewer traces is not loaded again: pass ever smaller sets.
     async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), Self::Error>;
 
+    /// Like `load`, for a few traces whose values are looked up one by one: any column may be sparse afterwards.
+    async fn load_picked(
+        &mut self,
+        columns: &[Column],
+        traces: &Bitmap,
+    ) -> Result<(), Self::Error> {
+        self.load(columns, Some(traces)).await
+    }
+
+    /// A hint that trace IDs and service statistics will be asked for: the next read may bring them along.
+    fn expect_summaries(&mut self) {}
+
     /// A loaded column; None if it was not loaded.
     fn cells(&self, column: &Column) -> Option<&Cells>;
 

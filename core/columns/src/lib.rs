@@ -22,7 +22,7 @@ pub use chunk::{Chunk, ServiceStats};
 pub use column::{Column, Level};
 pub use group::{
     ChunkMemory, GroupChunk, LoadError, NoParts, OwnLimit, PartName, Room, SharedPart, SharedParts,
-    plan_rows, spans_in,
+    dictionary_values, first_rows, plan_rows, spans_in,
 };
 pub use joined::{JoinedChunk, Joining, Looked, in_both};
 pub use reader::{FieldReader, ValueAt, kind, status};

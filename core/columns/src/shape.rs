@@ -93,6 +93,14 @@ impl Members {
         self.starts.last().copied().unwrap_or(0)
     }
 
+    /// The spans that have any.
+    pub fn spans(&self) -> Bitmap {
+        let ends = self.starts.get(1..).unwrap_or_default();
+        let pairs = self.starts.iter().zip(ends);
+        let has_any: Vec<u8> = pairs.map(|(start, end)| u8::from(start != end)).collect();
+        Bitmap::equal(&has_any, 1)
+    }
+
     #[inline]
     pub fn of_span(&self, span: u32) -> Range<u32> {
         let start = self.starts.get(span as usize).copied();

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use memchr::memmem::Finder;
 use vivace_block_reader::{ByteArrays, Dictionary};
 use vivace_model::SpanBatch;
+
+use crate::shape::leading;
 
 /// Cheap to clone. Bytes of blocks may be no UTF-8.
 #[derive(Clone, Debug)]
@@ -89,6 +92,28 @@ impl Strings {
         }
     }
 
+    /// The numbers of all strings that contain a literal, and perhaps of some others, ascending: one search through their bytes finds
+    /// them. None: the strings are not stored that way.
+    pub fn containing<'s>(&'s self, literal: &'s [u8]) -> Option<impl Iterator<Item = u32> + 's> {
+        let (bytes, nexts) = match &self.0 {
+            _ if literal.is_empty() => return None,
+            Source::None | Source::Batch { .. } => return None,
+            Source::Dictionary(dictionary) => match &**dictionary {
+                Dictionary::Bytes(dictionary) => dictionary.concatenated(),
+                Dictionary::Numbers(_) => return None,
+            },
+            Source::Plain(values) | Source::Distinct(values) => values.concatenated(),
+        };
+        let finder = Finder::new(literal);
+        let (mut from, mut number) = (0, 0);
+        Some(std::iter::from_fn(move || {
+            let found = from + finder.find(bytes.get(from..)?)?;
+            number += leading(&nexts[number..], |next| *next as usize <= found);
+            from = *nexts.get(number)? as usize;
+            Some(number as u32)
+        }))
+    }
+
     /// The string with a number; empty beyond the end.
     #[inline]
     pub fn get(&self, number: u64) -> &[u8] {
@@ -115,4 +140,28 @@ fn start_at(starts: &[u8], index: usize) -> usize {
     let at = index.saturating_mul(4);
     let bytes = starts.get(at..).and_then(|rest| rest.first_chunk::<4>());
     bytes.map_or(0, |bytes| u32::from_le_bytes(*bytes) as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// The bytes are small, so that literals also match lengths in a dictionary page, and across strings.
+        #[test]
+        fn no_string_with_a_literal_is_missed(texts in vec(vec(0..3_u8, 0..6), 0..40), literal in vec(0..3_u8, 1..4)) {
+            let dictionary = Dictionary::Bytes(texts.iter().collect());
+            for strings in [Strings::of_dictionary(Arc::new(dictionary)), Strings::of_values(Arc::new(texts.iter().collect()))] {
+                let mut found: Vec<u32> = strings.containing(&literal).unwrap().collect();
+                prop_assert!(found.is_sorted_by(|a, b| a < b));
+                let has = |number: &u32| texts[*number as usize].windows(literal.len()).any(|part| part == literal);
+                found.retain(has);
+                prop_assert_eq!(found, (0..texts.len() as u32).filter(has).collect::<Vec<_>>());
+                prop_assert_eq!(strings.containing(b"other").unwrap().count(), 0);
+            }
+        }
+    }
 }

@@ -202,7 +202,8 @@ async fn load<C: Chunk>(
     for one in listed_fields(plan) {
         columns.extend(Column::of_field(&one.field));
     }
-    let loaded = chunk.load(&columns, Some(keep)).await;
+    chunk.expect_summaries();
+    let loaded = chunk.load_picked(&columns, keep).await;
     loaded.map_err(EngineError::Load)?;
     let has = |level| columns.iter().any(|column| column.level() == level);
     if has(Level::Event) {

@@ -38,7 +38,7 @@ pub async fn root_names<C: Chunk>(
     let columns = [Intrinsic::TraceRootService, Intrinsic::TraceRootName].map(Column::Intrinsic);
     let mut keep = Bitmap::empty(chunk.shape().traces());
     traces.iter().for_each(|trace| keep.insert(*trace));
-    let loaded = chunk.load(&columns, Some(&keep)).await;
+    let loaded = chunk.load_picked(&columns, &keep).await;
     loaded.map_err(EngineError::Load)?;
     let [services, names] = columns.each_ref().map(|column| chunk.cells(column));
     let stored = traces.iter().map(|&trace| RootNames {
@@ -81,7 +81,7 @@ impl Spans {
             Column::Intrinsic(Intrinsic::Name),
             Column::Attribute(Level::Resource, "service.name".into()),
         ];
-        let loaded = chunk.load(&columns, Some(traces)).await;
+        let loaded = chunk.load_picked(&columns, traces).await;
         loaded.map_err(EngineError::Load)?;
         Ok(Self(columns))
     }

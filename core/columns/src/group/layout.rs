@@ -24,6 +24,9 @@ const RESOURCE: u8 = 1;
 const SCOPE: u8 = 2;
 const SPAN: u8 = 3;
 
+/// Scopes with at most so many spans take one path, whose branches are predicted.
+const FEW_SPANS: usize = 8;
+
 impl Layout {
     /// Version 5 says how many spans each scope has; of version 4 the levels of a leaf of spans are counted.
     pub async fn load<R: Ranges, P: AsyncFn()>(
@@ -52,6 +55,16 @@ impl Layout {
             room,
             spans: 0,
         };
+        let expected = match is_counted {
+            true => counts(&data.page.values).fold(0_u64, |sum, count| {
+                sum.saturating_add(count.cast_unsigned())
+            }),
+            false => data.page.slots as u64,
+        };
+        let expected = expected.min(most).min(room as u64) as usize + FEW_SPANS;
+        let shape = &mut building.layout.shape;
+        shape.resource_of_span.reserve_exact(expected);
+        shape.scope_of_span.reserve_exact(expected);
         let mut counts = counts(&data.page.values);
         let parts = (0..data.page.slots).step_by(SLOTS_PER_PAUSE);
         for part in parts {
@@ -183,6 +196,7 @@ impl Building {
     }
 
     /// Spans of the scope that began last.
+    #[inline]
     fn spans(&mut self, count: i64) -> Result<(), Failed> {
         let wrong = Failed::Corrupt("invalid span count");
         let Ok(count) = u64::try_from(count) else {
@@ -204,12 +218,18 @@ impl Building {
         if of_trace.0 >= Some(&shape.resources) || of_trace.1 >= Some(&shape.scopes) {
             return Err(Failed::Corrupt("span has no resource or scope"));
         }
-        if count == 1 {
-            shape.resource_of_span.push(shape.resources - 1);
-            shape.scope_of_span.push(shape.scopes - 1);
+        let spans = self.spans as usize;
+        if count <= FEW_SPANS as u64 {
+            shape
+                .resource_of_span
+                .extend_from_slice(&[shape.resources - 1; FEW_SPANS]);
+            shape
+                .scope_of_span
+                .extend_from_slice(&[shape.scopes - 1; FEW_SPANS]);
+            shape.resource_of_span.truncate(spans);
+            shape.scope_of_span.truncate(spans);
             return Ok(());
         }
-        let spans = self.spans as usize;
         shape.resource_of_span.resize(spans, shape.resources - 1);
         shape.scope_of_span.resize(spans, shape.scopes - 1);
         Ok(())

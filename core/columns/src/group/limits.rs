@@ -17,3 +17,10 @@ pub(super) const PAGE_SPANS: u32 = 65_536;
 
 /// A shared column keeps no larger dictionary in memory: it gets one of the strings that it has.
 pub(super) const SHARED_DICTIONARY_BYTES: usize = 256 << 10;
+
+/// So many traces and spans of a larger chunk are picked out of their pages at most; for more, whole columns cost little more.
+pub(super) const PICKED_TRACES: usize = 512;
+pub(super) const PICKED_SPANS: usize = 16_384;
+
+/// Columns of larger chunks are packed for the cache from so many cells on.
+pub(super) const PACKED_CELLS: usize = 8192;

@@ -3,6 +3,7 @@
 mod attributes;
 mod children;
 mod chunk;
+mod dictionary;
 mod direct;
 mod error;
 mod layout;
@@ -10,6 +11,7 @@ mod limits;
 mod merge;
 mod named;
 mod owners;
+mod packed;
 mod parts;
 mod places;
 mod plan;
@@ -21,8 +23,9 @@ mod strings;
 mod table;
 
 pub use chunk::{ChunkMemory, GroupChunk};
+pub use dictionary::dictionary_values;
 pub use error::LoadError;
 pub use parts::{NoParts, PartName, SharedPart, SharedParts};
 pub(crate) use places::kinds_of;
-pub use plan::{plan_rows, spans_in};
+pub use plan::{first_rows, plan_rows, spans_in};
 pub use room::{OwnLimit, Room};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use vivace_model::TraceId;
 
 use super::layout::Layout;
+use super::packed::Packed;
 use super::stats::Stats;
 use crate::cells::Cells;
 use crate::column::{Column, Level};
@@ -20,6 +21,8 @@ pub enum PartName {
     Layout,
     /// All cells of a column.
     Cells(Column),
+    /// Its cells of some traces, these ascending.
+    Picked(Column, Arc<[u32]>),
     /// What `Chunk::strings_of` says.
     Texts(Column),
     Events,
@@ -45,6 +48,9 @@ pub struct SharedPart {
 pub(super) enum Shared {
     Layout(Arc<Layout>),
     Cells(Arc<Cells>),
+    Packed(Arc<Packed>),
+    /// With the number of traces in its name.
+    Picked(Arc<Cells>, usize),
     Texts(Option<Strings>),
     Members(Arc<Members>),
     TraceIds(Arc<[TraceId]>),
@@ -65,6 +71,13 @@ impl SharedPart {
             + match &self.shared {
                 Shared::Layout(layout) => layout.memory_bytes(),
                 Shared::Cells(cells) => cells.memory_bytes() + of_strings(&cells.strings),
+                Shared::Packed(packed) => packed.memory_bytes() + of_strings(&packed.rest.strings),
+                Shared::Picked(cells, traces) => {
+                    size_of::<Cells>()
+                        + cells.memory_bytes()
+                        + of_strings(&cells.strings)
+                        + traces * 4
+                }
                 Shared::Table(table) => {
                     table.memory_bytes()
                         + of_strings(&table.strings)

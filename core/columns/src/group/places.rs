@@ -102,12 +102,19 @@ pub(super) struct Extent {
     pub owners: Range<u32>,
     /// Owners of the level in the whole chunk.
     pub total: u32,
+    /// Whether dense columns get nil cells for the owners that were not read; else they become sparse.
+    pub is_padded: bool,
 }
 
 impl Extent {
     /// One cell for each owner that was read.
     pub fn dense(&self, kind: CellKind, bits: Vec<u64>, strings: Strings) -> Cells {
         let is_whole = self.owners == (0..self.total);
+        if !is_whole && !self.is_padded {
+            let at = (0..self.owners.len() as u32).collect();
+            let cells = self.sparse(at, Kinds::All(kind), bits);
+            return Cells { strings, ..cells };
+        }
         let (kinds, bits) = match is_whole {
             true => (Kinds::All(kind), bits),
             false => {

@@ -24,6 +24,29 @@ pub fn plan_rows(block: &OpenBlock, group_index: usize, max_spans: u32) -> Vec<R
         .collect()
 }
 
+/// The first of some rows, with about so many spans. They end with a page where one ends within a quarter of that.
+pub fn first_rows(
+    block: &OpenBlock,
+    group_index: usize,
+    rows: &Range<u32>,
+    spans: u32,
+) -> Range<u32> {
+    let (all, count) = (spans_in(block, group_index, rows).max(1), rows.len() as u64);
+    let wanted = (count * u64::from(spans) / all).max(1).min(count) as u32;
+    let end = rows.start + wanted;
+    let group = block.row_groups().get(group_index);
+    let leaf = block.find(Part::Column(Leaf::SpanId));
+    let pages = group
+        .zip(leaf)
+        .and_then(|(group, leaf)| Some(group.pages(group.chunks.get(leaf)?)));
+    let borders = pages.unwrap_or_default().iter().map(|page| page.first_row);
+    let near = borders.filter(|border| border.abs_diff(end) <= wanted / 4 && *border <= rows.end);
+    rows.start
+        ..near
+            .min_by_key(|border| border.abs_diff(end))
+            .unwrap_or(end)
+}
+
 /// Spans of some rows of a row group, taken on average.
 pub fn spans_in(block: &OpenBlock, group_index: usize, rows: &Range<u32>) -> u64 {
     let Some(group) = block.row_groups().get(group_index) else {

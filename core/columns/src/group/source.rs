@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_reader::{
-    Budget, ColumnPage, Corrupt, Dictionary, Fetched, Leaf, OpenBlock, Ranges, ReadError, RowGroup,
-    Values, Wanted,
+    Budget, ColumnPage, Corrupt, Dictionary, Fetched, Leaf, OpenBlock, PageAt, Ranges, ReadError,
+    RowGroup, Values, Wanted,
 };
 
 use super::error::LoadError;
@@ -26,6 +26,8 @@ pub(super) struct Source<R, P> {
     fetched: Fetched,
     /// What was looked at, whether it was fetched or another query had left it decoded. A leaf may be there several times.
     looked_at: Vec<LeafRows>,
+    /// What the next fetch reads as well, to save a round trip.
+    pub ahead: Vec<LeafRows>,
     limit: usize,
     room: Rc<dyn Room>,
     /// Taken from `room` for what is being decoded; given back by `settle`.
@@ -60,6 +62,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
             pause,
             fetched: Fetched::default(),
             looked_at: Vec::new(),
+            ahead: Vec::new(),
             limit,
             room,
             passing: 0,
@@ -133,6 +136,13 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         let group = self.block.row_groups().get(self.group);
         let chunk = group.and_then(|group| group.chunks.get(leaf));
         chunk.map_or(0, |chunk| chunk.slots)
+    }
+
+    /// Data pages of a leaf in the whole row group; none without an offset index.
+    pub fn pages(&self, leaf: usize) -> &[PageAt] {
+        let group = self.block.row_groups().get(self.group);
+        let pages = group.and_then(|group| Some(group.pages(group.chunks.get(leaf)?)));
+        pages.unwrap_or_default()
     }
 
     /// Those of them without a value, if the file says so.
@@ -259,6 +269,10 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         let block = self.block.clone();
         let group = block.row_groups().get(self.group);
         let group = group.ok_or_else(|| self.no_rows())?;
+        self.look_at(parts);
+        let mut all = std::mem::take(&mut self.ahead);
+        all.extend_from_slice(parts);
+        let parts = &all[..];
         // Known before reading, though not exactly.
         let mut wanted = 0_u64;
         for (leaf, rows) in parts {
@@ -269,7 +283,6 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
                 return Err(self.too_much(*leaf));
             }
         }
-        self.look_at(parts);
         let fetched = &mut self.fetched;
         block
             .fetch_parts(group, parts, &self.ranges, fetched)

@@ -165,7 +165,10 @@ impl<'i> Joining<'i> {
             columns.extend(chunk.named(level).iter().flat_map(Column::of_field));
             chunk.load_table(level, keep).await?;
         }
-        chunk.load(&columns, keep).await?;
+        match keep {
+            Some(keep) => chunk.load_picked(&columns, keep).await?,
+            None => chunk.load(&columns, None).await?,
+        }
         let references = references();
         let known = chunk.strings_of(&references[0]).await?;
         let has_references = known.is_none_or(|strings| !strings.is_empty());

@@ -19,6 +19,11 @@ const FEW: usize = 8;
 /// With so many cells for each string, all strings are tried before any cell.
 const CELLS_PER_STRING: usize = 32;
 
+/// So many strings or more are searched in one go for a literal of at least so many bytes, unless there are more than so many for each cell.
+const SEARCHED_STRINGS: usize = 64;
+const SEARCHED_BYTES: usize = 3;
+const SEARCHED_PER_CELL: usize = 8;
+
 /// What is compared with.
 #[derive(Clone, Debug)]
 pub enum Literal {
@@ -91,7 +96,20 @@ struct Texts<'t> {
 }
 
 impl<'t> Texts<'t> {
-    fn new(test: &'t Test, strings: &'t Strings) -> Self {
+    fn new(test: &'t Test, cells: &'t Cells) -> Self {
+        let strings = &cells.strings;
+        if strings.len() <= cells.len() * SEARCHED_PER_CELL
+            && let Some(candidates) = test.candidates(strings)
+        {
+            let is_negated = matches!(test.op, Compare::NotEqual | Compare::NotRegex);
+            let mut memo = vec![if is_negated { Memo::Yes } else { Memo::No }; strings.len()];
+            candidates.for_each(|number| memo[number as usize] = Memo::Unknown);
+            return Self {
+                test,
+                strings,
+                memo,
+            };
+        }
         let remembered = if strings.is_dictionary() {
             strings.len()
         } else {
@@ -130,6 +148,22 @@ impl Test {
     /// Whether `nestedSetParent` passes for roots (-1) only.
     pub fn is_root(&self) -> bool {
         matches!(self.literal, Literal::Numbers(numbers) if numbers.end_below_0())
+    }
+
+    /// The only strings that may equal the literal or match it, where one search through all is quicker than trying each.
+    pub(super) fn candidates<'s>(
+        &'s self,
+        strings: &'s Strings,
+    ) -> Option<impl Iterator<Item = u32> + 's> {
+        let literal = match (&self.literal, self.op) {
+            (Literal::Text(text), Compare::Equal | Compare::NotEqual) => text.as_bytes(),
+            (Literal::Regex(matcher), Compare::Regex | Compare::NotRegex) => matcher.required(),
+            _ => return None,
+        };
+        if strings.len() < SEARCHED_STRINGS || literal.len() < SEARCHED_BYTES {
+            return None;
+        }
+        strings.containing(literal)
     }
 
     /// A text of the right type.
@@ -226,7 +260,7 @@ impl Test {
                 if let Some(only) = self.only_string(cells) {
                     return cells.between(only, 0);
                 }
-                let mut texts = Texts::new(self, &cells.strings);
+                let mut texts = Texts::new(self, cells);
                 scan(cells, |bits| texts.accepts(bits))
             }
             (Kinds::All(CellKind::Int | CellKind::Duration), Literal::Numbers(numbers)) => {
@@ -252,7 +286,7 @@ impl Test {
                 })
             }
             _ => {
-                let mut texts = Texts::new(self, &cells.strings);
+                let mut texts = Texts::new(self, cells);
                 scan_cells(cells, |kind, bits| match kind {
                     CellKind::String => texts.accepts(bits),
                     kind => self.accepts(Val::of_cell(cells, kind, bits)),

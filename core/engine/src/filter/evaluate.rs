@@ -94,6 +94,18 @@ pub async fn passing<C: Chunk>(
     }
     let events = chunk.events().filter(|_| needs.events);
     let links = chunk.links().filter(|_| needs.links);
+    // A comparison holds for no span without the event or link that it looks at.
+    for (level, members) in [(Level::Event, events), (Level::Link, links)] {
+        let compares = |term: &&Node| match term {
+            Node::Compare(field, _) => {
+                matches!(&Column::of_field(field)[..], [one] if one.level() == level)
+            }
+            _ => false,
+        };
+        if let Some(members) = members.filter(|_| of_members.iter().any(compares)) {
+            left.and(&members.spans());
+        }
+    }
     let domain = Domain::members(&left, events, links);
     let mut rows = Bitmap::full(domain.rows());
     for term in of_members {
@@ -195,6 +207,12 @@ async fn may_pass<C: Chunk>(
     let Some(strings) = known else {
         return Ok(true);
     };
+    if let Some(candidates) = test.candidates(&strings) {
+        let mut tried = candidates.enumerate();
+        return Ok(tried.any(|(count, number)| {
+            (is_regex && count >= REGEX_AHEAD) || test.accepts_text(strings.get(number.into()))
+        }));
+    }
     if is_regex && strings.len() > REGEX_AHEAD {
         return Ok(true);
     }

@@ -8,6 +8,8 @@ mod escape;
 mod translate;
 
 use ::regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::HirKind;
 use thiserror::Error;
 
 pub use translate::Pattern;
@@ -59,7 +61,26 @@ enum Program {
     Everything,
     /// No operator in it.
     Exact(Box<[u8]>),
-    Regex(Regex),
+    /// With a literal that every match contains, perhaps the empty one.
+    Regex(Regex, Box<[u8]>),
+}
+
+/// The longest literal among the parts that a pattern is a concatenation of.
+fn required_literal(pattern: &str, levels: u32) -> Box<[u8]> {
+    let mut parser = ParserBuilder::new().utf8(false).nest_limit(levels).build();
+    let Ok(hir) = parser.parse(pattern) else {
+        return Box::default();
+    };
+    let parts = match hir.kind() {
+        HirKind::Concat(parts) => &parts[..],
+        _ => std::slice::from_ref(&hir),
+    };
+    let literals = parts.iter().filter_map(|part| match part.kind() {
+        HirKind::Literal(literal) => Some(&literal.0),
+        _ => None,
+    });
+    let longest = literals.max_by_key(|literal| literal.len());
+    longest.cloned().unwrap_or_default()
 }
 
 impl Matcher {
@@ -72,12 +93,14 @@ impl Matcher {
         } else {
             // Alternations, concatenations and repeats count as levels beside groups.
             let levels = u32::try_from(MAX_REGEX_NESTING * 4 + 20).unwrap_or(u32::MAX);
-            let regex = RegexBuilder::new(&read.anchored())
+            let anchored = read.anchored();
+            let regex = RegexBuilder::new(&anchored)
                 .size_limit(MAX_REGEX_PROGRAM_BYTES)
                 .dfa_size_limit(MAX_REGEX_CACHE_BYTES)
                 .nest_limit(levels)
                 .build();
-            Program::Regex(regex.map_err(|error| RegexError::invalid(pattern, error.to_string()))?)
+            let regex = regex.map_err(|error| RegexError::invalid(pattern, error.to_string()))?;
+            Program::Regex(regex, required_literal(&anchored, levels))
         };
         Ok(Self {
             pattern: pattern.into(),
@@ -96,7 +119,15 @@ impl Matcher {
         match &self.program {
             Program::Everything => true,
             Program::Exact(literal) => **literal == *value,
-            Program::Regex(regex) => regex.is_match(value),
+            Program::Regex(regex, _) => regex.is_match(value),
+        }
+    }
+
+    /// Bytes that every matching value contains; empty if none are known.
+    pub fn required(&self) -> &[u8] {
+        match &self.program {
+            Program::Everything => &[],
+            Program::Exact(literal) | Program::Regex(_, literal) => literal,
         }
     }
 
@@ -105,6 +136,28 @@ impl Matcher {
         match &self.program {
             Program::Exact(literal) => Some(literal),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn required_literals() {
+        for (pattern, literal) in [
+            (".*id = 1234.*", "id = 1234"),
+            ("GET /[a-z]+/orders", "/orders"),
+            ("abcd?", "abc"),
+            ("(longest)?abc", "abc"),
+            ("abc|xyz", ""),
+            ("(?i)abc.*", ""),
+            ("plain", "plain"),
+            (".*", ""),
+        ] {
+            let matcher = Matcher::new(pattern).unwrap();
+            assert_eq!(matcher.required(), literal.as_bytes(), "{pattern}");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `Chunk` over rows of a row group.
 
+mod picked;
 mod plan;
 mod texts;
 
@@ -17,8 +18,9 @@ use vivace_traceql::{Field, Scope};
 use super::attributes::LevelAttributes;
 use super::error::LoadError;
 use super::layout::Layout;
-use super::limits::{PAGE_SPANS, SHARED_DICTIONARY_BYTES};
+use super::limits::{PACKED_CELLS, PAGE_SPANS, SHARED_DICTIONARY_BYTES};
 use super::owners::Levels;
+use super::packed::Packed;
 use super::parts::{NoParts, PartName, Shared, SharedPart, SharedParts};
 use super::places::{AttributeLeaves, Extent, LEVELS, level_index, scope_of};
 use super::room::{OwnLimit, Room};
@@ -43,6 +45,8 @@ pub struct GroupChunk<R, P> {
     source: Source<R, P>,
     layout: Arc<Layout>,
     columns: HashMap<Column, Arc<Cells>>,
+    /// Those of `columns` that have cells for some traces only, with these.
+    picked: HashMap<Column, Arc<[u32]>>,
     events: Option<Arc<Members>>,
     links: Option<Arc<Members>>,
     trace_ids: Option<Arc<[TraceId]>>,
@@ -86,38 +90,31 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         memory: ChunkMemory,
         pause: P,
     ) -> Result<Self, LoadError<R::Error>> {
+        Self::open_for(&[], open, group_index, rows, ranges, memory, pause).await
+    }
+
+    /// The same for one who will load `first` next: if the layout has to be read, their pages come in the same round trip.
+    pub async fn open_for(
+        first: &[Column],
+        open: Arc<OpenBlock>,
+        group_index: usize,
+        rows: Range<u32>,
+        ranges: R,
+        memory: ChunkMemory,
+        pause: P,
+    ) -> Result<Self, LoadError<R::Error>> {
         let ChunkMemory { limit, room, parts } = memory;
         let format = open.format();
-        let mut source = Source::new(open, group_index, rows, ranges, (limit, room), pause)?;
-        if format == Format::VParquet3 {
-            return Err(source.version3());
-        }
-        let layout = match parts.get(&PartName::Layout) {
-            Some(SharedPart {
-                shared: Shared::Layout(layout),
-                made_of,
-            }) => {
-                source.look_at(&made_of);
-                layout
-            }
-            _ => {
-                let layout = Arc::new(Layout::load(&mut source).await?);
-                source.settle();
-                let part = SharedPart {
-                    shared: Shared::Layout(layout.clone()),
-                    made_of: source.looked_at_since(0),
-                };
-                parts.put(PartName::Layout, part);
-                layout
-            }
-        };
+        let source = Source::new(open, group_index, rows, ranges, (limit, room), pause)?;
         let leaves = |&level| AttributeLeaves::of(&source.block, level);
         let leaves: Option<Vec<_>> = LEVELS.iter().map(leaves).collect();
+        let leaves = leaves.filter(|_| format != Format::VParquet3);
         let leaves = leaves.ok_or_else(|| source.version3())?;
-        Ok(Self {
+        let mut chunk = Self {
             source,
-            layout,
+            layout: Arc::default(),
             columns: HashMap::new(),
+            picked: HashMap::new(),
             events: None,
             links: None,
             trace_ids: None,
@@ -125,7 +122,16 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
             attributes: leaves.into_iter().map(LevelAttributes::new).collect(),
             tables: [const { None }; LEVELS.len()],
             parts,
-        })
+        };
+        if let Some(Shared::Layout(layout)) = chunk.take(&PartName::Layout) {
+            chunk.layout = layout;
+            return Ok(chunk);
+        }
+        chunk.read_ahead(first);
+        chunk.layout = Arc::new(Layout::load(&mut chunk.source).await?);
+        chunk.source.settle();
+        chunk.share(PartName::Layout, Shared::Layout(chunk.layout.clone()), 0);
+        Ok(chunk)
     }
 
     /// What another query has decoded.
@@ -143,13 +149,31 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
 
     /// Takes a column that another query has decoded. True: it is there now.
     fn take_shared(&mut self, column: &Column) -> Result<bool, LoadError<R::Error>> {
-        let Some(Shared::Cells(cells)) = self.take(&PartName::Cells(column.clone())) else {
-            return Ok(false);
+        let cells = match self.take(&PartName::Cells(column.clone())) {
+            Some(Shared::Cells(cells)) => {
+                let bytes = cells.memory_bytes();
+                self.source.share(self.leaf_for_errors(column), bytes)?;
+                cells
+            }
+            Some(Shared::Packed(packed)) => {
+                let bytes = packed.unpacked_bytes();
+                self.source.share(self.leaf_for_errors(column), bytes)?;
+                Arc::new(packed.unpack())
+            }
+            _ => return Ok(false),
         };
-        let bytes = cells.memory_bytes();
-        self.source.share(self.leaf_for_errors(column), bytes)?;
         self.columns.insert(column.clone(), cells);
         Ok(true)
+    }
+
+    /// A whole column as it is cached. Those of small chunks are not packed: searches that end early would spend their time unpacking.
+    fn to_share(&self, cells: &Arc<Cells>) -> Shared {
+        let is_large = self.layout.shape.spans() > PAGE_SPANS && cells.len() >= PACKED_CELLS;
+        let packed = (is_large && self.parts.is_kept()).then(|| Packed::new(cells));
+        match packed.flatten() {
+            Some(packed) => Shared::Packed(Arc::new(packed)),
+            None => Shared::Cells(cells.clone()),
+        }
     }
 
     /// The leaf that is named when there is no memory for a column.
@@ -199,6 +223,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
             rows: self.rows(traces),
             owners: owners(traces).unwrap_or(0..0),
             total: all.map_or(0, |all| all.end),
+            is_padded: true,
         }
     }
 
@@ -287,6 +312,9 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         let is_whole = traces == (0..self.layout.shape.traces());
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
         for column in columns {
+            if self.picked.remove(column).is_some() {
+                self.columns.remove(column);
+            }
             let is_planned = plans.iter().any(|(planned, _)| *planned == column);
             if is_planned || self.columns.contains_key(column) {
                 continue;
@@ -321,11 +349,41 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
             let cells = Arc::new(cells);
             if is_whole {
                 let name = PartName::Cells(column.clone());
-                self.share(name, Shared::Cells(cells.clone()), mark);
+                self.share(name, self.to_share(&cells), mark);
             }
             self.columns.insert(column.clone(), cells);
         }
         Ok(())
+    }
+
+    async fn load_picked(
+        &mut self,
+        columns: &[Column],
+        traces: &Bitmap,
+    ) -> Result<(), Self::Error> {
+        match self.few(traces) {
+            Some(few) => self.pick(columns, few).await,
+            None => self.load(columns, Some(traces)).await,
+        }
+    }
+
+    fn expect_summaries(&mut self) {
+        let is_missing = |is_loaded: bool, name| !is_loaded && self.parts.get(&name).is_none();
+        let mut leaves = Vec::new();
+        if is_missing(self.trace_ids.is_some(), PartName::TraceIds) {
+            leaves.push(Leaf::TraceId);
+        }
+        if is_missing(self.stats.is_some(), PartName::ServiceStats) {
+            leaves.extend([
+                Leaf::StatsServiceName,
+                Leaf::StatsSpanCount,
+                Leaf::StatsErrorCount,
+            ]);
+        }
+        for leaf in leaves {
+            let part = self.find(leaf).map(|leaf| (leaf, self.source.rows.clone()));
+            self.source.ahead.extend(part);
+        }
     }
 
     fn cells(&self, column: &Column) -> Option<&Cells> {

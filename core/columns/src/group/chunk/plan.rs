@@ -20,6 +20,7 @@ use crate::group::places::{Extent, is_service_name, level_index, named_leaves};
 use crate::strings::Strings;
 
 /// How a column is made.
+#[derive(Clone)]
 pub(super) enum Plan {
     Nil,
     Leaf(usize, Make),
@@ -65,6 +66,27 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
             Plan::Leaf(leaf, _) => std::slice::from_ref(leaf),
             Plan::ChildCount(leaves) => leaves,
             Plan::Attribute { named, .. } => named,
+        }
+    }
+
+    /// Has the next fetch read what these columns need whatever dictionaries say.
+    pub(super) fn read_ahead(&mut self, columns: &[Column]) {
+        let rows = self.source.rows.clone();
+        for column in columns {
+            let plan = self.plan(column);
+            let leaves = Self::leaves_of(&plan).iter();
+            self.source
+                .ahead
+                .extend(leaves.map(|leaf| (*leaf, rows.clone())));
+            if let (Plan::Attribute { .. }, Some(level)) =
+                (plan, self.level_attributes(column.level()))
+            {
+                let unread = self.source.unread_dictionaries(&[level.leaves.key]);
+                let dictionaries = unread
+                    .into_iter()
+                    .map(|leaf| (leaf, rows.start..rows.start));
+                self.source.ahead.extend(dictionaries);
+            }
         }
     }
 

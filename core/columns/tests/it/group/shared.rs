@@ -9,7 +9,7 @@ use std::rc::Rc;
 use vivace_block::Format;
 use vivace_columns::{
     Bitmap, Cells, Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError, OwnLimit, PartName,
-    Room, SharedPart, SharedParts,
+    Room, SharedPart, SharedParts, first_rows, spans_in,
 };
 
 use super::naive::{self, at};
@@ -239,4 +239,72 @@ fn a_chunk_takes_no_more_than_its_room_has() {
     let again = counted(usize::MAX);
     work(&kept, &again).unwrap();
     assert!(again.most.get() > 0);
+}
+
+/// Whether decoded from pages, or taken from picked, packed or whole columns in the cache.
+#[test]
+fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
+    let small = Random(80).batch(60);
+    let traces = 60 * 80_000 / small.view().span_count();
+    let columns = naive::columns(&naive::keys(std::slice::from_ref(&small)));
+    let batch = Random(80).batch(traces as _);
+    let block = written(Format::VParquet5, &[batch], u64::MAX);
+    let rows = 3..block.open.row_groups()[0].rows;
+    let mut plain = super::walk::open(&block, 0, rows.clone());
+    now(plain.load(&columns, None)).unwrap();
+    now(plain.load_trace_ids()).unwrap();
+    assert!(plain.shape().spans() > 65_536);
+    let first = first_rows(&block.open, 0, &rows, 16_384);
+    assert_eq!(first.start, rows.start);
+    assert!((12_000..21_000).contains(&spans_in(&block.open, 0, &first)));
+
+    let count = plain.shape().traces();
+    let set = |traces: &[u32]| Bitmap::from_fn(count, |trace| traces.contains(&trace));
+    let check = |chunk: &mut GroupChunk<_, _>, traces: &[u32]| {
+        now(chunk.load_picked(&columns, &set(traces))).unwrap();
+        let keys = naive::keys(std::slice::from_ref(&small));
+        let [expected, found] = [naive::of_chunk(&plain, &keys, traces), {
+            now(chunk.load_trace_ids()).unwrap();
+            naive::of_chunk(chunk, &keys, traces)
+        }];
+        naive::assert_same("picked", &expected, &found);
+    };
+    let spread: Vec<u32> = (0..count)
+        .step_by(count as usize / 40)
+        .chain([count - 1])
+        .collect();
+    let kept = Kept::default();
+    let mut chunk = open(&block, rows.clone(), &kept);
+    check(&mut chunk, &spread[..3]);
+    check(&mut chunk, &spread[20..]);
+    assert!(
+        !kept
+            .0
+            .borrow()
+            .keys()
+            .any(|name| matches!(name, PartName::Cells(_)))
+    );
+    let reads = block.file.requests.get();
+    check(&mut open(&block, rows.clone(), &kept), &spread[20..]);
+    assert_eq!(block.file.requests.get(), reads);
+
+    now(chunk.load(&columns, None)).unwrap();
+    check(&mut open(&block, rows.clone(), &kept), &spread[..30]);
+    let mut unpacked = open(&block, rows.clone(), &kept);
+    now(unpacked.load(&columns, None)).unwrap();
+    for column in &columns {
+        let [expected, found] = [plain.cells(column), unpacked.cells(column)].map(Option::unwrap);
+        assert_eq!((&expected.at, &expected.hidden), (&found.at, &found.hidden));
+        let mut owners = (0..expected.len())
+            .step_by(7)
+            .map(|cell| expected.owner(cell));
+        let text = |cells, owner| format!("{:?}", at(cells, owner));
+        assert!(
+            owners.all(|owner| text(expected, owner) == text(found, owner)),
+            "{column:?}"
+        );
+    }
+    let name = PartName::Cells(Column::Intrinsic(vivace_traceql::Intrinsic::Kind));
+    let bytes = kept.0.borrow()[&name].memory_bytes();
+    assert!(bytes < plain.shape().spans() as usize * 5, "{bytes}");
 }
