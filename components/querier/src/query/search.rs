@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use vivace_columns::{Bitmap, Chunk};
+use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{
     AnswerOptions, Dedicated, Order, Part, Place, Plan, Scope, TraceResult, answer, find,
 };
@@ -14,9 +14,12 @@ use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, Static, UnaryO
 use super::found::FoundMemory;
 use super::masked::{InPlace, Shortcut};
 use super::masked_search;
+use super::probe::{Needed, Probes};
 use super::run::Answer;
 use super::walk::{VisitError, Visitor};
 use crate::error::Error;
+
+static WINDOW_COLUMNS: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 
 pub(super) struct SearchPlan {
     pub plan: Plan,
@@ -24,9 +27,10 @@ pub(super) struct SearchPlan {
     pub window: RangeInclusive<u64>,
     pub options: AnswerOptions,
     /// It has only filters that no value makes fail.
-    never_fails: bool,
+    pub never_fails: bool,
     /// It has no condition.
     pub passes_all: bool,
+    needed: Needed,
 }
 
 impl SearchPlan {
@@ -51,6 +55,7 @@ impl SearchPlan {
             plan: pipeline_plan(&query, dedicated)?,
             window: question.window.clone(),
             options: question.options,
+            needed: Needed::default(),
         })
     }
 }
@@ -86,6 +91,7 @@ pub(super) struct Search<'j> {
     parts: Vec<Part>,
     /// Of `traces` and `parts`.
     memory: FoundMemory,
+    probes: Probes<'j>,
 }
 
 impl<'j> Search<'j> {
@@ -97,6 +103,7 @@ impl<'j> Search<'j> {
             ids: HashSet::new(),
             parts: Vec::new(),
             memory: FoundMemory::default(),
+            probes: Probes::new(&plan.needed),
         }
     }
 
@@ -164,6 +171,15 @@ impl Shortcut for Search<'_> {
 }
 
 impl Visitor for Search<'_> {
+    fn first_columns(&self) -> &[Column] {
+        &WINDOW_COLUMNS
+    }
+
+    fn next_probe(&mut self, chunk_spans: u64) -> Option<u32> {
+        self.plan.options.enough()?;
+        self.probes.next(chunk_spans)
+    }
+
     async fn visit<C: Chunk>(
         &mut self,
         chunk: &mut C,
@@ -186,6 +202,19 @@ impl Visitor for Search<'_> {
             },
         };
         let mut matches = find(plan, chunk, &scope, &vivace_shards::breathe).await?;
+        if let Some(enough) = options.enough() {
+            let count = || match &matches.sets {
+                Some(sets) => sets.len(),
+                None => chunk
+                    .shape()
+                    .traces_with(&matches.selection.spans)
+                    .take(enough)
+                    .count(),
+            };
+            if self.probes.has_failed(enough, count) {
+                return Ok(ControlFlow::Continue(()));
+            }
+        }
         let parts = size_of_val(&matches.elsewhere[..]);
         self.memory.grows(parts).map_err(VisitError::Other)?;
         self.parts.append(&mut matches.elsewhere);

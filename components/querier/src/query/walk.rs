@@ -10,13 +10,16 @@ use bytes::Bytes;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
-use vivace_columns::{BatchChunk, Chunk, ChunkMemory, GroupChunk, LoadError, plan_rows, spans_in};
+use vivace_columns::{
+    BatchChunk, Chunk, ChunkMemory, Column, GroupChunk, LoadError, first_rows, spans_in,
+};
 use vivace_engine::EngineError;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 
-use super::room::{ChunkRoom, chunk_spans};
+use super::prune::{Candidates, row_groups_of};
+use super::room::ChunkRoom;
 use crate::cache::{BlockPages, ChunkParts};
 use crate::error::Error;
 use crate::limits::CHUNK_BYTES;
@@ -46,6 +49,17 @@ impl<E: std::error::Error + 'static> VisitError<E> {
 pub(crate) trait Visitor {
     /// The only traces that it looks for, ascending.
     fn only(&self) -> Option<&[TraceId]> {
+        None
+    }
+
+    /// Columns that it loads of every chunk of a block. They are read in the round trip that opens the chunk.
+    fn first_columns(&self) -> &[Column] {
+        &[]
+    }
+
+    /// Asked before a chunk of so many spans of a block, until it says None: the spans at the chunk's beginning that it wants to see
+    /// first. It has enough after such a probe, or keeps nothing of it.
+    fn next_probe(&mut self, _chunk_spans: u64) -> Option<u32> {
         None
     }
 
@@ -85,13 +99,27 @@ impl Querier {
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
-        (part, parts): (u32, u32),
+        part: (u32, u32),
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
-        let rows = self.rows(tenant, meta);
+        self.walk_candidates(tenant, meta, (part, &Candidates::default()), visitor, cost)
+            .await
+    }
+
+    /// The same without the chunks that have no candidate rows.
+    pub(super) async fn walk_candidates<V: Visitor>(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        part: ((u32, u32), &Candidates<'_>),
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<(), Error> {
+        let mut rows = self.rows(tenant, meta);
+        rows.request_bytes = part.1.request_bytes(rows.request_bytes);
         let outcome = self
-            .walk_rows(tenant, meta, (part, parts), &rows, visitor, cost)
+            .walk_rows(tenant, meta, part, &rows, visitor, cost)
             .await;
         let (reads, bytes) = rows.cost();
         cost.reads += reads;
@@ -103,15 +131,13 @@ impl Querier {
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
-        (part, parts): (u32, u32),
+        (part, candidates): ((u32, u32), &Candidates<'_>),
         rows: &DataRanges<'_>,
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let open = self.open_block(tenant, meta, rows).await?;
-        let groups = open.row_groups().len();
-        let border = |part: u32| groups * part as usize / parts.max(1) as usize;
-        for group in border(part)..border(part + 1) {
+        for group in row_groups_of(part, open.row_groups().len()) {
             let is_in_vain = |ids| {
                 open.row_groups()
                     .get(group)
@@ -120,34 +146,21 @@ impl Querier {
             if visitor.only().is_some_and(is_in_vain) {
                 continue;
             }
-            for range in plan_rows(&open, group, chunk_spans()) {
-                let parts = ChunkParts {
-                    caches: self.shared_caches(),
-                    tenant: Arc::clone(tenant),
-                    block: meta.block_id,
-                    group: group as u32,
-                    first_row: range.start,
-                };
-                let room = self.gate().enter(spans_in(&open, group, &range)).await;
-                rows.read_into(Some(Rc::clone(&room)));
-                let memory = ChunkMemory {
-                    limit: CHUNK_BYTES,
-                    room,
-                    parts: Box::new(parts),
-                };
-                let (open, pause) = (Arc::clone(&open), vivace_shards::breathe);
-                let chunk = GroupChunk::open(open, group, range, rows, memory, pause);
-                let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
-                cost.inspected_spans += u64::from(chunk.shape().spans());
-                let flow = visitor.visit(&mut chunk).await;
-                cost.inspected_bytes += chunk.bytes_read();
-                let flow = flow.map_err(|error| match error {
-                    VisitError::Engine(EngineError::Query(error)) => Error::Query(error),
-                    VisitError::Engine(EngineError::Load(error)) => self.block_error(meta, error),
-                    VisitError::Other(error) => error,
-                })?;
-                drop(chunk);
-                rows.read_into(None);
+            for range in self.candidate_chunks(&open, group, candidates) {
+                while !candidates.are_rare
+                    && let Some(spans) = visitor.next_probe(spans_in(&open, group, &range))
+                {
+                    let (probe, before) = (first_rows(&open, group, &range, spans), *cost);
+                    let flow = self.visit_rows(rows, &open, (group, probe), visitor, cost);
+                    if flow.await?.is_break() {
+                        return Ok(());
+                    }
+                    // The whole chunk counts them again.
+                    *cost = before;
+                }
+                let flow = self
+                    .visit_rows(rows, &open, (group, range), visitor, cost)
+                    .await?;
                 if flow.is_break() {
                     return Ok(());
                 }
@@ -155,6 +168,75 @@ impl Querier {
             }
         }
         Ok(())
+    }
+
+    /// Shows a visitor any rows of a row group as one chunk. What is decoded is cached for exactly these rows.
+    pub(crate) async fn walk_range<V: Visitor>(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        group: usize,
+        range: Range<u32>,
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<ControlFlow<()>, Error> {
+        let rows = self.rows(tenant, meta);
+        let outcome = async {
+            let open = self.open_block(tenant, meta, &rows).await?;
+            self.visit_rows(&rows, &open, (group, range), visitor, cost)
+                .await
+        };
+        let outcome = outcome.await;
+        let (reads, bytes) = rows.cost();
+        cost.reads += reads;
+        cost.read_bytes += bytes;
+        self.judged(meta, outcome).await
+    }
+
+    async fn visit_rows<V: Visitor>(
+        &self,
+        rows: &DataRanges<'_>,
+        open: &Arc<OpenBlock>,
+        (group, range): (usize, Range<u32>),
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<ControlFlow<()>, Error> {
+        let meta = rows.meta;
+        let parts = ChunkParts {
+            caches: self.shared_caches(),
+            tenant: Arc::clone(&rows.tenant),
+            block: meta.block_id,
+            group: group as u32,
+            rows: range.clone(),
+        };
+        let room = self.gate().enter(spans_in(open, group, &range)).await;
+        rows.read_into(Some(Rc::clone(&room)));
+        let memory = ChunkMemory {
+            limit: CHUNK_BYTES,
+            room,
+            parts: Box::new(parts),
+        };
+        let (open, pause) = (Arc::clone(open), vivace_shards::breathe);
+        let chunk = GroupChunk::open_for(
+            visitor.first_columns(),
+            open,
+            group,
+            range,
+            rows,
+            memory,
+            pause,
+        );
+        let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
+        cost.inspected_spans += u64::from(chunk.shape().spans());
+        let flow = visitor.visit(&mut chunk).await;
+        cost.inspected_bytes += chunk.bytes_read();
+        drop(chunk);
+        rows.read_into(None);
+        flow.map_err(|error| match error {
+            VisitError::Engine(EngineError::Query(error)) => Error::Query(error),
+            VisitError::Engine(EngineError::Load(error)) => self.block_error(meta, error),
+            VisitError::Other(error) => error,
+        })
     }
 
     pub(crate) fn block_error(&self, meta: &BlockMeta, error: LoadError<Error>) -> Error {
@@ -180,9 +262,11 @@ impl Querier {
     ) -> DataRanges<'q> {
         DataRanges {
             querier: self,
+            tenant: Arc::clone(tenant),
             meta,
             key: keys::block_object(tenant, meta.block_id, BlockObject::Data),
             pages: BlockPages::new(self.caches(), tenant, meta),
+            request_bytes: self.blocks().request_bytes(),
             state: RefCell::default(),
         }
     }
@@ -222,9 +306,11 @@ pub(super) fn live_error(error: VisitError<Infallible>) -> Error {
 /// Reads of `data.parquet`. What was read for a chunk is part of its room; anything else is charged until the next chunk begins.
 pub(crate) struct DataRanges<'q> {
     querier: &'q Querier,
+    tenant: Arc<str>,
     meta: &'q Arc<BlockMeta>,
     key: String,
     pages: BlockPages<'q>,
+    request_bytes: u64,
     state: RefCell<RangesState>,
 }
 
@@ -291,7 +377,7 @@ impl Ranges for DataRanges<'_> {
     }
 
     fn request_bytes(&self) -> u64 {
-        self.querier.blocks().request_bytes()
+        self.request_bytes
     }
 }
 

@@ -2,5 +2,8 @@
 
 mod compacted;
 mod jobs;
+mod limited;
 mod lookup;
+mod pruning;
+mod rollups;
 mod support;

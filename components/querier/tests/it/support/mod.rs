@@ -60,6 +60,16 @@ impl Bucket {
 }
 
 impl Bucket {
+    /// One block, of which there is only the data.
+    pub fn of(meta: &Arc<BlockMeta>, data: Bytes) -> Self {
+        Self {
+            objects: [(format!("{TENANT}/{}/data.parquet", meta.block_id), data)].into(),
+            live: vec![Arc::clone(meta)],
+            marked: Vec::new(),
+            refuses: false,
+        }
+    }
+
     /// The same block once more, as a compaction of it alone would write it.
     pub fn rewritten(&mut self, meta: &BlockMeta, level: u32) -> Arc<BlockMeta> {
         let copy = BlockMeta {
