@@ -269,7 +269,10 @@ fn push_value(object: &mut Object<'_>, value: f64) {
 
 fn push_millis(object: &mut Object<'_>, millis: i64) {
     if millis != 0 {
-        push_number(object.member("timestampMs"), format_args!("\"{millis}\""));
+        let out = object.member("timestampMs");
+        out.push('"');
+        out.push_str(itoa::Buffer::new().format(millis));
+        out.push('"');
     }
 }
 

@@ -82,6 +82,18 @@ proptest! {
     }
 
     #[test]
+    fn doubles_of_common_sizes_are_plain_digits(digits in 1.0..10.0f64, power in -6..20i32, is_whole in any::<bool>()) {
+        let value = digits * 10f64.powi(power);
+        let value = if is_whole { -value.ceil() } else { value };
+        let mut out = String::new();
+        push_double(&mut out, value);
+        prop_assert_eq!(out.parse::<f64>(), Ok(value));
+        // Of two last digits that are equally near either may be written.
+        let plain = value.to_string();
+        prop_assert_eq!(&out[..out.len() - 1], &plain[..plain.len() - 1]);
+    }
+
+    #[test]
     fn doubles_read_back(value in any::<f64>()) {
         let mut out = String::new();
         push_double(&mut out, value);

@@ -93,6 +93,11 @@ pub(super) fn push_double(out: &mut String, value: f64) {
         } else {
             "\"-Infinity\""
         });
+    } else if (1e-4..1e15).contains(&value.abs()) {
+        // Nearly all samples. Here zmij writes no exponent, and is several times as fast as `Display`.
+        let mut buffer = zmij::Buffer::new();
+        let digits = buffer.format_finite(value);
+        out.push_str(digits.strip_suffix(".0").unwrap_or(digits));
     } else if value != 0.0 && !(1e-6..1e21).contains(&value.abs()) {
         let start = out.len();
         push_number(out, format_args!("{value:e}"));
@@ -123,6 +128,7 @@ impl<'o> Object<'o> {
     }
 
     /// Starts a member; the caller writes its value. `name` must need no escaping.
+    #[inline]
     pub fn member(&mut self, name: &str) -> &mut String {
         self.out.push_str(if self.empty { "\"" } else { ",\"" });
         self.empty = false;

@@ -3,8 +3,10 @@ mod random;
 mod requests;
 mod restricted;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use vivace_query_metrics::MetricsPlan;
+use vivace_query_metrics::{MetricsPlan, Outcome};
 
 use self::examples::{batch, jobs, partials, plan_of};
 use super::*;
@@ -17,6 +19,31 @@ fn sent((job, source): &(QueryJob, Source)) -> (QueryJob, Source) {
 
 fn stored(version: u8, name: &str, present: impl FnOnce() -> Bytes) -> Bytes {
     crate::expect::stored(version, VERSION, name, present)
+}
+
+/// Releases may choose other spans as exemplars, and round the last digit of a sum differently.
+fn assert_same_series(read: &Outcome, now: &Outcome, name: &str) {
+    assert!(!read.series.is_empty(), "{name}");
+    assert_eq!(read.partial, now.partial, "{name}");
+    assert_eq!(read.series.len(), now.series.len(), "{name}");
+    for (read, now) in read.series.iter().zip(&now.series) {
+        assert_eq!(read.labels, now.labels, "{name}");
+        assert_eq!(read.samples.len(), now.samples.len(), "{name}");
+        for (read, now) in read.samples.iter().zip(&now.samples) {
+            assert_eq!(read.unix_milli, now.unix_milli, "{name}");
+            assert!(
+                (read.value - now.value).abs() <= now.value.abs() * 1e-15,
+                "{name}"
+            );
+        }
+    }
+    let exemplar_labels = |outcome: &Outcome| -> BTreeSet<String> {
+        let all = outcome.series.iter().flat_map(|series| &series.exemplars);
+        let labels = all.flat_map(|exemplar| &exemplar.labels);
+        labels.map(|(name, _)| name.to_string()).collect()
+    };
+    assert!(exemplar_labels(read).contains("trace:id"), "{name}");
+    assert_eq!(exemplar_labels(read), exemplar_labels(now), "{name}");
 }
 
 #[test]
@@ -37,8 +64,7 @@ fn messages_of_every_version_are_read() {
             let read = decode_partial(&message, plan.as_ref()).unwrap();
             match (&read.found, &partial.found, plan) {
                 (Found::Metrics(read), Found::Metrics(partials), Some(plan)) => {
-                    assert_eq!(plan.finish(read), plan.finish(partials), "{name}");
-                    assert!(!plan.finish(read).series.is_empty());
+                    assert_same_series(&plan.finish(read), &plan.finish(partials), name);
                 }
                 _ => assert_eq!(encode_partial(&read), encode_partial(&partial), "{name}"),
             }
