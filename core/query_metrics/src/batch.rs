@@ -21,12 +21,13 @@ pub(crate) struct Batch {
     keep: Vec<bool>,
 }
 
-/// The ranges of spans that make one batch each.
+/// The ranges of spans that make one batch each: whole words of the bitmap.
 pub(crate) fn batches(spans: &Bitmap) -> impl Iterator<Item = Range<u32>> + '_ {
     let from = |start: u32| {
-        let first = spans.next_from(start)?;
+        let first = spans.next_from(start)? / 64 * 64;
         Some(first..first.saturating_add(BATCH_SPANS).min(spans.len()))
     };
+    const { assert!(BATCH_SPANS.is_multiple_of(64)) };
     std::iter::successors(from(0), move |last| from(last.end))
 }
 
@@ -65,16 +66,32 @@ impl Batch {
         self.groups.clear();
     }
 
-    /// Begins anew with the selected spans of a range.
+    /// Begins anew with the selected spans of one of the `batches`.
     pub(crate) fn select(&mut self, selected: &Bitmap, range: Range<u32>) {
         self.clear();
+        let words = &selected.words()[range.start as usize / 64..range.end.div_ceil(64) as usize];
         vivace_simd::wide(
             #[inline(always)]
-            || match selected.count_of(range.clone()) as usize == range.len() {
-                true => self.spans.extend(range),
-                false => {
-                    let spans = selected.iter_range(range);
-                    spans.for_each(|span| self.spans.push(span));
+            || {
+                let mut count = 0;
+                for word in words {
+                    count += word.count_ones() as usize;
+                }
+                self.spans.resize(count, 0);
+                let (spans, mut row) = (&mut self.spans[..], 0);
+                if count == range.len() {
+                    for (span, number) in spans.iter_mut().zip(range) {
+                        *span = number;
+                    }
+                    return;
+                }
+                for (number, &word) in (range.start / 64..).zip(words) {
+                    let (mut word, end) = (word, row + word.count_ones() as usize);
+                    for span in &mut spans[row..end] {
+                        *span = number * 64 + word.trailing_zeros();
+                        word &= word - 1;
+                    }
+                    row = end;
                 }
             },
         );
@@ -82,16 +99,9 @@ impl Batch {
 
     /// Fills `starts` and `intervals`, and drops spans that start outside of the request's range.
     pub(crate) fn place_in_time(&mut self, starts: &Cells, clock: &Clock) {
-        let (Some(&first), Some(&last)) = (self.spans.first(), self.spans.last()) else {
-            return;
-        };
-        let spans = self.spans.iter();
-        let dense = starts.at.is_none().then_some(&starts.bits);
-        match dense.and_then(|bits| bits.get(first as usize..=last as usize)) {
-            // Only a batch of one span has repeats.
-            Some(bits) if bits.len() == spans.len() => self.starts.extend_from_slice(bits),
-            Some(bits) => (self.starts).extend(spans.map(|span| bits[(span - first) as usize])),
-            None => self.starts.extend(spans.map(|&span| starts.bits_of(span))),
+        match starts.at {
+            None => gather(&starts.bits, &self.spans, 0, &mut self.starts),
+            Some(_) => (self.starts).extend(self.spans.iter().map(|&span| starts.bits_of(span))),
         }
         if !clock.intervals(&self.starts, &mut self.intervals) {
             self.keep.clear();
@@ -103,12 +113,13 @@ impl Batch {
 
     /// Spans of weight 0 must make neither a series nor an exemplar.
     pub(crate) fn drop_weightless(&mut self) {
+        if !self.weights.contains(&0.0) {
+            return;
+        }
         self.keep.clear();
         let has_weight = |&weight: &f64| weight != 0.0;
         self.keep.extend(self.weights.iter().map(has_weight));
-        if !self.keep.iter().fold(true, |all, keep| all & keep) {
-            self.retain();
-        }
+        self.retain();
     }
 
     fn retain(&mut self) {
@@ -117,6 +128,24 @@ impl Batch {
         retain(&mut self.starts, &self.keep);
         retain(&mut self.intervals, &self.keep);
         retain(&mut self.weights, &self.keep);
+    }
+}
+
+/// Replaces `gathered` by the values of a batch's spans; `missing` for those behind the end.
+pub(crate) fn gather<T: Copy>(values: &[T], spans: &[u32], missing: T, gathered: &mut Vec<T>) {
+    gathered.clear();
+    // Only a batch of one span has repeats, so as many spans as their range has are all of it.
+    if let (Some(&first), Some(&last)) = (spans.first(), spans.last())
+        && let Some(all) = values.get(first as usize..=last as usize)
+        && all.len() == spans.len()
+    {
+        return gathered.extend_from_slice(all);
+    }
+    gathered.resize(spans.len(), missing);
+    for (place, &span) in gathered.iter_mut().zip(spans) {
+        if let Some(value) = values.get(span as usize) {
+            *place = *value;
+        }
     }
 }
 

@@ -126,23 +126,6 @@ impl Comparison {
         fits
     }
 
-    /// Counts all spans that share an owner.
-    pub(crate) fn add_all(
-        &mut self,
-        (attribute, value): (u32, u32),
-        sides: &Sides,
-        room: &mut Room,
-    ) -> bool {
-        let Some(counts) = self.attributes.get_mut(attribute as usize) else {
-            return true;
-        };
-        let mut fits = merge_sides(&mut counts.totals, sides, room);
-        if let Some((_, mine)) = counts.values.get_mut(value as usize) {
-            fits &= merge_sides(mine, sides, room);
-        }
-        fits
-    }
-
     /// False: some of it had no room.
     pub(crate) fn merge(&mut self, other: Self, room: &mut Room) -> bool {
         self.is_cut |= other.is_cut;

@@ -5,7 +5,7 @@ use vivace_columns::{
 };
 use vivace_traceql::{Field, Static};
 
-use crate::batch::array;
+use crate::batch::{array, gather};
 use crate::limits::{BATCH_SPANS, OWNERS_PER_SEARCH};
 use crate::observe::ObserveError;
 
@@ -109,9 +109,7 @@ impl<'c> FieldCursor<'c> {
             Level::Scope => &self.shape.scope_of_span,
             Level::Event | Level::Link => return self.locate_members(column, spans, selection),
         };
-        let owner = |&span: &u32| of_span.get(span as usize).copied().unwrap_or(u32::MAX);
-        self.owners.clear();
-        self.owners.extend(spans.iter().map(owner));
+        gather(of_span, spans, u32::MAX, &mut self.owners);
         self.columns[column].locate(&self.owners)
     }
 
@@ -202,8 +200,11 @@ impl<'c> ColumnCursor<'c> {
         let (low, high) = vivace_simd::wide(
             #[inline(always)]
             || {
-                let widen = |(low, high): (u32, u32), &one: &u32| (low.min(one), high.max(one));
-                owners.iter().fold((u32::MAX, 0), widen)
+                let (mut low, mut high) = (u32::MAX, 0);
+                for &owner in owners {
+                    (low, high) = (low.min(owner), high.max(owner));
+                }
+                (low, high)
             },
         );
         let first = at.partition_point(|&owner| owner < low);
@@ -228,8 +229,10 @@ impl<'c> ColumnCursor<'c> {
                 *place = cell;
             }
         }
-        let cell = |owner: &u32| table[(owner - low) as usize];
-        self.found.extend(owners.iter().map(cell));
+        self.found.resize(owners.len(), NO_CELL);
+        for (cell, owner) in self.found.iter_mut().zip(owners) {
+            *cell = table[(owner - low) as usize];
+        }
         self.present()
     }
 

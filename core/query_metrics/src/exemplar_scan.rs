@@ -65,8 +65,11 @@ impl<'c, C: Chunk> ExemplarScan<'c, C> {
             vivace_simd::wide(
                 #[inline(always)]
                 || {
-                    let inside = batch.starts.iter().map(|at| at.wrapping_sub(first) < len);
-                    inside.map(u64::from).sum::<u64>() > 0
+                    let mut inside = 0u64;
+                    for at in &batch.starts {
+                        inside += u64::from(at.wrapping_sub(first) < len);
+                    }
+                    inside > 0
                 },
             )
         };

@@ -72,6 +72,9 @@ impl<'c> Grouper<'c> {
             *width = bits_for(field.len());
         }
         let rows = batch.spans.len();
+        if let ([], &[only]) = (&self.fields[..], &self.dense[..]) {
+            return batch.groups.resize(rows, only);
+        }
         let bits: u32 = widths.iter().sum();
         if self.fields.len() > 1 && bits > self.most_bits {
             let group = |row| self.hashed_group(self.codes_of(row), groups);

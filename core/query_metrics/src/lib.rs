@@ -4,6 +4,7 @@ mod accumulate;
 mod batch;
 mod codes;
 mod compare;
+mod compare_values;
 mod cursor;
 mod exemplar_scan;
 mod exemplars;

@@ -1,10 +1,10 @@
 //! What a function takes of the values of its field (traceql.md §7.3, §7.5).
 
-use vivace_columns::{CellKind, Chunk, Selection};
+use vivace_columns::{CellKind, Chunk, Kinds, Level, Selection};
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
 
 use crate::accumulate::Reading;
-use crate::batch::{Batch, array};
+use crate::batch::{Batch, array, gather};
 use crate::cursor::FieldCursor;
 use crate::leaf::MetricsLeaf;
 use crate::observe::ObserveError;
@@ -118,8 +118,11 @@ impl<'c> Values<'c> {
 
     /// Fills `words`, and drops the spans without a value that the function takes.
     pub(crate) fn read(&mut self, batch: &mut Batch, selection: &Selection) {
-        std::mem::swap(&mut self.selected, &mut batch.spans);
         self.several.clear();
+        if self.read_durations(batch) {
+            return;
+        }
+        std::mem::swap(&mut self.selected, &mut batch.spans);
         let (selected, cursor) = (&self.selected[..], &mut self.cursor);
         if let ([column], None) = (&cursor.columns[..], &cursor.without) {
             let cells = column.cells;
@@ -149,6 +152,39 @@ impl<'c> Values<'c> {
         }
         let values = selected.iter().copied().zip(self.merged.iter().copied());
         take(self.measure, values, batch, &mut self.several);
+    }
+
+    /// Of a column with a duration for every span. False: it is another one, or the function skips some of the batch's values.
+    fn read_durations(&self, batch: &mut Batch) -> bool {
+        let [column] = &self.cursor.columns[..] else {
+            return false;
+        };
+        let cells = column.cells;
+        let is_dense = cells.level == Level::Span && cells.at.is_none();
+        let is_whole = (batch.spans.last()).is_some_and(|&last| (last as usize) < cells.len());
+        if !(is_dense && is_whole && matches!(cells.kinds, Kinds::All(CellKind::Duration))) {
+            return false;
+        }
+        gather(&cells.bits, &batch.spans, 0, &mut batch.words);
+        vivace_simd::wide(
+            #[inline(always)]
+            || match self.measure {
+                Measure::Spans | Measure::Nanos => true,
+                Measure::Number { in_seconds } => {
+                    for word in &mut batch.words {
+                        *word = number(*word, in_seconds).to_bits();
+                    }
+                    true
+                }
+                Measure::Buckets { .. } => {
+                    let mut skipped = 0u64;
+                    for word in &batch.words {
+                        skipped += u64::from(word.cast_signed() < 2);
+                    }
+                    skipped == 0
+                }
+            },
+        )
     }
 
     /// Makes a batch of one span, with a row for each of its values.

@@ -1,23 +1,18 @@
 //! Counts the attributes of a chunk's spans for `compare`.
 
-use std::sync::Arc;
+use std::ops::Range;
 
-use foldhash::fast::RandomState;
-use hashbrown::HashMap;
 use thiserror::Error;
-use vivace_columns::{
-    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Level, Looked, Selection, Shape,
-    ValueAt, elements_of,
-};
-use vivace_traceql::{Field, Intrinsic, MetricsFunction, Scope};
+use vivace_columns::{AttributeTable, Bitmap, Chunk, Column, Level, Looked, Selection, Shape};
+use vivace_traceql::{Field, Intrinsic, MetricsFunction};
 
-use crate::accumulate::{Count, Room};
+use crate::accumulate::Room;
 use crate::batch::{Batch, batches, starts_of};
-use crate::codes::{FieldCodes, NO_VALUE};
-use crate::compare::{Comparison, Sides};
+use crate::codes::NO_VALUE;
+use crate::compare::Comparison;
+use crate::compare_values::{FieldValues, SEVERAL, TableRows};
 use crate::exemplar_scan::ExemplarScan;
-use crate::labels::{field_name, label_value};
-use crate::limits::PAUSE_EVERY;
+use crate::limits::{BATCH_SPANS, PAUSE_EVERY};
 use crate::observe::ObserveError;
 use crate::partials::Partials;
 use crate::plan::MetricsPlan;
@@ -37,10 +32,6 @@ pub(crate) const INTRINSICS: [Intrinsic; 9] = [
 ];
 /// Levels whose attributes are compared.
 const LEVELS: [Level; 3] = [Level::Span, Level::Resource, Level::Scope];
-const UNKNOWN: u32 = u32::MAX;
-const IGNORED: u32 = u32::MAX - 1;
-/// Not one value but those of an attribute that stands several times.
-const SEVERAL: u32 = u32::MAX - 2;
 
 /// Why a chunk could not be compared.
 #[derive(Debug, Error)]
@@ -51,7 +42,8 @@ pub enum CompareError<E: std::error::Error + 'static> {
     Chunk(#[source] E),
 }
 
-/// A span that counts.
+/// A span that counts, or several that have all but `span` in common.
+#[derive(Clone, Copy, Default)]
 struct Counted {
     span: u32,
     interval: u32,
@@ -147,7 +139,7 @@ impl MetricsPlan {
         for field in &fields {
             match Column::of_field(field).first().map(Column::level) {
                 Some(level @ (Level::Resource | Level::Scope)) => {
-                    counting.shared_field(chunk, field, level)?;
+                    counting.shared_field(chunk, field, level, pause).await?;
                 }
                 _ => counting.field(chunk, field, pause).await?,
             }
@@ -189,38 +181,77 @@ async fn load<C: Chunk>(
     Ok(fields)
 }
 
-/// Spans that count, by resource and by scope; None where there are none.
+/// Spans that count, by resource and by scope.
 struct Shared {
-    resources: Vec<Option<Box<Sides>>>,
-    scopes: Vec<Option<Box<Sides>>>,
+    resources: ByOwner,
+    scopes: ByOwner,
 }
 
 impl Shared {
     fn new(shape: &Shape, counted: &[Counted]) -> Self {
-        // At most as many values as spans and intervals of the chunk: gone when the chunk is counted.
-        let mut room = Room::default();
-        let mut by_owner = |owners: u32, of_span: &[u32]| {
-            let mut all = vec![None; owners as usize];
-            for span in counted {
-                let owner = of_span.get(span.span as usize);
-                if let Some(sides) = owner.and_then(|&owner| all.get_mut(owner as usize)) {
-                    let sides: &mut Box<Sides> = sides.get_or_insert_default();
-                    sides[span.side].add(span.interval, Count(span.weight), &mut room);
-                }
-            }
-            all
-        };
         Self {
-            resources: by_owner(shape.resources, &shape.resource_of_span),
-            scopes: by_owner(shape.scopes, &shape.scope_of_span),
+            resources: ByOwner::new(shape.resources, &shape.resource_of_span, counted),
+            scopes: ByOwner::new(shape.scopes, &shape.scope_of_span, counted),
         }
     }
 
-    fn of(&self, level: Level) -> &[Option<Box<Sides>>] {
+    fn of(&self, level: Level) -> &ByOwner {
         match level {
             Level::Scope => &self.scopes,
             _ => &self.resources,
         }
+    }
+}
+
+/// The spans of each owner, added up by interval and side. A block has an owner for every few spans, so none gets an allocation.
+struct ByOwner {
+    /// By owner, into `counts`.
+    ranges: Vec<Range<u32>>,
+    counts: Vec<Counted>,
+}
+
+impl ByOwner {
+    fn new(owners: u32, of_span: &[u32], counted: &[Counted]) -> Self {
+        let owned = counted.iter().filter_map(|one| {
+            let owner = *of_span.get(one.span as usize)?;
+            (owner < owners).then_some((owner as usize, one))
+        });
+        let mut ranges = vec![0..0; owners as usize];
+        owned.clone().for_each(|(owner, _)| ranges[owner].end += 1);
+        let mut total = 0;
+        for range in &mut ranges {
+            let first = total;
+            total += range.end;
+            *range = first..first;
+        }
+        let mut counts = vec![Counted::default(); total as usize];
+        for (owner, one) in owned {
+            counts[ranges[owner].end as usize] = *one;
+            ranges[owner].end += 1;
+        }
+        let key = |one: &Counted| (one.interval, one.side);
+        for range in ranges.iter_mut().filter(|range| range.len() > 1) {
+            let own = &mut counts[range.start as usize..range.end as usize];
+            own.sort_unstable_by_key(key);
+            let mut last = 0;
+            for next in 1..own.len() {
+                if key(&own[next]) == key(&own[last]) {
+                    own[last].weight += own[next].weight;
+                } else {
+                    last += 1;
+                    own[last] = own[next];
+                }
+            }
+            range.end = range.start + last as u32 + 1;
+        }
+        Self { ranges, counts }
+    }
+
+    fn of(&self, owner: u32) -> &[Counted] {
+        let range = self.ranges.get(owner as usize);
+        range.map_or(&[], |range| {
+            &self.counts[range.start as usize..range.end as usize]
+        })
     }
 }
 
@@ -235,80 +266,78 @@ struct Counting<'a> {
 }
 
 impl Counting<'_> {
-    /// A field that is looked up span by span.
+    /// A field that is looked up for each span.
     async fn field<C: Chunk>(
         &mut self,
         chunk: &C,
         field: &Field,
         pause: &impl AsyncFn(),
     ) -> Result<(), ObserveError> {
-        let mut codes = FieldCodes::new(chunk, field)?;
-        let Some(attribute) = self.comparison.attribute(&field_name(field)) else {
+        let Some(mut values) = FieldValues::new(chunk, field, self.comparison)? else {
             return Ok(());
         };
-        // By code.
-        let mut values: Vec<u32> = Vec::new();
-        for (number, span) in self.counted.iter().enumerate() {
-            if number % PAUSE_EVERY == PAUSE_EVERY - 1 {
-                pause().await;
+        let (mut spans, mut codes) = (Vec::new(), Vec::new());
+        for batch in self.counted.chunks(BATCH_SPANS as usize) {
+            spans.clear();
+            spans.extend(batch.iter().map(|one| one.span));
+            values.codes.codes(&spans, self.all, &mut codes);
+            for (one, &code) in batch.iter().zip(&codes) {
+                self.add_code(&mut values, code, std::slice::from_ref(one));
             }
-            let code = codes.code(span.span, self.all);
-            if code == NO_VALUE {
-                continue;
-            }
-            if codes.len() > values.len() {
-                for code in values.len()..codes.len() {
-                    let value = match code as u32 {
-                        NO_VALUE => UNKNOWN,
-                        code if codes.several(code).is_some() => SEVERAL,
-                        code => self.comparison.value(attribute, codes.value(code).clone()),
-                    };
-                    values.push(value);
-                }
-            }
-            let value_of = |code: u32| values.get(code as usize).copied().unwrap_or(UNKNOWN);
-            let mut add = |value: u32| {
-                let at = (span.interval, span.weight);
-                let of = (attribute, value);
-                self.fits &= self.comparison.add(of, span.side, at, self.room);
-            };
-            match value_of(code) {
-                SEVERAL => {
-                    let all = codes.several(code).unwrap_or_default();
-                    all.iter().for_each(|code| add(value_of(*code)));
-                }
-                value => add(value),
-            }
+            pause().await;
         }
         Ok(())
     }
 
     /// A field of a level whose owners many spans share.
-    fn shared_field<C: Chunk>(
+    async fn shared_field<C: Chunk>(
         &mut self,
         chunk: &C,
         field: &Field,
         level: Level,
+        pause: &impl AsyncFn(),
     ) -> Result<(), ObserveError> {
-        let mut codes = FieldCodes::new(chunk, field)?;
-        let Some(attribute) = self.comparison.attribute(&field_name(field)) else {
+        let Some(mut values) = FieldValues::new(chunk, field, self.comparison)? else {
             return Ok(());
         };
-        for (owner, sides) in (0..).zip(self.shared.of(level)) {
-            let Some(sides) = sides else {
-                continue;
-            };
-            let code = codes.code_of_owner(0, owner);
-            if code == NO_VALUE {
-                continue;
+        let by_owner = self.shared.of(level);
+        for owner in 0..by_owner.ranges.len() as u32 {
+            if owner as usize % PAUSE_EVERY == PAUSE_EVERY - 1 {
+                pause().await;
             }
-            for &code in codes.several(code).unwrap_or(&[code]) {
-                let value = self.comparison.value(attribute, codes.value(code).clone());
-                let of = (attribute, value);
-                self.fits &= self.comparison.add_all(of, sides, self.room);
+            let counts = by_owner.of(owner);
+            if !counts.is_empty() {
+                let code = values.codes.code_of_owner(0, owner);
+                self.add_code(&mut values, code, counts);
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn add_code(&mut self, values: &mut FieldValues<'_>, code: u32, counts: &[Counted]) {
+        if code == NO_VALUE {
+            return;
+        }
+        if code as usize >= values.by_code.len() {
+            values.learn(self.comparison);
+        }
+        let mut add_value = |value: u32| {
+            self.fits &= add(
+                self.comparison,
+                (values.attribute, value),
+                counts,
+                self.room,
+            );
+        };
+        match values.by_code[code as usize] {
+            SEVERAL => {
+                let all = values.codes.several(code).unwrap_or_default();
+                all.iter()
+                    .for_each(|&code| add_value(values.by_code[code as usize]));
+            }
+            value => add_value(value),
+        }
     }
 
     /// Attributes without columns.
@@ -317,14 +346,15 @@ impl Counting<'_> {
         match table.level {
             Level::Span => self.span_table(table, &mut rows, pause).await,
             level => {
-                let sides = self.shared.of(level);
+                let by_owner = self.shared.of(level);
                 for (row, &owner) in table.owners.iter().enumerate() {
                     if row % PAUSE_EVERY == PAUSE_EVERY - 1 {
                         pause().await;
                     }
-                    if let Some(Some(sides)) = sides.get(owner as usize) {
+                    let counts = by_owner.of(owner);
+                    if !counts.is_empty() {
                         rows.each(row, self.comparison, |comparison, of| {
-                            self.fits &= comparison.add_all(of, sides, self.room);
+                            self.fits &= add(comparison, of, counts, self.room);
                         });
                     }
                 }
@@ -358,6 +388,14 @@ impl Counting<'_> {
     }
 }
 
+/// Counts spans for an attribute and its value. False: some had no room.
+#[inline]
+fn add(comparison: &mut Comparison, of: (u32, u32), counts: &[Counted], room: &mut Room) -> bool {
+    counts.iter().fold(true, |fits, one| {
+        fits & comparison.add(of, one.side, (one.interval, one.weight), room)
+    })
+}
+
 /// How many of ascending numbers are below one that is probably near.
 trait PartitionPointNear {
     fn partition_point_near(&self, number: u32) -> usize;
@@ -368,130 +406,5 @@ impl PartitionPointNear for [u32] {
         const NEAR: usize = 16;
         let near = self.iter().take(NEAR).position(|&other| other >= number);
         near.unwrap_or_else(|| self.partition_point(|&other| other < number))
-    }
-}
-
-/// Attributes and values of a table by the numbers that a `Comparison` has for them.
-struct TableRows<'c> {
-    table: &'c AttributeTable,
-    scope: Scope,
-    /// Strings of the values, for `ValueAt`.
-    cells: Cells,
-    /// By number of the key.
-    attributes: Vec<u32>,
-    /// By attribute, owner that had it last, plus 1: of several with one key the first counts.
-    last_owners: Vec<u32>,
-    by_bits: HashMap<(u32, CellKind, u64), u32, RandomState>,
-    by_text: HashMap<(u32, Box<[u8]>), u32, RandomState>,
-}
-
-impl<'c> TableRows<'c> {
-    fn new(table: &'c AttributeTable) -> Self {
-        let mut cells = Cells::nil(table.level, 0);
-        cells.strings = table.strings.clone();
-        Self {
-            table,
-            scope: match table.level {
-                Level::Resource => Scope::Resource,
-                Level::Scope => Scope::Instrumentation,
-                _ => Scope::Span,
-            },
-            cells,
-            attributes: vec![UNKNOWN; table.key_strings.len()],
-            last_owners: Vec::new(),
-            by_bits: HashMap::default(),
-            by_text: HashMap::default(),
-        }
-    }
-
-    /// Attribute and value of a row, if it counts; several times where the attribute stood several times.
-    #[inline]
-    fn each(
-        &mut self,
-        row: usize,
-        comparison: &mut Comparison,
-        mut add: impl FnMut(&mut Comparison, (u32, u32)),
-    ) {
-        let table = self.table;
-        let cell = table
-            .kinds
-            .get(row)
-            .copied()
-            .zip(table.bits.get(row).copied());
-        let (Some(attribute), Some((kind, bits))) = (self.attribute(row, comparison), cell) else {
-            return;
-        };
-        if kind != CellKind::Several {
-            let value = self.value(attribute, (kind, bits), comparison);
-            return add(comparison, (attribute, value));
-        }
-        let values = elements_of(kind, table.array(bits));
-        let values = values.map(|value| self.value(attribute, value, comparison));
-        let mut values: Vec<u32> = values.collect();
-        values.sort_unstable();
-        values.dedup();
-        for value in values {
-            add(comparison, (attribute, value));
-        }
-    }
-
-    /// The attribute of a row; None if it does not count.
-    fn attribute(&mut self, row: usize, comparison: &mut Comparison) -> Option<u32> {
-        let table = self.table;
-        let key = *table.keys.get(row)? as usize;
-        let mut attribute = *self.attributes.get(key)?;
-        if attribute == UNKNOWN {
-            let text = String::from_utf8_lossy(table.key_strings.get(key as u64));
-            let name: Arc<str> = field_name(&Field::attribute(self.scope, &text));
-            attribute = comparison.attribute(&name).unwrap_or(IGNORED);
-            self.attributes[key] = attribute;
-        }
-        if attribute == IGNORED {
-            return None;
-        }
-        let owner = *table.owners.get(row)?;
-        if self.last_owners.len() <= attribute as usize {
-            self.last_owners.resize(attribute as usize + 1, 0);
-        }
-        let last_owner = &mut self.last_owners[attribute as usize];
-        if *last_owner == owner + 1 {
-            return None;
-        }
-        *last_owner = owner + 1;
-        Some(attribute)
-    }
-
-    fn value(
-        &mut self,
-        attribute: u32,
-        (kind, bits): (CellKind, u64),
-        comparison: &mut Comparison,
-    ) -> u32 {
-        let table = self.table;
-        let code = match kind {
-            CellKind::String if !table.strings.is_dictionary() => {
-                let text = (attribute, table.strings.get(bits).into());
-                self.by_text.entry(text).or_insert(UNKNOWN)
-            }
-            // All lists have one label value.
-            CellKind::StringArray
-            | CellKind::IntArray
-            | CellKind::FloatArray
-            | CellKind::BoolArray
-            | CellKind::Several => {
-                let list = (attribute, CellKind::StringArray, 0);
-                self.by_bits.entry(list).or_insert(UNKNOWN)
-            }
-            _ => self
-                .by_bits
-                .entry((attribute, kind, bits))
-                .or_insert(UNKNOWN),
-        };
-        if *code == UNKNOWN {
-            let cells = Some(&self.cells);
-            let value = label_value(ValueAt { kind, bits, cells }.to_static());
-            *code = comparison.value(attribute, value);
-        }
-        *code
     }
 }

@@ -30,6 +30,8 @@ struct Data {
     spills: bool,
     /// Starts are multiples of this: spans of a trace start together.
     tick: u64,
+    /// Buckets skip durations below 2.
+    least_duration: i64,
     /// Some attributes stand twice.
     repeats: bool,
 }
@@ -41,10 +43,11 @@ prop_compose! {
         has_attribute in select(vec![1u64, 3, 700]),
         matches in select(vec![1u64, 1, 2, 60]),
         flags in any::<[bool; 3]>(),
+        least_duration in select(vec![0, 2]),
         tick in select(vec![1, SECOND]),
     ) -> Data {
         let [is_in_order, spills, repeats] = flags;
-        Data { seed, distinct, has_attribute, matches, is_in_order, spills, tick, repeats }
+        Data { seed, distinct, has_attribute, matches, is_in_order, spills, tick, least_duration, repeats }
     }
 }
 
@@ -85,7 +88,7 @@ fn rows(data: Data) -> Vec<Row> {
         Row {
             trace: trace as u8,
             start: first * SECOND + into / data.tick * data.tick,
-            duration: (below(1 << 36) >> below(37)) as i64,
+            duration: data.least_duration + (below(1 << 36) >> below(37)) as i64,
             name: format!("n{}", below(data.distinct)),
             status: [Status::Error, Status::Ok, Status::Unset][below(3) as usize],
             attributes,
