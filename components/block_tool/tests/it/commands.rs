@@ -213,8 +213,9 @@ fn verify() {
     let bucket = Bucket::new();
     let (code, out, err) = bucket.run("verify", &bucket.block(), &[]);
     assert_eq!((code, err.as_str()), (0, "row group 1 of 1\n"));
-    assert_eq!(out.lines().count(), 36);
-    assert!(out.lines().all(|line| line.starts_with("ok ")), "{out}");
+    assert_eq!(out.lines().count(), 37);
+    let is_fine = |line: &str| line.starts_with("ok ") || line.starts_with("skipped  sidecar ");
+    assert!(out.lines().all(is_fine), "{out}");
 
     std::fs::write(bucket.block().join("bloom-1"), "").unwrap();
     let (code, out, _) = bucket.run("verify", &bucket.block(), &["--json"]);
