@@ -109,6 +109,9 @@ pub const FIRST_PRUNED_BLOCKS: usize = 8;
 /// A block in which at most so many granules can match is not split into several jobs.
 pub const UNSPLIT_GRANULES: usize = 2;
 
+/// Ranges of a job that pruning leaves so few granules are merged across gaps of at most this size.
+pub const PRUNED_REQUEST_BYTES: u64 = 64 << 10;
+
 /// With more trace IDs in a query, a block's Bloom filter is not worth reading: only row group bounds are used.
 pub const PRUNED_TRACE_IDS: usize = 16;
 

@@ -17,7 +17,8 @@ use vivace_sidecar::values::{INDEX, Lookup, ValueIndex};
 use super::plan::{Kind, QueryPlan};
 use super::room::chunk_spans;
 use crate::limits::{
-    FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_TRACE_IDS, SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
+    FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_REQUEST_BYTES, PRUNED_TRACE_IDS,
+    SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
 };
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
@@ -85,6 +86,15 @@ pub(crate) struct Candidates<'p> {
 }
 
 impl Candidates<'_> {
+    /// The widest gap that a read should bridge, given the store's. A job that reads very little can afford more concurrent requests.
+    pub fn request_bytes(&self, of_store: u64) -> u64 {
+        let is_few = |rows: &Vec<_>| rows.len() <= UNSPLIT_GRANULES;
+        match self.are_rare && self.rows.as_ref().is_none_or(is_few) {
+            true => of_store.min(PRUNED_REQUEST_BYTES),
+            false => of_store,
+        }
+    }
+
     /// Whether some rows of row group number `number` may match.
     fn overlap(&self, number: usize, group: &RowGroup, rows: &Range<u32>) -> bool {
         let overlaps = |candidates: &Vec<(u32, Range<u32>)>| {
