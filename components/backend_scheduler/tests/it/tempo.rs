@@ -326,7 +326,6 @@ fn wide_merges_are_planned_only_while_all_workers_can_do_them() {
             let server = serve(listener, Rc::new(router), options, shutdown::signal());
             spawn(Class::Background, server).detach();
             let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
-            let client = Client::new(connection.clone(), Duration::from_secs(60));
             for _ in 0..24 {
                 world.add("t", Duration::from_secs(7200), false);
             }
@@ -345,6 +344,9 @@ fn wide_merges_are_planned_only_while_all_workers_can_do_them() {
             assert_eq!(compaction.map(|job| job.input.len()), Some(4));
 
             sleep(NARROW_WORKER_LASTS + Duration::from_secs(60)).await;
+            // The first connection was closed while it was idle.
+            let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
+            let client = Client::new(connection, Duration::from_secs(60));
             let job = client.next("ours").await?.ok_or("a job")?;
             assert!(matches!(job.work, Work::Compaction { inputs } if inputs.len() == 20));
             Ok(())

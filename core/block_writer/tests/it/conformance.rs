@@ -120,12 +120,15 @@ fn equal_batches_make_equal_bytes_whatever_their_order() {
 #[test]
 fn a_sink_that_fails_ends_the_block() {
     let batches = conformance();
-    for fails_at in [0, 1, 50, 101] {
+    let (mut whole, options) = (Sink::default(), options(Format::VParquet5));
+    finish(write_block(&batches, &options, &mut whole, async || {})).unwrap();
+    // Pages at least once, and the footer.
+    assert!(whole.appends >= 2);
+    for fails_at in 0..whole.appends {
         let mut sink = Sink {
             fails_at: Some(fails_at),
             ..Sink::default()
         };
-        let options = options(Format::VParquet5);
         let error = finish(write_block(&batches, &options, &mut sink, async || {})).unwrap_err();
         assert!(matches!(&error, WriteError::Sink(text) if text == "the disk is full"));
         assert_eq!(sink.appends, fails_at);
