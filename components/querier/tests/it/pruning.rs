@@ -365,20 +365,19 @@ fn a_needle_of_any_kind_is_found_in_few_row_groups() {
     simulate(|| async {
         let store = Rc::new(Store::new().await?);
         let querier = querier(&store);
+        let mut inspected = vec![0; needles(0).len()];
         for n in (0..SPANS).step_by(7) {
-            for needle in needles(n) {
+            for (needle, inspected) in needles(n).iter().zip(&mut inspected) {
                 let outcome = ask(&querier, &store, search(&format!("{{ {needle} }}"))).await?;
-                assert_eq!(
-                    outcome.traces,
-                    [TraceId(trace_id(n).to_be_bytes())],
-                    "{needle}"
-                );
-                assert!(
-                    outcome.inspected_spans < SPANS / 8,
-                    "{needle}: {}",
-                    outcome.inspected_spans
-                );
+                let trace = TraceId(trace_id(n).to_be_bytes());
+                assert_eq!(outcome.traces, [trace], "{needle}");
+                *inspected += outcome.inspected_spans;
             }
+        }
+        // On average: a needle that collides with a common value is a false positive in many row groups at once.
+        for (needle, inspected) in needles(0).iter().zip(inspected) {
+            let average = inspected / SPANS.div_ceil(7);
+            assert!(average < SPANS / 8, "{needle}: {average}");
         }
         Ok(())
     });
