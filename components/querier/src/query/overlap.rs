@@ -1,12 +1,15 @@
 //! Traces that have spans in more than one place.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
-use vivace_block::BlockMeta;
+use vivace_block::schema::Column;
+use vivace_block::{BlockMeta, Format};
+use vivace_block_reader::{Budget, Fetched, OpenBlock, Part, ReadError, Values, Wanted};
 use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
@@ -15,6 +18,7 @@ use super::derived::Derived;
 use super::found::FoundMemory;
 use super::room::chunk_spans;
 use super::view::View;
+use super::walk::DataRanges;
 use crate::error::Error;
 use crate::limits::{
     BLOCKS_AT_ONCE, CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS,
@@ -159,6 +163,14 @@ impl Querier {
         let mut ids = Vec::with_capacity(usize::try_from(open.rows()).unwrap_or(0));
         for group in 0..open.row_groups().len() {
             for range in plan_rows(&open, group, chunk_spans()) {
+                let plain = plain_ids(&open, group, range.clone(), &rows).await;
+                rows.read_into(None);
+                if let Some(plain) = plain.map_err(|error| self.block_error(meta, error.into()))? {
+                    cost.inspected_bytes += size_of_val(&plain[..]) as u64;
+                    ids.extend(plain);
+                    vivace_shards::breathe().await;
+                    continue;
+                }
                 let room = self.gate().enter(spans_in(&open, group, &range)).await;
                 rows.read_into(Some(Rc::clone(&room)));
                 let memory = ChunkMemory {
@@ -180,6 +192,35 @@ impl Querier {
         }
         Ok(ids.into())
     }
+}
+
+/// The IDs of some rows, without decoding the layout of their spans as a chunk would. None: they are not stored as 16 plain bytes each.
+async fn plain_ids(
+    open: &OpenBlock,
+    group: usize,
+    rows: Range<u32>,
+    ranges: &DataRanges<'_>,
+) -> Result<Option<Vec<TraceId>>, ReadError<Error>> {
+    let leaf = open.find(Part::Column(Column::TraceId));
+    let leaf = leaf.filter(|_| open.format() != Format::VParquet3);
+    let (Some(leaf), Some(group)) = (leaf, open.row_groups().get(group)) else {
+        return Ok(None);
+    };
+    let (mut fetched, mut budget) = (Fetched::default(), Budget::new(CHUNK_BYTES));
+    open.fetch(group, &[leaf], rows.clone(), ranges, &mut fetched)
+        .await?;
+    let Some(column) = open.column(group, leaf, &fetched) else {
+        return Ok(None);
+    };
+    let count = rows.len();
+    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, &vivace_shards::breathe);
+    Ok(match page.await.map(|page| page.values) {
+        Ok(Values::Bytes(ids)) if ids.len() == count => {
+            let ids = ids.iter().map(|id| id.try_into().ok().map(TraceId));
+            ids.collect()
+        }
+        _ => None,
+    })
 }
 
 impl Overlap {
