@@ -8,6 +8,7 @@ pub mod limits;
 mod metrics;
 mod sections;
 mod service;
+mod short_lived;
 mod sidecar;
 mod source;
 mod upload;

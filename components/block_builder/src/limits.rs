@@ -27,3 +27,7 @@ pub const RECORDS_PER_BREATH: usize = 64;
 
 /// Bytes of records that could not be decoded and are kept aside; beyond, they are only counted and logged.
 pub const ASIDE_BYTES: u64 = 256 << 20;
+
+/// Spans from which a block that is about to be compacted gets no sidecar, and the tenants with such blocks that a shard remembers.
+pub const SHORT_LIVED_SPANS: u64 = 32_768;
+pub const BUSY_TENANTS: usize = 1_024;

@@ -1,6 +1,8 @@
 //! Makes one tenant's batches a block in the bucket.
 
+use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -17,6 +19,7 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::limits::{MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST};
 use crate::metrics::Metrics;
+use crate::short_lived::ShortLived;
 use crate::sidecar;
 use crate::source::{BoxError, Uploads};
 use crate::upload::upload;
@@ -45,26 +48,33 @@ pub struct Written {
     pub duplicates: u64,
 }
 
+type ByTenant<T> = Box<dyn Fn(&str) -> T>;
+
 /// Builds and uploads the blocks of one shard.
 pub struct Writer {
     pub(crate) config: Config,
     pub(crate) metrics: Metrics,
     uploads: Rc<dyn Uploads>,
-    options: Box<dyn Fn(&str) -> Options>,
+    options: ByTenant<Options>,
+    compaction_window: ByTenant<Option<Duration>>,
+    short_lived: RefCell<ShortLived>,
 }
 
 impl Writer {
-    /// `options`: how a tenant's blocks are written now.
+    /// `options`: how a tenant's blocks are written now. `compaction_window`: none if they are not compacted.
     pub fn new(
         config: Config,
         uploads: Rc<dyn Uploads>,
         options: impl Fn(&str) -> Options + 'static,
+        compaction_window: impl Fn(&str) -> Option<Duration> + 'static,
     ) -> Self {
         Self {
             config,
             metrics: Metrics::register(),
             uploads,
             options: Box::new(options),
+            compaction_window: Box::new(compaction_window),
+            short_lived: RefCell::default(),
         }
     }
 
@@ -127,7 +137,10 @@ impl Writer {
         let mut local = metrics.write.polls(built).await?;
         local.built.meta.origin = Some(new.origin);
         drop(batches);
-        if has_sidecar {
+        let size = (local.built.spans, local.built.meta.end_time.timestamp());
+        let window = (self.compaction_window)(tenant);
+        let is_short_lived = self.short_lived.borrow_mut().observe(tenant, size, window);
+        if has_sidecar && !is_short_lived {
             let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
             local.sidecar = sidecar;
         }

@@ -1,5 +1,7 @@
 //! The layout of a tenant's blocks: format and dedicated columns.
 
+use std::time::Duration;
+
 use uuid::Uuid;
 use vivace_block::dedicated::{self, ColumnOption, DedicatedColumn};
 use vivace_block::{Format, WellKnown};
@@ -16,6 +18,16 @@ impl ShardLimits {
     pub fn block_options(&self, tenant: &str, build: &'static str) -> Options {
         let columns = &self.of(tenant).limits.storage.parquet_dedicated_columns;
         block_options(self.config(), columns, build)
+    }
+
+    /// Blocks that end in the same window of this length are merged. None: the tenant's blocks are not compacted.
+    pub fn compaction_window(&self, tenant: &str) -> Option<Duration> {
+        let own = &self.of(tenant).limits.compaction;
+        let all = &self.config().backend_scheduler.provider.compaction;
+        (!own.compaction_disabled).then(|| match own.compaction_window.as_std() {
+            Duration::ZERO => all.compaction.compaction_window.as_std(),
+            window => window,
+        })
     }
 
     /// The attributes that queries of a tenant treat as dedicated columns.

@@ -18,10 +18,12 @@ use crate::{settings, version};
 
 fn writer(shard: &Shard, storage: Storage, health: Health) -> Writer {
     let (process, limits) = (&shard.process, Rc::clone(&shard.limits));
+    let compacted = Rc::clone(&limits);
     Writer::new(
         settings::block_builder(&process.config, &process.memory),
         Rc::new(StoreUploads { storage, health }),
         move |tenant| limits.block_options(tenant, version::REVISION),
+        move |tenant| compacted.compaction_window(tenant),
     )
 }
 
