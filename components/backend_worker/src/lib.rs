@@ -13,8 +13,8 @@ mod publish;
 mod redact;
 mod remembered;
 mod retain;
-mod survey;
 mod sidecar;
+mod survey;
 mod worker;
 
 pub use error::Error;

@@ -211,7 +211,9 @@ async fn measure(path: PathBuf, queries: Vec<(String, String)>) -> Result {
     };
     let shared = querier()?;
     let (mut cold_logs, mut warm_logs) = (0.0, 0.0);
-    println!("  cold ms  trips  requests       MB |  warm ms  ns/span  requests |     spans  found");
+    println!(
+        "  cold ms  trips  requests       MB |  warm ms  ns/span  requests |     spans  found"
+    );
     for (name, query) in &queries {
         let question = question(query, &folder)?;
         let timed = async |querier: &Querier| -> Result<_> {

@@ -233,11 +233,12 @@ impl Querier {
         let part_of = |id: &TraceId| (bloom::shard_of(*id, meta.bloom_shard_count()), *id);
         let mut by_part: Vec<_> = ids.iter().map(part_of).collect();
         by_part.sort_unstable();
-        let parts = stream::iter(by_part.chunk_by(|one, other| one.0 == other.0)).map(async |ids| {
-            let filter = block.filter_part(ids[0].0).await?;
-            let ids = ids.iter().map(|(_, id)| *id);
-            Ok(ids.filter(|id| filter.contains(*id)).collect::<Vec<_>>())
-        });
+        let parts =
+            stream::iter(by_part.chunk_by(|one, other| one.0 == other.0)).map(async |ids| {
+                let filter = block.filter_part(ids[0].0).await?;
+                let ids = ids.iter().map(|(_, id)| *id);
+                Ok(ids.filter(|id| filter.contains(*id)).collect::<Vec<_>>())
+            });
         let parts = parts.buffer_unordered(crate::limits::FILTER_PARTS_AT_ONCE);
         let mut admitted = match block.judged(parts.try_concat().await).await {
             Err(error) if error.damaged_block().is_some() => ids.to_vec(),
