@@ -81,6 +81,15 @@ pub static ENDPOINTS: &[Endpoint] = &[
     sampling(POST, "/adaptive-traces/api/v1/policy-set/rollback"),
     sampling(&["GET", "PUT"], "/adaptive-traces/api/v1/config"),
     sampling(GET, "/adaptive-traces/api/v1/decisions/{id}"),
+    sampling(POST, "/adaptive-traces/api/v1/decisions/{id}/pin"),
+    sampling(GET, "/adaptive-traces/api/v1/anomalies"),
+    sampling(POST, "/adaptive-traces/api/v1/anomalies/{id}/close"),
+    // It changes nothing, but its conditions can probe the contents of spans: the read scope is not enough.
+    sampling(POST, "/adaptive-traces/api/v1/preview"),
+    sampling(GET, "/adaptive-traces/api/v1/recommendations"),
+    sampling(POST, "/adaptive-traces/api/v1/recommendations/{id}/apply"),
+    sampling(POST, "/adaptive-traces/api/v1/recommendations/{id}/dismiss"),
+    sampling(GET, "/adaptive-traces/api/v1/stats"),
 
     own(Api, &["GET", "POST", "PATCH", "DELETE"], "/api/overrides", Need::OverridesWrite).of(Part::QueryFrontend, Tenants::One),
 
