@@ -1,0 +1,112 @@
+//! Which text names the operation of a span.
+
+use vivace_model::{Owner, StringId, ValueType, View};
+
+use crate::mask;
+
+/// Longer names of services, operations and exception types are cut.
+pub const MAX_NAME_BYTES: usize = 200;
+
+const KIND_CLIENT: u8 = 3;
+
+/// Where the name of an operation comes from, apart from an HTTP method. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    Name = 0,
+    HttpRoute = 1,
+    UrlTemplate = 2,
+    PeerService = 3,
+    ServerAddress = 4,
+    NetPeerName = 5,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    Other,
+    /// `GET`: the name says nothing of the target.
+    Method,
+    /// `GET /users/ann` or `/users/ann`: it may have parameters in it.
+    Path,
+}
+
+/// A span name as an optional HTTP method and the rest.
+pub(crate) struct Parts<'a> {
+    pub method: &'a str,
+    pub rest: &'a str,
+    pub form: Form,
+}
+
+impl<'a> Parts<'a> {
+    pub fn of(name: &'a str) -> Self {
+        // Older instrumentation writes `HTTP GET`.
+        let bare = name.strip_prefix("HTTP ").unwrap_or(name);
+        let end = bare.bytes().take_while(u8::is_ascii_uppercase).count();
+        let (word, after) = bare.split_at(end);
+        let is_method = matches!(
+            word,
+            "GET" | "POST" | "PUT" | "DELETE" | "PATCH" | "HEAD" | "OPTIONS" | "HTTP"
+        );
+        let (method, rest) = match after.strip_prefix(' ') {
+            Some(rest) if is_method => (word, rest),
+            None if is_method && after.is_empty() => (word, ""),
+            _ => ("", name),
+        };
+        let form = match rest.as_bytes().first() {
+            None if !method.is_empty() => Form::Method,
+            Some(b'/') => Form::Path,
+            _ => Form::Other,
+        };
+        Self { method, rest, form }
+    }
+
+    /// 0 without a method.
+    pub fn method_key(&self) -> u64 {
+        let bytes = self.method.bytes();
+        bytes.fold(0, |key, byte| key << 8 | u64::from(byte))
+    }
+
+    pub fn text(&self) -> String {
+        let mut text = self.method.to_owned();
+        if !text.is_empty() && !self.rest.is_empty() {
+            text.push(' ');
+        }
+        mask::pieces(truncate(self.rest), |piece| text.push_str(piece));
+        text
+    }
+}
+
+pub(crate) fn truncate(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_NAME_BYTES)]
+}
+
+/// The attribute that says better than its name what an HTTP span calls.
+#[inline]
+pub(crate) fn target(
+    view: &View<'_>,
+    row: usize,
+    form: Form,
+    kind: u8,
+) -> Option<(Source, StringId)> {
+    if form == Form::Other {
+        return None;
+    }
+    let attributes = view.owned_attributes(Owner::Span);
+    let (starts, keys) = (attributes.starts(), attributes.keys());
+    let takes_host = form == Form::Method && kind == KIND_CLIENT;
+    let mut host = None;
+    for at in starts.get(row) as usize..starts.get(row + 1) as usize {
+        let (key, value) = (keys.get(at), StringId(attributes.values().get(at) as u32));
+        if key & 15 != ValueType::String as u32 || value.0 == 0 {
+            continue;
+        }
+        match view.string(StringId(key >> 4)) {
+            "http.route" => return Some((Source::HttpRoute, value)),
+            "url.template" => return Some((Source::UrlTemplate, value)),
+            "peer.service" if takes_host => host = Some((Source::PeerService, value)),
+            "server.address" if takes_host => host = host.or(Some((Source::ServerAddress, value))),
+            "net.peer.name" if takes_host => host = host.or(Some((Source::NetPeerName, value))),
+            _ => {}
+        }
+    }
+    host
+}

@@ -1,0 +1,65 @@
+//! The way back from an operation to its spans.
+
+use crate::Operation;
+use crate::name::{MAX_NAME_BYTES, Parts, Source};
+
+impl Operation {
+    /// Conditions for the inside of a TraceQL span filter.
+    pub fn traceql(&self) -> String {
+        let mut conditions = Vec::new();
+        if !self.service.is_empty() {
+            conditions.push(condition("resource.service.name", &self.service));
+        }
+        conditions.push(format!("kind = {}", self.kind_name()));
+        let parts = Parts::of(&self.name);
+        let attribute = match self.source {
+            Source::Name => None,
+            Source::HttpRoute => Some("span.http.route"),
+            Source::UrlTemplate => Some("span.url.template"),
+            Source::PeerService => Some("span.peer.service"),
+            Source::ServerAddress => Some("span.server.address"),
+            Source::NetPeerName => Some("span.net.peer.name"),
+        };
+        if !parts.method.is_empty() && (attribute.is_some() || parts.rest.is_empty()) {
+            let any = if attribute.is_some() { ".*" } else { "" };
+            conditions.push(format!("name =~ \"(HTTP )?{}{any}\"", parts.method));
+        } else if attribute.is_none() {
+            conditions.push(condition("name", &self.name));
+        }
+        conditions.extend(attribute.map(|field| condition(field, parts.rest)));
+        conditions.join(" && ")
+    }
+}
+
+fn condition(field: &str, name: &str) -> String {
+    let may_be_cut = name.len() + 3 >= MAX_NAME_BYTES;
+    if !may_be_cut && !name.contains('*') {
+        return format!("{field} = {}", quoted(name));
+    }
+    let mut pattern = String::new();
+    for character in name.chars().chain(may_be_cut.then_some('*')) {
+        match character {
+            '*' => pattern.push('.'),
+            '\\' | '.' | '+' | '?' | '(' | ')' | '|' | '[' | ']' | '{' | '}' | '^' | '$' => {
+                pattern.push('\\')
+            }
+            _ => {}
+        }
+        pattern.push(character);
+    }
+    format!("{field} =~ {}", quoted(&pattern))
+}
+
+/// A string literal of TraceQL.
+pub fn quoted(text: &str) -> String {
+    let mut literal = String::from('"');
+    for character in text.chars() {
+        match character {
+            '"' | '\\' => literal.extend(['\\', character]),
+            '\n' => literal.push_str("\\n"),
+            _ => literal.push(character),
+        }
+    }
+    literal.push('"');
+    literal
+}
