@@ -7,6 +7,7 @@ use bytes::Bytes;
 use std::future::Future;
 use std::sync::atomic::Ordering::Relaxed;
 use vivace_limits::Throttle;
+use vivace_model::SpanBatch;
 use vivace_protocol::record;
 use vivace_shards::time::Instant;
 
@@ -14,6 +15,9 @@ use vivace_shards::time::Instant;
 pub trait RecordSource {
     /// The next record's offset and payload; None at the end.
     fn next(&mut self) -> impl Future<Output = Result<Option<(u64, Bytes)>, BoxError>>;
+
+    /// Is told of each record that could be decoded.
+    fn decoded(&mut self, _offset: u64, _header: &record::Header, _batch: &SpanBatch) {}
 }
 
 /// What a replay found.
@@ -54,6 +58,7 @@ impl Store {
             report.bytes += payload.len() as u64;
             match record::decode(payload) {
                 Ok((header, batch)) => {
+                    source.decoded(offset, &header, &batch);
                     let spans = batch.view().span_count() as u64;
                     match self.take_in(partition, offset, &header.tenant, batch) {
                         Some(new) => {

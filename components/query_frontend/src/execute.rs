@@ -134,9 +134,11 @@ impl Api {
             .map_err(|error| BadParameter(error.to_string()))?;
         let mut jobs = Vec::new();
         for (caller, limits) in callers.iter().zip(limits).filter(|_| !call.empty) {
+            let is_unsampled = call.query.typed_hints(false).unsampled()
+                && queries.source.has_unsampled(&caller.tenant);
             let question = MetricsQuestion {
                 allow_unsafe_hints: limits.unsafe_query_hints,
-                query: call.text(limits.is_sampled),
+                query: call.text(limits.is_sampled && !is_unsampled),
                 ..call.question.clone()
             };
             jobs.push(queries.source.metrics(caller, question).await?);

@@ -99,6 +99,11 @@ pub trait QuerySource {
         question: MetricsQuestion,
     ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>>;
 
+    /// Whether the tenant has sampling policies now, so that `with(unsampled=true)` reads its spans before sampling.
+    fn has_unsampled(&self, _tenant: &str) -> bool {
+        false
+    }
+
     /// Jobs that look for tags.
     fn tags<'a>(
         &'a self,

@@ -96,6 +96,11 @@ impl<'a> Hints<'a> {
         self.first("extrapolate", boolean).unwrap_or(false)
     }
 
+    /// The recent spans as they were before tail sampling, instead of the stored ones.
+    pub fn unsampled(&self) -> bool {
+        self.first("unsampled", boolean).unwrap_or(false)
+    }
+
     /// Bytes of a block that one job reads. Unsafe.
     pub fn job_size(&self) -> Option<i64> {
         self.first_unsafe("job_size", integer)

@@ -6,14 +6,16 @@ use std::time::Duration;
 use vivace_engine::AnswerOptions;
 use vivace_model::{SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{self, Caller, Found, QueryJob, SearchQuestion, Source, TraceSet};
-use vivace_sampler::Decision;
+use vivace_sampler::{Decision, Pinning};
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, breathe};
 
 use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES};
 use crate::message::{Question, Request, Response, Search};
 use crate::node::Context;
+use crate::pin;
 use crate::session::Partition;
+use crate::unsampled;
 
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
 
@@ -34,7 +36,9 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             (Some(_), false) => Err("this sampler does not own the partition".into()),
         };
     };
-    catch_up(context, &partition).await?;
+    if !matches!(question, Some(Question::Ranges(_) | Question::Run(_))) {
+        catch_up(context, &partition).await?;
+    }
     let id = |bytes: Vec<u8>| {
         bytes
             .try_into()
@@ -43,12 +47,34 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
     };
     let mut response = Response::default();
     match question.ok_or("the request is of a newer release")? {
-        Question::Find(trace) => response.batches = find(&partition, &tenant, id(trace)?).await?,
+        Question::Find(trace) => {
+            let id = id(trace)?;
+            response.batches = find(&partition, &tenant, id).await?;
+            if !response.batches.is_empty() {
+                pin::on_read(context, &partition, &tenant, id);
+            }
+        }
+        Question::Pin(trace) => {
+            let id = id(trace)?;
+            match pin::pin(&partition, &tenant, id).await? {
+                Pinning::Pinned | Pinning::Stored => {
+                    response.decision = explain(&partition, &tenant, id).await
+                }
+                Pinning::Unknown => {}
+                Pinning::TooMany => response.has_too_many_pins = true,
+            }
+        }
         Question::Explain(trace) => {
             response.decision = explain(&partition, &tenant, id(trace)?).await
         }
         Question::Matching(search) => {
             response.traces = matching(context, &partition, &tenant, search).await?
+        }
+        Question::Ranges(window) => {
+            response.unsampled = Some(unsampled::list(context, &partition, &tenant, window).await)
+        }
+        Question::Run(job) => {
+            response.unsampled = Some(unsampled::run(context, &partition, job).await?)
         }
         Question::Forget(batch) => {
             response.is_pending = !forget(context, &partition, &tenant, batch).await?
@@ -58,7 +84,7 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
 }
 
 /// Waits until the local copy has everything that was acknowledged before the request.
-async fn catch_up(context: &Context, partition: &Partition) -> Result<(), BoxError> {
+pub async fn catch_up(context: &Context, partition: &Partition) -> Result<(), BoxError> {
     let Some(topics) = &context.shared.topics else {
         return Ok(());
     };
@@ -119,6 +145,7 @@ async fn explain(partition: &Partition, tenant: &str, id: TraceId) -> Option<Str
     let is_read = || last.is_none_or(|last| last < sampler.borrow().lead());
     // If it takes too long, the answer lacks the newest spans.
     let _ = wait_until(async || is_read()).await;
+    partition.resolve_trace(tenant, id).await;
     let decision = sampler.borrow().explain(tenant, id);
     let decision = decision.or_else(|| (!is_read()).then_some(Decision::UNDECIDED))?;
     Some(decision.to_json(id).to_string())

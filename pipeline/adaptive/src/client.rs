@@ -1,15 +1,18 @@
 //! The way from a query frontend or a backend scheduler to the samplers.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_model::{Partitions, SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, Gap, Gaps, SearchQuestion};
+use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
-use vivace_query::{Connections, Samplers, addresses_of, host_of};
+use vivace_query::{Connections, FromSamplers, RecentRange, Samplers, addresses_of, host_of};
+use vivace_query_frontend::SourceError;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, tls};
 
@@ -65,12 +68,8 @@ impl Client {
         )
     }
 
-    async fn ask_all(
-        &self,
-        tenant: &str,
-        question: Question,
-        patience: Duration,
-    ) -> Result<Vec<Response>, BoxError> {
+    /// Also those that gateways no longer write to, while they have a sampler.
+    pub(crate) async fn all_partitions(&self) -> Result<BTreeSet<u32>, BoxError> {
         let mut partitions: BTreeSet<u32> = (0..self.partitions()).collect();
         if let Some((directory, _)) = &self.remote {
             let samplers = directory
@@ -82,6 +81,16 @@ impl Client {
                 .filter(|(_, heartbeat)| !heartbeat.is_stale());
             partitions.extend(alive.map(|(partition, _)| *partition));
         }
+        Ok(partitions)
+    }
+
+    async fn ask_all(
+        &self,
+        tenant: &str,
+        question: Question,
+        patience: Duration,
+    ) -> Result<Vec<Response>, BoxError> {
+        let partitions = self.all_partitions().await?;
         let ask = async |partition| {
             let response = self
                 .ask(partition, tenant, question.clone(), patience)
@@ -97,7 +106,7 @@ impl Client {
             .await
     }
 
-    async fn ask(
+    pub(crate) async fn ask(
         &self,
         partition: u32,
         tenant: &str,
@@ -210,6 +219,26 @@ impl Samplers for Client {
             (found, gaps)
         }
         .boxed_local()
+    }
+
+    fn has_policies(&self, tenant: &str) -> bool {
+        self.shared.policies.of(tenant).is_some()
+    }
+
+    fn ranges<'a>(
+        &'a self,
+        tenant: &'a str,
+        window: &'a RangeInclusive<u64>,
+    ) -> LocalBoxFuture<'a, FromSamplers<Vec<RecentRange>>> {
+        self.list_ranges(tenant, window).boxed_local()
+    }
+
+    fn run<'a>(
+        &'a self,
+        job: &'a QueryJob,
+        range: &'a RecentRange,
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>> {
+        self.run_range(job, range).boxed_local()
     }
 
     fn matching<'a>(

@@ -68,3 +68,22 @@ pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(300);
 pub const MATCHING_TRACES: usize = 1_000_001;
 /// Partitions that a redaction asks at once.
 pub const ASKS_AT_ONCE: usize = 8;
+
+/// The records of a tenant that share an entry of the zone map.
+pub const ZONE_BYTES: u64 = 1 << 20;
+/// A job of an unsampled query takes at most so many bytes of records, and at most one part in `RANGES_PER_BUDGET` of the shard's memory.
+/// The spans that its traces have in other records may take twice as much again.
+pub const RANGE_BYTES: u64 = 32 << 20;
+pub const RANGES_PER_BUDGET: u64 = 32;
+/// From the newest range of a partition on, each is so many times as large as the one before.
+pub const RANGE_GROWTH: u64 = 4;
+/// Ranges that a shard reads at once; further jobs wait, for at most `RANGE_TIMEOUT` with their own work.
+pub const RANGES_AT_ONCE: usize = 2;
+pub const RANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Records of a range that are read in one go.
+pub const RANGE_READ_BYTES: u64 = 2 << 20;
+
+/// Requests to pin a trace that wait for one partition. A step takes all of them.
+pub const PIN_QUEUE: usize = 1024;
+/// How long the API waits until a pin is durable and forwarded.
+pub const PIN_PATIENCE: Duration = Duration::from_secs(5);

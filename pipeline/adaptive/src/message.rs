@@ -6,6 +6,8 @@ use vivace_model::SpanBatch;
 use vivace_protocol::record::Header;
 use vivace_shards::mailbox::Reply;
 
+use crate::unsampled;
+
 /// Queriers and live stores use the same gRPC method with versions from 1 on, so a reused address is told by this one.
 pub const VERSION: u8 = 0x81;
 
@@ -32,7 +34,7 @@ pub struct Request {
     pub partition: u32,
     #[prost(string, tag = 2)]
     pub tenant: String,
-    #[prost(oneof = "Question", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15")]
     pub question: Option<Question>,
 }
 
@@ -49,6 +51,15 @@ pub enum Question {
     /// The batch of a redaction.
     #[prost(string, tag = 6)]
     Forget(String),
+    /// Pins a trace, and explains it.
+    #[prost(bytes = "vec", tag = 15)]
+    Pin(Vec<u8>),
+    /// The ranges of an unsampled query.
+    #[prost(message, tag = 10)]
+    Ranges(unsampled::message::Window),
+    /// One of its jobs.
+    #[prost(message, tag = 11)]
+    Run(unsampled::message::RangeJob),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -77,6 +88,12 @@ pub struct Response {
     /// Of `Forget`: not yet.
     #[prost(bool, tag = 4)]
     pub is_pending: bool,
+    /// Of `Pin`, which else has a decision if the trace is known.
+    #[prost(bool, tag = 15)]
+    pub has_too_many_pins: bool,
+    /// Of `Ranges` and `Run`.
+    #[prost(message, optional, tag = 10)]
+    pub unsampled: Option<unsampled::message::Answer>,
 }
 
 pub fn encode(message: &impl prost::Message) -> Bytes {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use tokio::sync::Semaphore;
 use vivace_distributor::{PushError, Pushed};
 use vivace_follower::Health;
 use vivace_ingest_log::Handle;
@@ -21,7 +22,7 @@ use vivace_tenants::ShardLimits;
 
 use crate::destination::Destination;
 use crate::embedded::EmbeddedLogs;
-use crate::limits::STOP_PATIENCE;
+use crate::limits::{RANGES_AT_ONCE, STOP_PATIENCE};
 use crate::message::Message;
 use crate::session::Partition;
 use crate::shared::Shared;
@@ -48,6 +49,8 @@ pub(crate) struct Context {
     /// Those that this shard samples, and of them those that are restored.
     pub assigned: RefCell<BTreeSet<u32>>,
     pub partitions: RefCell<BTreeMap<u32, Rc<Partition>>>,
+    /// Bounds the memory of unsampled queries.
+    pub range_readers: Semaphore,
     pub stop: Signal,
     pub sessions: RefCell<Vec<Task<()>>>,
 }
@@ -94,6 +97,7 @@ impl Node {
                 copier: RefCell::default(),
                 assigned: RefCell::default(),
                 partitions: RefCell::default(),
+                range_readers: Semaphore::new(RANGES_AT_ONCE),
                 stop: Signal::new(),
                 sessions: RefCell::default(),
             }),

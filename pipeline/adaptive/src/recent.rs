@@ -9,17 +9,18 @@ use vivace_distributor::{PushError, Pushed};
 use vivace_follower::{Backoff, Verification, records_lost};
 use vivace_ingest::{LogReader, LogRecords, UnderWay, push_error};
 use vivace_ingest_log::{Error as LogError, Handle, Reader, Tail};
-use vivace_live_store::{Admission, Store, TraceLimits};
+use vivace_live_store::{Admission, RecordSource, Store, TraceLimits};
 use vivace_model::SpanBatch;
 use vivace_protocol::record::{self, Header};
 use vivace_sampler::Record;
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_shards::memory::{Charge, Kind, try_charge};
-use vivace_shards::time::Instant;
+use vivace_shards::time::{Instant, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
 use crate::limits::{FRESH_BYTES, SMALL_GAP};
 use crate::node::Deps;
+use crate::unsampled::Zones;
 
 /// The consumer group whose commit holds back the retention of a local log.
 pub const GROUP: &str = "sampler";
@@ -47,6 +48,8 @@ pub struct RecentStore {
 pub struct Arrivals {
     store: Store,
     under_way: Rc<UnderWay>,
+    /// Of the records in the store.
+    pub zones: RefCell<Zones>,
     /// The store has everything below this offset.
     pub indexed: Cell<u64>,
     /// Of a copy: the next records could not be stored.
@@ -73,6 +76,9 @@ impl Tail for Arrivals {
         let Ok((header, batch)) = decoded else { return };
         self.store
             .insert(partition, offset, &header.tenant, batch.clone());
+        self.zones
+            .borrow_mut()
+            .push(offset, &header, &batch, unix_nanos());
         let bytes = batch.as_bytes().len() as u64;
         self.unread.update(|unread| unread + bytes);
         if self.fresh_bytes.get() + bytes <= FRESH_BYTES
@@ -109,6 +115,22 @@ impl Arrivals {
     }
 }
 
+/// The records that a start finds in the log.
+struct Replay {
+    records: LogRecords,
+    zones: Zones,
+}
+
+impl RecordSource for Replay {
+    async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
+        self.records.next().await
+    }
+
+    fn decoded(&mut self, offset: u64, header: &Header, batch: &SpanBatch) {
+        self.zones.push(offset, header, batch, unix_nanos());
+    }
+}
+
 impl RecentStore {
     /// Indexes the records that the log has from `floor` on, and those that come. Beyond `max_index_bytes` no more are admitted.
     pub async fn open(
@@ -135,16 +157,19 @@ impl RecentStore {
             limits,
             Rc::new(LogReader(log.clone())),
         );
-        let mut records = LogRecords {
+        let records = LogRecords {
             reader: log.read(partition, floor)?,
             partition,
             blocks: None,
         };
-        store.replay(partition, &mut records).await?;
+        let zones = Zones::new(unix_nanos());
+        let mut replay = Replay { records, zones };
+        store.replay(partition, &mut replay).await?;
         let under_way = Rc::<UnderWay>::default();
         let arrivals = Rc::new(Arrivals {
             store: store.clone(),
             under_way: Rc::clone(&under_way),
+            zones: RefCell::new(replay.zones),
             indexed: Cell::new(0),
             is_stalled: Cell::new(false),
             unread: Cell::new(0),
@@ -286,11 +311,22 @@ impl RecentStore {
     /// Reads records from the front of some ascending offsets, and takes those offsets off. It stops at about `max_bytes`, and
     /// leaves out what is gone.
     pub async fn read(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<Record> {
-        let (mut records, mut bytes, mut reader) = (Vec::new(), 0, None);
         // A record shares its memory with its neighbours, so few out of many are copied.
         let is_sparse = offsets.first().zip(offsets.last());
         let is_sparse =
             is_sparse.is_some_and(|(first, last)| last - first >= 2 * offsets.len() as u64);
+        self.read_with(offsets, max_bytes, is_sparse).await
+    }
+
+    /// The same for records that are held for long: they keep no others in memory, however large those are.
+    pub async fn read_owned(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<Record> {
+        let ends = offsets.first().zip(offsets.last());
+        let has_gaps = ends.is_some_and(|(first, last)| last - first >= offsets.len() as u64);
+        self.read_with(offsets, max_bytes, has_gaps).await
+    }
+
+    async fn read_with(&self, offsets: &mut &[u64], max_bytes: u64, copies: bool) -> Vec<Record> {
+        let (mut records, mut bytes, mut reader) = (Vec::new(), 0, None);
         while bytes < max_bytes
             && let Some(&offset) = offsets.split_off_first()
         {
@@ -298,7 +334,7 @@ impl RecentStore {
             let entry = Backoff::new(self.partition).retry(READ, read).await;
             if let Some((_, payload)) = entry.filter(|(at, _)| *at == offset) {
                 bytes += payload.len() as u64;
-                let payload = if is_sparse {
+                let payload = if copies {
                     Bytes::copy_from_slice(&payload)
                 } else {
                     payload

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::{Either, join, select};
 use vivace_ingest_log::Reader;
 use vivace_sampler::limits::STEP_BYTES;
-use vivace_sampler::{ActiveSet, Due, PartitionMetrics, Position, Record, Sampler, Step};
+use vivace_sampler::{ActiveSet, Due, Joiner, PartitionMetrics, Position, Record, Sampler, Step};
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
@@ -22,6 +22,7 @@ use crate::limits::{
     BUSY_PAUSE, CLOSE_AFTER, COMMIT_INTERVAL, IDLE_CONFIRMATION, IDLE_PAUSE, LINGER,
 };
 use crate::node::Context;
+use crate::pin::PinQueue;
 use crate::recent::{Next, RecentStore};
 
 /// What differs between embedded logs and Kafka's topics.
@@ -49,6 +50,7 @@ pub struct Partition {
     pub wanted_floors: RefCell<BTreeMap<String, u64>>,
     /// No record below this offset is undecided, or part of a step that is not forwarded.
     pub forwarded: Cell<u64>,
+    pub pins: PinQueue,
 }
 
 impl Partition {
@@ -68,6 +70,7 @@ impl Partition {
             logged_floor: Cell::new(0),
             wanted_floors: RefCell::default(),
             forwarded: Cell::new(last.first_needed()),
+            pins: PinQueue::default(),
         };
         (Rc::new(partition), marks, last)
     }
@@ -94,6 +97,7 @@ impl Partition {
                     metrics.show(&sampler);
                     (sampler.clock(), sampler.floor())
                 };
+                recent.arrivals.zones.borrow_mut().forget_before(floor);
                 let clock = if clock == 0 { began } else { clock };
                 metrics.show_lag(Duration::from_nanos(unix_nanos().saturating_sub(clock)));
                 if recent.log.lacks_room(number) {
@@ -154,6 +158,7 @@ pub struct Session<'s, L> {
     open: Option<Instant>,
     /// See `Policies::changes`.
     policies: u64,
+    joiner: Joiner,
     charge: Charge,
 }
 
@@ -171,6 +176,7 @@ impl<'s, L: Logs> Session<'s, L> {
             confirmed: None,
             open: None,
             policies: 0,
+            joiner: Joiner::default(),
             charge: memory::charge(0, Kind::LiveData),
         }
     }
@@ -178,10 +184,12 @@ impl<'s, L: Logs> Session<'s, L> {
     /// Goes on behind the last step of the decision log, whose records the recent store has. After an error the partition has to be
     /// restored anew.
     pub async fn run(self, last: Step, stop: &Signal) -> Result<(), BoxError> {
-        let upkeep = self.partition.upkeep();
-        match select(pin!(self.work(last, stop)), pin!(upkeep)).await {
+        let partition = self.partition;
+        let outcome = match select(pin!(self.work(last, stop)), pin!(partition.upkeep())).await {
             Either::Left((outcome, _)) => outcome,
-        }
+        };
+        partition.pins.clear();
+        outcome
     }
 
     async fn work(mut self, last: Step, stop: &Signal) -> Result<(), BoxError> {
@@ -200,6 +208,7 @@ impl<'s, L: Logs> Session<'s, L> {
             if !has_more {
                 self.confirm_end().await;
             }
+            self.pin().await?;
             self.forget().await;
             if self.is_due() {
                 let due = self.partition.sampler.borrow().due();
@@ -381,10 +390,32 @@ impl<'s, L: Logs> Session<'s, L> {
             .iter()
             .map(|record| record.batch.as_bytes().len() as u64);
         let _charge = memory::charge(bytes.sum(), Kind::LiveData);
-        let (mut step, since) = {
-            let mut sampler = self.partition.sampler.borrow_mut();
-            (sampler.decide(due, &records), sampler.index_since())
-        };
+        self.partition.resolve_due(&mut self.joiner, &records).await;
+        let step = self.partition.sampler.borrow_mut().decide(due, &records);
+        self.carry_out(step, records).await
+    }
+
+    /// Pins have a step of their own, without records.
+    async fn pin(&mut self) -> Result<(), BoxError> {
+        let Partition { sampler, pins, .. } = self.partition;
+        let requests = pins.take(sampler.borrow().lead());
+        if requests.is_empty() {
+            return Ok(());
+        }
+        let traces: Vec<_> = requests.iter().map(|one| (&*one.tenant, one.id)).collect();
+        let (step, results) = sampler.borrow_mut().pin(&traces);
+        if let Some(step) = step {
+            self.carry_out(step, Vec::new()).await?;
+        }
+        for (request, result) in requests.into_iter().zip(results) {
+            request.answer(result);
+        }
+        Ok(())
+    }
+
+    /// Makes a step durable, and forwards it.
+    async fn carry_out(&mut self, mut step: Step, records: Vec<Record>) -> Result<(), BoxError> {
+        let since = self.partition.sampler.borrow().index_since();
         step.position = Position {
             index_from: self.marks.first_since(since),
             ..self.logs.position()
@@ -400,6 +431,6 @@ impl<'s, L: Logs> Session<'s, L> {
     fn note_forwarded(&mut self, step: &Step) {
         self.partition.logged_floor.set(step.floor);
         self.partition.forwarded.set(step.done);
-        self.open = step.has_records().then(Instant::now);
+        self.open = step.has_work().then(Instant::now);
     }
 }

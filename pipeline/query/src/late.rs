@@ -100,6 +100,11 @@ impl QuerySource for Late {
         async move { self.sources()?.queries.metrics(caller, question).await }.boxed_local()
     }
 
+    fn has_unsampled(&self, tenant: &str) -> bool {
+        let sources = self.sources();
+        sources.is_ok_and(|sources| sources.queries.has_unsampled(tenant))
+    }
+
     fn tags<'a>(
         &'a self,
         caller: &'a Caller,

@@ -1,10 +1,38 @@
 //! What queries and redactions need of samplers, which have recent spans that are stored nowhere else.
 
+use std::ops::{Range, RangeInclusive};
+
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Gaps, SearchQuestion};
+use vivace_protocol::internal::{Caller, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
+use vivace_query_frontend::SourceError;
 use vivace_shards::BoxError;
+
+/// What one job of an unsampled query looks at: the traces whose last record below `until` is among some records of a tenant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecentRange {
+    /// Of the adaptive log.
+    pub partition: u32,
+    pub offsets: Range<u64>,
+    /// Where the newest range of the partition ends. Later records have only spans that start after the query's window.
+    pub until: u64,
+    /// The query does not see records from this offset on.
+    pub end: u64,
+    pub bytes: u64,
+    /// Unix nanoseconds: none of its traces starts later.
+    pub newest: u64,
+}
+
+/// An answer of samplers, and what it lacks.
+#[derive(Debug, Default)]
+pub struct FromSamplers<T> {
+    pub value: T,
+    /// Unix nanoseconds: spans that were received earlier may have expired.
+    pub complete_since: u64,
+    pub gaps: Gaps,
+}
 
 /// The samplers of a process or of a cluster.
 pub trait Samplers {
@@ -17,6 +45,24 @@ pub trait Samplers {
         caller: &'a Caller,
         trace: TraceId,
     ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)>;
+
+    /// Whether the tenant's spans go through samplers now.
+    fn has_policies(&self, tenant: &str) -> bool;
+
+    /// The ranges of all partitions that may have traces of a window, in Unix nanoseconds. Each trace is in one of them.
+    fn ranges<'a>(
+        &'a self,
+        tenant: &'a str,
+        window: &'a RangeInclusive<u64>,
+    ) -> LocalBoxFuture<'a, FromSamplers<Vec<RecentRange>>>;
+
+    /// Runs a job on the whole traces of a range, with the caller's policy and without redacted traces. The value is its encoded
+    /// partial result; None, with a gap, if the sampler does not answer.
+    fn run<'a>(
+        &'a self,
+        job: &'a QueryJob,
+        range: &'a RecentRange,
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>>;
 
     /// The traces with a recent span that matches.
     fn matching<'a>(

@@ -10,6 +10,8 @@ use super::limits::{GAP_REASON_BYTES, GAPS_NAMED};
 /// Data that a query could not read. Live data sorts first, so it is always named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gap {
+    /// The part of an unsampled query's range that samplers no longer have. Nothing has failed.
+    Expired,
     /// The live data of all partitions.
     LiveData,
     /// The live data of one partition, or some of it.
@@ -63,13 +65,15 @@ impl Gaps {
 
     /// Whether live data is among what is missing.
     pub fn has_live_data(&self) -> bool {
-        self.iter().any(|gap| !matches!(gap, Gap::Block(_)))
+        self.iter()
+            .any(|gap| matches!(gap, Gap::LiveData | Gap::Partition(_)))
     }
 }
 
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Expired => write!(f, "unsampled spans of the whole time range"),
             Self::LiveData => write!(f, "recent spans of all partitions"),
             Self::Partition(partition) => write!(f, "recent spans of partition {partition}"),
             Self::Block(block) => write!(f, "block {block}"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use vivace_block::WellKnown;
 use vivace_columns::Level;
 use vivace_engine::Tag;
-use vivace_traceql::{Field, Intrinsic, Scope, TagFilter, TooManyGroups, tag_filter};
+use vivace_traceql::{Field, Intrinsic, Scope, TagFilter, TooManyGroups, parse, tag_filter};
 
 use super::numbers::uint_param;
 use super::time::{Asked, Bounds, Window, bad_range, complete, could_not_parse};
@@ -198,9 +198,15 @@ fn filter(raw: &RawTags, max_groups: u32, doubled: bool) -> Result<Option<Arc<st
     let allowed = if doubled { limit / 2 } else { limit };
     match tag_filter(&raw.query, allowed) {
         Ok(TagFilter::Groups(_)) => Ok(Some(raw.query.as_str().into())),
+        // It filters nothing, but says which spans are read.
+        Ok(TagFilter::All) if is_unsampled(&raw.query) => Ok(Some(raw.query.as_str().into())),
         Ok(TagFilter::All) => Ok(None),
         Err(_) => Err(BadParameter(TooManyGroups { limit }.to_string())),
     }
+}
+
+fn is_unsampled(text: &str) -> bool {
+    parse(text).is_ok_and(|query| query.typed_hints(false).unsampled())
 }
 
 fn keywords(words: &[&str]) -> Vec<Tag> {

@@ -15,6 +15,10 @@ fn typed_hints() {
     assert!(most_recent("most_recent=true, most_recent=false"));
     assert!(!most_recent("other=true"));
 
+    let unsampled = |hints| query(hints).typed_hints(false).unsampled();
+    assert!(unsampled("most_recent=true, unsampled=true"));
+    assert!(!unsampled("unsampled=false") && !unsampled("unsampled=1"));
+
     let exemplars = |hints| query(hints).typed_hints(false).exemplars();
     assert_eq!(exemplars("exemplars=5"), Some(Exemplars::AtMost(5)));
     assert_eq!(exemplars("exemplars=0"), Some(Exemplars::None));

@@ -6,6 +6,7 @@ mod redact;
 mod results;
 mod search;
 mod source;
+mod unsampled;
 mod view;
 mod workers;
 

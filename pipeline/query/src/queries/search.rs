@@ -15,6 +15,7 @@ use vivace_query_frontend::{Jobs, SearchSpec, SourceError};
 
 use super::jobs::{no_jobs, taken};
 use super::source::Inner;
+use super::unsampled::WholeTraces;
 use super::view::Held;
 use crate::errors::block_error;
 
@@ -37,6 +38,11 @@ impl Inner {
         let job = self.search_job(caller, spec);
         if self.plan(&job)?.is_never() {
             return Ok(no_jobs());
+        }
+        if let Some(samplers) = self.samplers_for(&caller.tenant, &spec.question.query) {
+            spec.remembered.set(&caller.tenant, Rc::new(WholeTraces));
+            let window = &spec.question.window;
+            return Ok(self.unsampled_jobs(samplers, job, window, traces).await);
         }
         let held = self.view_of(caller, spec).await?;
         spec.remembered.set(&caller.tenant, held.clone());
@@ -71,6 +77,7 @@ impl Inner {
         let remembered = spec.remembered.get(&caller.tenant);
         let held = match remembered.map(|held| held.downcast::<Held>()) {
             Some(Ok(held)) => held,
+            Some(Err(other)) if other.is::<WholeTraces>() => return Ok(found),
             _ => self.view_of(caller, spec).await?,
         };
         let places = held.view.live.len() + held.view.blocks.len();

@@ -36,8 +36,8 @@ pub(super) struct Inner {
     pub(super) workers: Workers,
     pub(super) querier: Querier,
     pub(super) redactions: Arc<Redactions>,
-    samplers: Option<Rc<dyn Samplers>>,
-    limits: Rc<ShardLimits>,
+    pub(super) samplers: Option<Rc<dyn Samplers>>,
+    pub(super) limits: Rc<ShardLimits>,
     /// See [`Deps::build`].
     pub(super) build: String,
     /// Of searches and tags.
@@ -164,10 +164,19 @@ impl Inner {
         question: MetricsQuestion,
     ) -> Result<Jobs<Partials>, SourceError> {
         let MetricsRequest { start, end, .. } = question.request;
+        let samplers = self.samplers_for(&caller.tenant, &question.query);
         let job = self.job(caller, Question::Metrics(question));
         let plan = self.plan(&job)?;
         if plan.is_never() {
             return Ok(no_jobs());
+        }
+        let partials = |found| match found {
+            Found::Metrics(partials) => Some(partials),
+            _ => None,
+        };
+        if let Some(samplers) = samplers {
+            let window = start..=end;
+            return Ok(self.unsampled_jobs(samplers, job, &window, partials).await);
         }
         let need = self.metrics.need(end);
         let held = self
@@ -175,10 +184,6 @@ impl Inner {
             .await?;
         let hinted = plan.metrics().and_then(MetricsPlan::job_bytes);
         let target = hinted.unwrap_or(self.metrics.target_bytes);
-        let partials = |found| match found {
-            Found::Metrics(partials) => Some(partials),
-            _ => None,
-        };
         self.jobs(job, held, target, partials).await
     }
 
@@ -187,13 +192,19 @@ impl Inner {
         caller: &Caller,
         question: TagsQuestion,
     ) -> Result<Jobs<FoundTags>, SourceError> {
-        let need = self.search.need(*question.window.end());
-        let held = self.view(caller, &question.window, |_| true, need).await?;
+        let window = question.window.clone();
+        let filter = question.filter.as_deref().unwrap_or_default();
+        let samplers = self.samplers_for(&caller.tenant, filter);
         let job = self.job(caller, Question::Tags(question));
         let tags = |found| match found {
             Found::Tags(tags) => Some(tags),
             _ => None,
         };
+        if let Some(samplers) = samplers {
+            return Ok(self.unsampled_jobs(samplers, job, &window, tags).await);
+        }
+        let need = self.search.need(*window.end());
+        let held = self.view(caller, &window, |_| true, need).await?;
         self.jobs(job, held, self.search.target_bytes, tags).await
     }
 }
@@ -227,6 +238,11 @@ impl QuerySource for Queries {
         question: MetricsQuestion,
     ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>> {
         async move { self.inner.metrics(caller, question).await }.boxed_local()
+    }
+
+    fn has_unsampled(&self, tenant: &str) -> bool {
+        self.samplers()
+            .is_some_and(|samplers| samplers.has_policies(tenant))
     }
 
     fn tags<'a>(

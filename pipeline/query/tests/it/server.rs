@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,10 +23,13 @@ use vivace_ingest::{Inboxes, Message};
 use vivace_live_store::{LiveBatch, Snapshot};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::access::Grant;
-use vivace_protocol::internal::{Caller, Cost, Gaps, Policy, SearchQuestion, Source, wire};
+use vivace_protocol::internal::{
+    Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, wire,
+};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
-use vivace_query::{Deps, Late, Samplers, Workers, connect, frontend};
+use vivace_query::{Deps, FromSamplers, Late, RecentRange, Samplers, Workers, connect, frontend};
+use vivace_query_frontend::SourceError;
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::{Asking, Check, Gate, Pass, Router, ServerOptions, serve};
@@ -223,6 +226,26 @@ impl Samplers for Store {
     ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
         let found = fragments(&self.tenants[&*caller.tenant].unsampled, trace);
         async { (found, self.gaps.clone()) }.boxed_local()
+    }
+
+    fn has_policies(&self, _: &str) -> bool {
+        false
+    }
+
+    fn ranges<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a RangeInclusive<u64>,
+    ) -> LocalBoxFuture<'a, FromSamplers<Vec<RecentRange>>> {
+        unreachable!("no tenant has policies")
+    }
+
+    fn run<'a>(
+        &'a self,
+        _: &'a QueryJob,
+        _: &'a RecentRange,
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>> {
+        unreachable!("no tenant has policies")
     }
 
     fn matching<'a>(

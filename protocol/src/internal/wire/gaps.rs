@@ -35,7 +35,8 @@ pub fn with_gaps(answer: Bytes, gaps: &Gaps) -> Result<Bytes, WireError> {
     }
     let named = gaps.named.iter().map(|(gap, cause)| {
         let gap = match gap {
-            Gap::LiveData => GapForm::LiveData,
+            // Only query frontends have the first, and they send no gaps.
+            Gap::Expired | Gap::LiveData => GapForm::LiveData,
             Gap::Partition(partition) => GapForm::Partition(*partition),
             Gap::Block(block) => GapForm::Block(block.into_bytes()),
         };

@@ -2,7 +2,9 @@
 
 mod cluster;
 mod forward;
+mod pins;
 mod single;
+mod unsampled;
 
 use std::sync::LazyLock;
 use std::time::Duration;

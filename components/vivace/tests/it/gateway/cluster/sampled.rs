@@ -118,6 +118,16 @@ fn samples(forwards: bool) -> Result {
     assert_eq!(cart.services(1)?, ["cart"]);
     assert_eq!(all.services(1)?, ["cart", "web"]);
     assert_eq!(all.search("{ status != error }")?, 0);
+    for (query, of_all, of_cart) in [
+        ("{}", 10, 10),
+        (r#"{ name = "web" }"#, 10, 0),
+        ("{} > {}", 10, 0),
+        ("{} | count() = 1", 0, 10),
+    ] {
+        let query = format!("{query} with(unsampled=true)");
+        let found = (all.search(&query)?, cart.search(&query)?);
+        assert_eq!(found, (of_all, of_cart), "{query}");
+    }
     let accepted = sampled.total("distributor-0", "tempo_distributor_spans_received_total")?;
     assert_eq!(accepted >= 10.0, forwards);
 

@@ -1,0 +1,90 @@
+//! How a query frontend asks samplers for the ranges of an unsampled query, and runs their jobs.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use vivace_protocol::internal::{Gap, Gaps, QueryJob, Source, wire};
+use vivace_query::{FromSamplers, RecentRange};
+use vivace_query_frontend::SourceError;
+
+use super::message::{RangeJob, Window};
+use crate::client::Client;
+use crate::limits::{ASKS_AT_ONCE, LOOKUP_TIMEOUT, RANGE_TIMEOUT};
+use crate::message::Question;
+
+fn add_gap(gaps: &mut Gaps, partition: u32, cause: impl std::fmt::Display) {
+    let cause = format!("of the adaptive log: {cause}");
+    gaps.add(Gap::Partition(partition), &cause);
+}
+
+impl Client {
+    pub(crate) async fn list_ranges(
+        &self,
+        tenant: &str,
+        window: &RangeInclusive<u64>,
+    ) -> FromSamplers<Vec<RecentRange>> {
+        let mut all = FromSamplers::<Vec<RecentRange>>::default();
+        let partitions = self.all_partitions().await.unwrap_or_else(|error| {
+            all.gaps.add(Gap::LiveData, &error.to_string());
+            Default::default()
+        });
+        let (start, end) = (*window.start(), *window.end());
+        let ask = async |partition| {
+            let question = Question::Ranges(Window { start, end });
+            let response = self.ask(partition, tenant, question, LOOKUP_TIMEOUT);
+            (partition, response.await)
+        };
+        let mut responses = stream::iter(partitions)
+            .map(ask)
+            .buffer_unordered(ASKS_AT_ONCE);
+        while let Some((partition, response)) = responses.next().await {
+            let answer = match response {
+                Ok(response) => response.unsampled.unwrap_or_default(),
+                Err(error) => {
+                    add_gap(&mut all.gaps, partition, error);
+                    continue;
+                }
+            };
+            if let Some(cause) = answer.gap {
+                add_gap(&mut all.gaps, partition, cause);
+            }
+            all.complete_since = all.complete_since.max(answer.complete_since);
+            let ranges = answer.ranges.into_iter();
+            all.value.extend(ranges.map(|range| range.of(partition)));
+        }
+        all
+    }
+
+    pub(crate) async fn run_range(
+        &self,
+        job: &QueryJob,
+        range: &RecentRange,
+    ) -> Result<FromSamplers<Option<Bytes>>, SourceError> {
+        let encoded = wire::encode_job(job, &Source::Live(Vec::new()));
+        let question = Question::Run(RangeJob {
+            job: encoded.map_err(|error| SourceError::Failed(error.to_string()))?,
+            range: Some(range.into()),
+        });
+        let response = self.ask(range.partition, &job.caller.tenant, question, RANGE_TIMEOUT);
+        let answer = response
+            .await
+            .and_then(|response| Ok(response.unsampled.ok_or("its sampler is gone")?));
+        let mut found = FromSamplers::default();
+        match answer {
+            Err(error) => add_gap(&mut found.gaps, range.partition, error),
+            Ok(answer) => {
+                match answer.error {
+                    Some(why) if answer.is_busy => return Err(SourceError::Busy(why)),
+                    Some(why) => return Err(SourceError::Failed(why)),
+                    None => found.value = Some(answer.partial),
+                }
+                found.complete_since = answer.complete_since;
+                if let Some(cause) = answer.gap {
+                    add_gap(&mut found.gaps, range.partition, cause);
+                }
+            }
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,154 @@
+//! `with(unsampled=true)`: jobs on the recent stores of samplers, and on nothing else. Their results are never cached.
+
+use std::cell::RefCell;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chrono::{DateTime, SecondsFormat};
+use futures_util::FutureExt as _;
+use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Source};
+use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
+use vivace_shards::time::unix_nanos;
+use vivace_shards::trace::Span;
+use vivace_traceql::parse;
+
+use super::jobs::{Take, taken};
+use super::source::Inner;
+use super::workers::partial;
+use crate::errors::block_error;
+use crate::samplers::{RecentRange, Samplers};
+
+/// In a second.
+const NANOS: u64 = 1_000_000_000;
+
+/// Remembered of a search whose jobs return whole traces.
+pub(super) struct WholeTraces;
+
+/// An unsampled query of one tenant.
+struct Unsampled<T> {
+    inner: Rc<Inner>,
+    samplers: Rc<dyn Samplers>,
+    job: Arc<QueryJob>,
+    take: Take<T>,
+    /// Of the query's range, in Unix nanoseconds.
+    start: u64,
+    gaps: SharedGaps,
+    /// Partitions whose sampler has not answered. They are not asked again.
+    unavailable: RefCell<BTreeSet<u32>>,
+}
+
+impl<T> Unsampled<T> {
+    async fn run(&self, range: &RecentRange) -> Result<(T, Cost), SourceError> {
+        Span::current().text("query.source", "recent");
+        let (querier, mut found) = (&self.inner.querier, None);
+        if !self.unavailable.borrow().contains(&range.partition) {
+            let answer = self.samplers.run(&self.job, range).await?;
+            self.gaps.merge(&answer.gaps);
+            // Records expire while the query runs.
+            if self.start < answer.complete_since {
+                self.note_expired(answer.complete_since);
+            }
+            found = answer.value;
+        }
+        let answer = match found {
+            Some(message) => partial(querier, &self.job, &message)?,
+            None => {
+                self.unavailable.borrow_mut().insert(range.partition);
+                let nothing = querier.run(&self.job, Source::Live(Vec::new())).await;
+                nothing.map_err(|error| block_error(&error))?
+            }
+        };
+        Ok((taken(answer.partial.found, self.take)?, answer.partial.cost))
+    }
+
+    fn note_expired(&self, since: u64) {
+        let seconds = since.max(self.inner.recent_since()).div_ceil(NANOS);
+        let time = DateTime::from_timestamp(seconds as i64, 0).unwrap_or_default();
+        let cause = format!(
+            "with(unsampled=true) covers the spans received since {}; see adaptive_traces.recent",
+            time.to_rfc3339_opts(SecondsFormat::Secs, true)
+        );
+        self.gaps.add(Gap::Expired, &cause);
+    }
+}
+
+impl Inner {
+    /// The samplers, if the query has the hint and the tenant has policies. Other tenants store all of their spans.
+    pub(super) fn samplers_for(&self, tenant: &str, query: &str) -> Option<Rc<dyn Samplers>> {
+        let samplers = self.samplers.as_ref()?;
+        let is_unsampled = query.contains("unsampled")
+            && samplers.has_policies(tenant)
+            && parse(query).is_ok_and(|query| query.typed_hints(false).unsampled());
+        is_unsampled.then(|| Rc::clone(samplers))
+    }
+
+    /// One job for each range of records that may have a trace of the window, newest first.
+    pub(super) async fn unsampled_jobs<T: 'static>(
+        self: &Rc<Self>,
+        samplers: Rc<dyn Samplers>,
+        job: Arc<QueryJob>,
+        window: &RangeInclusive<u64>,
+        take: Take<T>,
+    ) -> Jobs<T> {
+        let answer = samplers.ranges(&job.caller.tenant, window).await;
+        let query = Rc::new(Unsampled {
+            inner: Rc::clone(self),
+            samplers,
+            job,
+            take,
+            start: *window.start(),
+            gaps: SharedGaps::default(),
+            unavailable: RefCell::default(),
+        });
+        query.gaps.merge(&answer.gaps);
+        if query.start < answer.complete_since || self.predates_samplers(&query.job.caller, window)
+        {
+            query.note_expired(answer.complete_since);
+        }
+        let mut ranges = answer.value;
+        ranges.sort_by_key(|one| (Reverse((one.newest, one.offsets.end)), one.partition));
+        let job_of = |range: RecentRange| {
+            let query = Rc::clone(&query);
+            Job {
+                bytes: range.bytes,
+                newest: range.newest,
+                run: Box::new(move || {
+                    let (query, range) = (Rc::clone(&query), range.clone());
+                    async move { query.run(&range).await }.boxed_local()
+                }),
+            }
+        };
+        Jobs {
+            jobs: ranges.into_iter().map(job_of).collect(),
+            blocks: 0,
+            block_bytes: 0,
+            gaps: query.gaps.clone(),
+        }
+    }
+
+    /// How far back recent stores are configured to reach, in Unix nanoseconds.
+    fn recent_since(&self) -> u64 {
+        let recent = self.limits.config().adaptive_traces.recent.as_std();
+        unix_nanos().saturating_sub(u64::try_from(recent.as_nanos()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether the window may have spans from before the tenant was sampled. A restricted reader must not learn that from the blocks.
+    fn predates_samplers(&self, caller: &Caller, window: &RangeInclusive<u64>) -> bool {
+        let since = self.recent_since();
+        if *window.start() >= since {
+            return false;
+        }
+        if *window.end() < since || caller.policy.is_restricted() {
+            return true;
+        }
+        let Ok(blocks) = self.querier.countable(&caller.tenant) else {
+            return true;
+        };
+        let (start, since) = ((window.start() / NANOS) as i64, (since / NANOS) as i64);
+        let mut blocks = blocks.live.iter();
+        blocks.any(|meta| meta.start_time.timestamp() < since && meta.end_time.timestamp() >= start)
+    }
+}
