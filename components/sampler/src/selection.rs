@@ -7,7 +7,8 @@ use vivace_model::{BatchFull, Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_sampling::{Kept, PolicySet, Randomness, Stamp, Stamper};
 
 use crate::limits::BATCH_BYTES;
-use crate::step::{Keep, Part};
+use crate::pins::PIN_POLICY;
+use crate::step::{Part, Sampled};
 
 /// Scratch space of [`Selection::next`].
 #[derive(Default)]
@@ -19,10 +20,29 @@ pub struct Copier {
 /// Which records of a tenant are given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rows {
-    /// Those of the step: kept traces get their threshold.
+    /// Those of the step: kept traces get their threshold, and those that are only pinned weight 0.
     Due,
-    /// Some from before it: revised traces get weight 0.
+    /// Some from before it: revised and newly pinned traces get weight 0.
     Earlier,
+}
+
+/// A stamp, and the name for `at.policy`.
+type Label<'s> = (Stamp, Option<&'s str>);
+
+fn labels(sampled: &Sampled, rows: Rows) -> impl Iterator<Item = (TraceId, Label<'_>)> {
+    let keeps = sampled.keeps.iter().filter_map(move |keep| {
+        let stamp = match rows {
+            Rows::Due => Stamp::Threshold(keep.threshold),
+            Rows::Earlier => keep.is_revised.then_some(Stamp::Weightless)?,
+        };
+        Some((keep.id, (stamp, sampled.policy_of(keep))))
+    });
+    let pins = match rows {
+        Rows::Due => &sampled.pinned,
+        Rows::Earlier => &sampled.new_pins,
+    };
+    let pin = |id: &TraceId| (*id, (Stamp::Weightless, Some(PIN_POLICY)));
+    pins.iter().map(pin).chain(keeps)
 }
 
 struct Run<'s> {
@@ -30,13 +50,12 @@ struct Run<'s> {
     batch: &'s SpanBatch,
     rows: Range<usize>,
     /// None: the tenant has no policies.
-    keep: Option<&'s Keep>,
+    label: Option<Label<'s>>,
 }
 
 /// The rows to forward out of some records of one tenant.
 pub struct Selection<'s> {
     part: &'s Part,
-    rows: Rows,
     /// Only what stamping reads.
     set: PolicySet,
     /// By partition, then in the order of the log.
@@ -53,20 +72,20 @@ impl<'s> Selection<'s> {
         partitions: &Partitions,
         is_hidden: impl Fn(&TraceId) -> bool,
     ) -> Self {
-        let keeps = part.sampled.iter().flat_map(|sampled| &sampled.keeps);
-        let keeps = keeps.filter(|keep| rows == Rows::Due || keep.is_revised);
-        let keeps: HashMap<TraceId, &Keep> = keeps.map(|keep| (keep.id, keep)).collect();
+        let sampled = part.sampled.iter();
+        let labels: HashMap<TraceId, Label<'s>> =
+            sampled.flat_map(|own| labels(own, rows)).collect();
         let mut runs = Vec::new();
         for batch in batches {
             for (id, rows) in batch.view().trace_runs() {
-                let keep = keeps.get(&id).copied();
-                if (keep.is_some() || part.sampled.is_none()) && !is_hidden(&id) {
+                let label = labels.get(&id).copied();
+                if (label.is_some() || part.sampled.is_none()) && !is_hidden(&id) {
                     let partition = partitions.of_trace(&part.tenant, id);
                     runs.push(Run {
                         partition,
                         batch,
                         rows,
-                        keep,
+                        label,
                     });
                 }
             }
@@ -81,7 +100,6 @@ impl<'s> Selection<'s> {
         }
         Self {
             part,
-            rows,
             set,
             runs,
             copied: 0,
@@ -106,16 +124,13 @@ impl<'s> Selection<'s> {
             match &self.part.sampled {
                 None => builder
                     .append_row_ranges(&batch.view(), runs.iter().map(|run| run.rows.clone()))?,
-                Some(sampled) => {
+                Some(_) => {
                     let kept = runs.iter().filter_map(|run| {
-                        let keep = run.keep?;
+                        let (stamp, policy) = run.label?;
                         Some(Kept {
                             rows: run.rows.clone(),
-                            stamp: match self.rows {
-                                Rows::Due => Stamp::Threshold(keep.threshold),
-                                Rows::Earlier => Stamp::Weightless,
-                            },
-                            policy: sampled.policy_of(keep),
+                            stamp,
+                            policy,
                         })
                     });
                     stamper.copy(&self.set, batch, kept, builder)?;

@@ -58,6 +58,10 @@ pub struct Sampled {
     pub policies: Vec<String>,
     /// Every trace that the step forwards, also those that an earlier step has kept.
     pub keeps: Vec<Keep>,
+    /// Pinned traces of the step's records that are not among the keeps: their spans get weight 0.
+    pub pinned: Vec<TraceId>,
+    /// Traces that this step pins: their spans from before the step are forwarded with weight 0.
+    pub new_pins: Vec<TraceId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,12 +138,23 @@ struct SampledMessage {
     /// Twice the policy, plus one if the trace is revised.
     #[prost(uint32, repeated, tag = 7)]
     reasons: Vec<u32>,
+    /// 16 bytes for each. Releases without pins skip both.
+    #[prost(bytes = "vec", tag = 8)]
+    pinned: Vec<u8>,
+    #[prost(bytes = "vec", tag = 9)]
+    new_pins: Vec<u8>,
 }
 
 impl Step {
     /// Whether it has records to forward.
     pub fn has_records(&self) -> bool {
         self.parts.iter().any(|part| part.from < part.to)
+    }
+
+    /// Whether a start that finds it last in the log has anything to forward.
+    pub fn has_work(&self) -> bool {
+        let mut sampled = self.parts.iter().flat_map(|part| &part.sampled);
+        self.has_records() || sampled.any(|own| own.brought_back().next().is_some())
     }
 
     /// The offset after the last record that it knows to be done.
@@ -236,6 +251,17 @@ impl Sampled {
         Some(name.as_str()).filter(|name| !name.is_empty())
     }
 
+    /// Whether it forwards no span.
+    pub fn is_empty(&self) -> bool {
+        self.keeps.is_empty() && self.pinned.is_empty() && self.new_pins.is_empty()
+    }
+
+    /// The traces whose spans from before the step are forwarded.
+    pub fn brought_back(&self) -> impl Iterator<Item = TraceId> {
+        let revised = self.keeps.iter().filter(|keep| keep.is_revised);
+        (revised.map(|keep| keep.id)).chain(self.new_pins.iter().copied())
+    }
+
     fn to_message(&self) -> SampledMessage {
         let keeps = || self.keeps.iter();
         SampledMessage {
@@ -254,6 +280,8 @@ impl Sampled {
             reasons: keeps()
                 .map(|keep| keep.policy << 1 | u32::from(keep.is_revised))
                 .collect(),
+            pinned: self.pinned.iter().flat_map(|id| id.0).collect(),
+            new_pins: self.new_pins.iter().flat_map(|id| id.0).collect(),
         }
     }
 
@@ -282,7 +310,16 @@ impl Sampled {
             writes_randomness: message.writes_randomness,
             keeps: keeps.ok_or_else(|| malformed("a threshold or a policy is out of range"))?,
             policies: message.policies,
+            pinned: trace_ids(&message.pinned)?,
+            new_pins: trace_ids(&message.new_pins)?,
         })
+    }
+}
+
+fn trace_ids(bytes: &[u8]) -> Result<Vec<TraceId>, StepError> {
+    match bytes.as_chunks() {
+        (ids, []) => Ok(ids.iter().copied().map(TraceId).collect()),
+        _ => Err(malformed("a pinned trace ID does not have 16 bytes")),
     }
 }
 

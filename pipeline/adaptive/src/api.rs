@@ -1,4 +1,4 @@
-//! `GET /adaptive-traces/api/v1/decisions/{id}`: why a trace was kept or dropped.
+//! `/adaptive-traces/api/v1/decisions/{id}`: why a trace was kept or dropped, and pinning it.
 
 use std::rc::Rc;
 
@@ -8,23 +8,37 @@ use vivace_policies::{PREFIX, Refusal};
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
 use vivace_query::Samplers as _;
+use vivace_sampler::limits::TENANT_PINS;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
 
 use crate::client::Client;
+use crate::limits::PIN_QUEUE;
 use crate::message::Question;
 
-pub fn decisions_route(client: Rc<Client>) -> Result<Route, TemplateError> {
+/// Makes the question about a trace ID.
+type Ask = fn(Vec<u8>) -> Question;
+
+pub fn decision_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError> {
     let prefix = client.shared.config.http_api_prefix.trim_end_matches('/');
-    let path = format!("{prefix}{PREFIX}/decisions/{{id}}");
-    let handler = async move |request| match decision(&client, request).await {
-        Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
-        Err(refusal) => Response::from(refusal),
+    let route = |method: Method, suffix: &str, ask: Ask| {
+        let (client, path) = (
+            Rc::clone(client),
+            format!("{prefix}{PREFIX}/decisions/{{id}}{suffix}"),
+        );
+        let handler = async move |request| match decision(&client, request, ask).await {
+            Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
+            Err(refusal) => Response::from(refusal),
+        };
+        let route = Route::new(Methods::only(&[method]), &path, handler)?;
+        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
     };
-    let route = Route::new(Methods::only(&[Method::GET]), &path, handler)?;
-    Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
+    Ok([
+        route(Method::GET, "", Question::Explain)?,
+        route(Method::POST, "/pin", Question::Pin)?,
+    ])
 }
 
-async fn decision(client: &Client, request: RequestContext) -> Result<String, Refusal> {
+async fn decision(client: &Client, request: RequestContext, ask: Ask) -> Result<String, Refusal> {
     // The gate refuses readers with label policies: a decision tells of all spans.
     let caller = Caller::unrestricted(request.grant::<Grant>()?.tenant());
     let id = TraceId::from_hex(request.params.get("id").unwrap_or_default());
@@ -40,11 +54,19 @@ async fn decision(client: &Client, request: RequestContext) -> Result<String, Re
     if !client.may_have(&caller.tenant) || redaction.is_some_and(|own| own.traces.contains(&id)) {
         return Err(unknown());
     }
-    let (partition, response) = client.ask_about(&caller, id, Question::Explain).await;
+    let (partition, response) = client.ask_about(&caller, id, ask).await;
     let failed = |error| {
         Refusal::unavailable(format!(
             "failed to ask the sampler of partition {partition}: {error}"
         ))
     };
-    response.map_err(failed)?.decision.ok_or_else(unknown)
+    let response = response.map_err(failed)?;
+    if response.has_too_many_pins {
+        let message = format!(
+            "too many pins in partition {partition}: {PIN_QUEUE} may wait, and {TENANT_PINS} of a tenant are remembered within late.retention, fewer if the sampler's memory is short"
+        );
+        let status = StatusCode::TOO_MANY_REQUESTS;
+        return Err(Refusal::new(status, "too_many_pins", message));
+    }
+    response.decision.ok_or_else(unknown)
 }

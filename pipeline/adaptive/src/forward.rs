@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_follower::Backoff;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_redaction::Redactions;
-use vivace_sampler::{Copier, Part, Record, Rows, Selection, Step};
+use vivace_sampler::{Copier, Part, Record, Rows, Sampled, Selection, Step};
 use vivace_shards::breathe;
 
 use crate::destination::Destination;
@@ -63,13 +63,12 @@ impl Forwarder<'_> {
 
     /// Those of the traces that were dropped before.
     async fn earlier_spans(&self, part: &Part, floor: u64) {
-        let keeps = part.sampled.iter().flat_map(|sampled| &sampled.keeps);
         let mut offsets = BTreeSet::new();
-        for keep in keeps.filter(|keep| keep.is_revised) {
+        for id in part.sampled.iter().flat_map(Sampled::brought_back) {
             let all = self
                 .recent
                 .store
-                .offsets_of(&part.tenant, self.recent.partition, keep.id);
+                .offsets_of(&part.tenant, self.recent.partition, id);
             offsets.extend(
                 all.into_iter()
                     .filter(|offset| (floor..part.from).contains(offset)),
@@ -100,11 +99,7 @@ impl Forwarder<'_> {
         batches: Vec<&SpanBatch>,
         copies: &mut Vec<(&'p str, SpanBatch)>,
     ) {
-        if part
-            .sampled
-            .as_ref()
-            .is_some_and(|sampled| sampled.keeps.is_empty())
-        {
+        if part.sampled.as_ref().is_some_and(Sampled::is_empty) {
             return;
         }
         let (partition, tenant) = (self.recent.partition, part.tenant.as_str());

@@ -128,6 +128,7 @@ fn test(options: &Test, stdin: &mut dyn Read) -> Result<Report, Failure> {
         return Err(unreadable(format!("{reasons}\nno traces to sample")));
     }
 
+    traces.resolve();
     let mut report = decisions::decide(&set, now, traces, options.traces);
     for policy in report
         .policies

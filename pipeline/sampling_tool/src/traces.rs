@@ -1,11 +1,11 @@
-//! One summary for each trace of all files. Spans are not kept.
+//! One summary for each trace of all files. Spans are kept only for structural and aggregate queries.
 
 use std::io::Read;
 
 use foldhash::HashMap;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
-use vivace_sampling::{HeadSampler, PolicySet, Rules, Stamper, Summary};
+use vivace_sampling::{Candidate, HeadSampler, PolicySet, Rules, Stamper, Summary, block_on};
 use vivace_trace_files::{InputError, Refusal, Sink};
 
 #[derive(Clone, Copy, Default)]
@@ -32,6 +32,8 @@ pub struct Traces {
     head: Option<(HeadSampler, Stamper, SpanBatchBuilder)>,
     scanner: Scanner,
     summaries: Vec<Summary>,
+    /// For queries over whole traces.
+    batches: Vec<SpanBatch>,
 }
 
 impl Traces {
@@ -43,6 +45,7 @@ impl Traces {
             head: HeadSampler::new(set).map(with_scratch),
             scanner: Scanner::new(),
             summaries: Vec::new(),
+            batches: Vec::new(),
         }
     }
 
@@ -53,6 +56,20 @@ impl Traces {
         };
         vivace_trace_files::read(file, &mut reader)?;
         Ok(reader.contents)
+    }
+
+    /// After the last file: evaluates the queries over whole traces.
+    pub fn resolve(&mut self) {
+        let candidate = |(&id, trace): (&TraceId, &Trace)| {
+            let summary = trace.summary.filter(|own| self.rules.needs_spans(own))?;
+            Some(Candidate { id, summary })
+        };
+        let mut candidates: Vec<_> = self.by_id.iter().filter_map(candidate).collect();
+        let (batches, pause) = (std::mem::take(&mut self.batches), async || ());
+        block_on((self.rules).resolve_all(&mut candidates, batches.iter(), &pause));
+        for Candidate { id, summary } in candidates {
+            self.by_id.entry(id).or_default().summary = Some(summary);
+        }
     }
 
     fn add(&mut self, batch: &SpanBatch) -> Result<(), ScanError> {
@@ -77,6 +94,9 @@ impl Traces {
 
     fn observe(&mut self, batch: &SpanBatch) {
         self.rules.observe(batch, &mut self.summaries);
+        if self.rules.trace_queries().is_some() {
+            self.batches.push(batch.clone());
+        }
         for ((id, _), part) in batch.view().trace_runs().zip(&self.summaries) {
             match &mut self.by_id.entry(id).or_default().summary {
                 Some(summary) => _ = self.rules.merge(summary, part),

@@ -37,6 +37,7 @@ fn fixture() -> Step {
         writes_randomness: true,
         policies: vec!["errors".to_owned(), "floor".to_owned()],
         keeps: vec![keep(LUCKY, "f333", 1, false), keep(UNLUCKY, "0", 0, true)],
+        ..Sampled::default()
     };
     Step {
         number: 7,
@@ -69,6 +70,32 @@ fn fixture() -> Step {
 fn format_1_is_read_and_written() {
     assert_eq!(fixture().encode(), FORMAT_1);
     assert_eq!(Step::decode(FORMAT_1), Ok(fixture()));
+}
+
+/// Pins are two more fields of format 1, which earlier releases skip.
+#[test]
+fn format_1_with_pins_is_read_and_written() {
+    const STORED: &[u8] = b"VIVD\x01\x00\x08\x01\x2a\x29\x0a\x01a\x22\x24\
+        \x42\x10\xb2\x48\x91\x91\x7b\x12\x1d\xc5\x4e\x5a\x3a\x26\xd1\x8a\x66\x9a\
+        \x4a\x10\xc7\xee\xc6\x1b\xbf\x97\x03\xc0\x96\xfa\xbb\x7b\x1b\xa9\x5a\x54";
+    let sampled = Sampled {
+        pinned: vec![LUCKY],
+        new_pins: vec![UNLUCKY],
+        ..Sampled::default()
+    };
+    let step = Step {
+        number: 1,
+        parts: vec![Part {
+            tenant: "a".to_owned(),
+            from: 0,
+            to: 0,
+            sampled: Some(sampled),
+        }],
+        ..Step::default()
+    };
+    assert!(step.has_work() && !step.has_records());
+    assert_eq!(step.encode(), STORED);
+    assert_eq!(Step::decode(STORED), Ok(step));
 }
 
 #[test]
@@ -131,6 +158,8 @@ fn random_sampled(random: &mut Rng) -> Sampled {
             .choice([Annotate::Root, Annotate::All, Annotate::None])
             .unwrap(),
         writes_randomness: random.bool(),
+        pinned: (0..random.usize(..3)).map(|_| random_id(random)).collect(),
+        new_pins: (0..random.usize(..3)).map(|_| random_id(random)).collect(),
         policies,
     }
 }

@@ -220,6 +220,11 @@ fn a_keep_outlives_recent_spans_and_a_restart() -> Result {
 }
 
 #[test]
+fn pins_survive_crashes() -> Result {
+    sequences::pinned_traces_are_whole(&start(5, 2, Settings::USUAL)?, NAME)
+}
+
+#[test]
 fn nothing_brings_redacted_traces_back() -> Result {
     sequences::redacted_traces_stay_away(&start(2, 2, FOR_REDACTIONS)?, NAME, GRPC)
 }

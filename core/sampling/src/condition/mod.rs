@@ -1,16 +1,18 @@
 //! Conditions on spans as TraceQL expressions, and the bits that they get in a summary.
 
+mod candidates;
 mod keys;
 mod search;
 pub(crate) mod traceql;
 
 use vivace_traceql::limits::MAX_REGEX_STATES_PER_QUERY;
 use vivace_traceql::regex::Pattern;
-use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Scope, Static, UnaryOp};
+use vivace_traceql::{BinaryOp, Compare, Expr, Field, Intrinsic, Pipeline, Scope, Static, UnaryOp};
 
 pub(crate) use self::keys::{Key, by_key};
 pub(crate) use self::search::Search;
-use crate::limits::MAX_FILTERS;
+use crate::join::{self, QUERY_BITS};
+use crate::limits::{MAX_FILTERS, MAX_TRACE_QUERIES};
 use crate::problem::Code;
 use crate::program::{Filter, SpanTest, Tree};
 
@@ -54,18 +56,46 @@ impl Filters {
         if let SpanTest::TraceQl(expr) | SpanTest::Ottl(expr) = &test {
             self.inspect(expr, &mut can_fail)?;
         }
-        let bit = self.bits;
-        self.bits += 1 + usize::from(can_fail);
+        let bit = self.take_bits(1 + usize::from(can_fail))?;
+        let filter = Filter {
+            test,
+            bit,
+            error_bit: can_fail.then_some(bit + 1),
+        };
+        Ok(tree(self.filters.push_mut(filter)))
+    }
+
+    /// The condition that a query selects the whole trace.
+    pub fn add_query(&mut self, pipeline: &Pipeline) -> Result<Tree, Refusal> {
+        let test = SpanTest::Joined(pipeline.clone());
+        if let Some(known) = self.filters.iter().find(|filter| filter.test == test) {
+            return Ok(Tree::Query { bit: known.bit });
+        }
+        let is_query = |filter: &&Filter| matches!(filter.test, SpanTest::Joined(_));
+        if self.filters.iter().filter(is_query).count() == MAX_TRACE_QUERIES {
+            let message = format!(
+                "a set has at most {MAX_TRACE_QUERIES} distinct queries with structural operators or aggregates"
+            );
+            return Err(Refusal::new(Code::TooMany, message));
+        }
+        join::plan(pipeline).map_err(|error| Refusal::new(Code::BadTraceql, error.to_string()))?;
+        let bit = self.take_bits(QUERY_BITS)?;
+        self.filters.push(Filter {
+            test,
+            bit,
+            error_bit: None,
+        });
+        Ok(Tree::Query { bit })
+    }
+
+    /// Returns the first.
+    fn take_bits(&mut self, count: usize) -> Result<u8, Refusal> {
+        self.bits += count;
         if self.bits > MAX_FILTERS {
             let message = format!("a set has at most {MAX_FILTERS} distinct conditions on spans");
             return Err(Refusal::new(Code::TooMany, message));
         }
-        let filter = Filter {
-            test,
-            bit: bit as u8,
-            error_bit: can_fail.then_some(bit as u8 + 1),
-        };
-        Ok(tree(self.filters.push_mut(filter)))
+        Ok((self.bits - count) as u8)
     }
 
     pub fn into_vec(self) -> Vec<Filter> {

@@ -1,14 +1,14 @@
 //! `traceql_condition`: a query as filters on spans, and conditions on a summary.
 //!
 //! A filter sees one batch at a time. So what belongs to a whole trace is taken out of it: the duration is that of the summary,
-//! and the root's name and service are filters of their own.
+//! and the root's name and service are filters of their own. Any other query is evaluated on the joined trace (`join.rs`).
 
 use vivace_traceql::{
     BinaryOp, Body, Compare, Element, Expr, Field, Intrinsic, Pipeline, Scope, SpansetExpr,
     SpansetOp, Static, UnaryOp,
 };
 
-use super::{Filters, Refusal, all_of, binary, compare, is_root, not};
+use super::{Filters, Refusal, all_of, binary, candidates, compare, is_root, not};
 use crate::problem::Code;
 use crate::program::{SpanTest, Tree};
 
@@ -26,30 +26,42 @@ pub(crate) fn lower(text: &str, filters: &mut Filters) -> Result<Tree, Refusal> 
     })?;
     let valid = vivace_traceql::validate(&query);
     valid.map_err(|error| Refusal::new(Code::BadTraceql, error.to_string()))?;
-    match &query.body {
-        Body::Spans(spans) => pipeline(spans, filters),
-        _ => Err(Refusal::new(
-            Code::BadTraceql,
-            "expected a query for spans, without metrics functions",
-        )),
+    let Body::Spans(spans) = &query.body else {
+        let message = "expected a query for spans, without metrics functions";
+        return Err(Refusal::new(Code::BadTraceql, message));
+    };
+    // A trial with filters of its own: one that stops half-way must leave no bits behind.
+    let trial = pipeline(spans, &mut Filters::default());
+    match trial.and_then(|_| pipeline(spans, filters)) {
+        Ok(tree) => Ok(tree),
+        Err(Stop::Refused(refusal)) => Err(refusal),
+        Err(Stop::NeedsJoin) => {
+            let candidate = candidates::of_pipeline(spans, filters)?;
+            Ok(Tree::all(vec![candidate, filters.add_query(spans)?]))
+        }
     }
 }
 
-fn unavailable(what: &str) -> Refusal {
-    let message = format!("{what} in a policy is not available in this version");
-    Refusal::new(Code::NotAvailable, message)
+/// Why a query is not a tree over filters.
+enum Stop {
+    NeedsJoin,
+    Refused(Refusal),
 }
 
-fn pipeline(pipeline: &Pipeline, filters: &mut Filters) -> Result<Tree, Refusal> {
+fn add(filters: &mut Filters, test: Expr) -> Result<Tree, Stop> {
+    filters.add(SpanTest::TraceQl(test)).map_err(Stop::Refused)
+}
+
+fn pipeline(pipeline: &Pipeline, filters: &mut Filters) -> Result<Tree, Stop> {
     let stages = pipeline.elements.iter();
     let mut stages = stages.filter(|stage| !matches!(stage, Element::Select(_)));
     match (stages.next(), stages.next()) {
         (Some(Element::Spanset(only)), None) => spanset(only, filters),
-        _ => Err(unavailable("a pipeline or an aggregate")),
+        _ => Err(Stop::NeedsJoin),
     }
 }
 
-fn spanset(expr: &SpansetExpr, filters: &mut Filters) -> Result<Tree, Refusal> {
+fn spanset(expr: &SpansetExpr, filters: &mut Filters) -> Result<Tree, Stop> {
     match expr {
         SpansetExpr::Filter(expr) => filter(&with_roots(expr), filters),
         SpansetExpr::Pipeline(inner) => pipeline(inner, filters),
@@ -57,7 +69,7 @@ fn spanset(expr: &SpansetExpr, filters: &mut Filters) -> Result<Tree, Refusal> {
             let join = match op {
                 SpansetOp::And => Tree::all,
                 SpansetOp::Or => Tree::any,
-                SpansetOp::Structural { .. } => return Err(unavailable("a structural operator")),
+                SpansetOp::Structural { .. } => return Err(Stop::NeedsJoin),
             };
             Ok(join(vec![
                 spanset(left, filters)?,
@@ -68,7 +80,7 @@ fn spanset(expr: &SpansetExpr, filters: &mut Filters) -> Result<Tree, Refusal> {
 }
 
 /// Replaces `nestedSetParent < 0`, the usual way to ask for roots, with what one span can tell.
-fn with_roots(expr: &Expr) -> Expr {
+pub(super) fn with_roots(expr: &Expr) -> Expr {
     match (against_literal(expr), expr) {
         (
             Some((Intrinsic::NestedSetParent, Compare::Less, Static::Int(0)))
@@ -88,11 +100,11 @@ fn with_roots(expr: &Expr) -> Expr {
 }
 
 /// Whether some span of a trace passes.
-fn filter(expr: &Expr, filters: &mut Filters) -> Result<Tree, Refusal> {
+fn filter(expr: &Expr, filters: &mut Filters) -> Result<Tree, Stop> {
     let (of_trace, of_span) = levels(expr);
     match expr {
         Expr::Static(Static::Bool(value)) => Ok(Tree::Constant(*value)),
-        _ if !of_trace => filters.add(SpanTest::TraceQl(expr.clone())),
+        _ if !of_trace => add(filters, expr.clone()),
         Expr::Binary {
             op: BinaryOp::Or,
             left,
@@ -109,14 +121,14 @@ fn filter(expr: &Expr, filters: &mut Filters) -> Result<Tree, Refusal> {
             let (on_span, on_trace): (Vec<_>, Vec<_>) =
                 terms.into_iter().partition(|term| levels(term).1);
             if on_span.len() > 1 && on_span.iter().any(|term| levels(term).0) {
-                return Err(unavailable(MIXED));
+                return Err(Stop::NeedsJoin);
             }
             let on_span = all_of(on_span.into_iter().cloned().collect());
             let terms = on_trace.into_iter().chain([&on_span]);
             let trees: Result<_, _> = terms.map(|term| filter(term, filters)).collect();
             trees.map(Tree::all)
         }
-        _ if of_span => Err(unavailable(MIXED)),
+        _ if of_span => Err(Stop::NeedsJoin),
         Expr::Unary {
             op: UnaryOp::Not,
             inner,
@@ -125,9 +137,7 @@ fn filter(expr: &Expr, filters: &mut Filters) -> Result<Tree, Refusal> {
     }
 }
 
-const MIXED: &str = "this combination of fields of the trace and of spans";
-
-fn conjuncts<'e>(expr: &'e Expr, out: &mut Vec<&'e Expr>) {
+pub(super) fn conjuncts<'e>(expr: &'e Expr, out: &mut Vec<&'e Expr>) {
     match expr {
         Expr::Binary {
             op: BinaryOp::And,
@@ -142,7 +152,7 @@ fn conjuncts<'e>(expr: &'e Expr, out: &mut Vec<&'e Expr>) {
 }
 
 /// Whether it has fields that only the whole trace tells, and whether it has others.
-fn levels(expr: &Expr) -> (bool, bool) {
+pub(super) fn levels(expr: &Expr) -> (bool, bool) {
     use Intrinsic::*;
     let (mut of_trace, mut of_span) = (false, false);
     expr.fields(&mut |field| match field {
@@ -173,22 +183,29 @@ fn against_literal(expr: &Expr) -> Option<(Intrinsic, Compare, &Static)> {
     }
 }
 
-fn on_trace(expr: &Expr, filters: &mut Filters) -> Result<Tree, Refusal> {
+fn on_trace(expr: &Expr, filters: &mut Filters) -> Result<Tree, Stop> {
     let mut on_root = |field: Field, op, value: &Static| {
         let test = all_of(vec![is_root(), compare(&field, op, value.clone())]);
-        filters.add(SpanTest::TraceQl(test))
+        add(filters, test)
     };
     match against_literal(expr) {
-        Some((Intrinsic::TraceDuration, op, Static::Duration(nanos) | Static::Int(nanos))) => {
-            Ok(duration(op, *nanos))
-        }
         Some((Intrinsic::TraceRootName, op, value)) => {
             on_root(Field::Intrinsic(Intrinsic::Name), op, value)
         }
         Some((Intrinsic::TraceRootService, op, value)) => {
             on_root(Field::attribute(Scope::Resource, "service.name"), op, value)
         }
-        _ => Err(unavailable("this condition on the structure of a trace")),
+        _ => on_duration(expr).ok_or(Stop::NeedsJoin),
+    }
+}
+
+/// None unless it compares `trace:duration` with a literal.
+pub(super) fn on_duration(expr: &Expr) -> Option<Tree> {
+    match against_literal(expr)? {
+        (Intrinsic::TraceDuration, op, Static::Duration(nanos) | Static::Int(nanos)) => {
+            Some(duration(op, *nanos))
+        }
+        _ => None,
     }
 }
 

@@ -133,7 +133,7 @@ fn traceql_sees_the_whole_trace_across_batches() {
 }
 
 #[test]
-fn traceql_that_needs_the_tree_is_refused() {
+fn traceql_that_needs_the_tree_is_joined() {
     for query in [
         "{} >> {}",
         "{} | count() > 2",
@@ -141,10 +141,11 @@ fn traceql_that_needs_the_tree_is_refused() {
         "{ duration > trace:duration / 2 }",
         "{ kind = server && (status = error || trace:duration > 1s) }",
     ] {
-        let problem = refusal(&set_of(&[traceql(query)]));
-        assert_eq!(problem.code, Code::NotAvailable, "{problem}");
-        assert!(problem.message.ends_with("not available in this version"));
+        let rules = Sampler::of(&[traceql(query)]).rules;
+        assert!(rules.trace_queries().is_some(), "{query}");
     }
+    let plain = Sampler::of(&[traceql("{ status = error } && { trace:duration > 1s }")]);
+    assert!(plain.rules.trace_queries().is_none());
     let problem = refusal(&set_of(&[traceql("{ span.a = 1 &&\n }")]));
     assert_eq!((problem.code, problem.column), (Code::BadTraceql, Some(18)));
 }

@@ -52,6 +52,23 @@ fn matched_won_and_only() {
 }
 
 #[test]
+fn an_aggregate_sees_the_spans_of_all_files() {
+    let set = "{name: two, type: traceql_condition, body: {query: '{} | by(name) | count() = 2'}}";
+    let file = |id: &str, names: [&str; 2]| {
+        let spans = (1..).zip(names).map(|(trace, name)| {
+            let mut span = span(trace, 0, name, false);
+            span["spanId"] = id.repeat(16).into();
+            span
+        });
+        request(spans).to_string()
+    };
+    let files = [file("1", ["a", "a"]), file("2", ["a", "b"])];
+    let files = files.each_ref().map(|text| text.as_bytes());
+    let report = run(set, &files, &["--json"], b"").json();
+    assert_eq!(count(&report["kept"]), (1, 2));
+}
+
+#[test]
 fn the_text_has_traces_policies_and_totals() {
     let output = run(SET, &[file().as_bytes()], &["--traces"], b"");
     let expected = "\

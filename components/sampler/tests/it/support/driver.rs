@@ -1,16 +1,18 @@
 //! Drives a sampler as `Session` and `Forwarder` of `vivace-adaptive` do, in memory and on a virtual clock.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::Value;
-use vivace_model::{Partitions, SpanBatch, StringId};
+use vivace_model::{Partitions, SpanBatch, StringId, TraceId};
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_sampler::{
-    ActiveSet, Copier, Due, Part, Record, Rows, Sampler, Selection, Settings, Step,
+    ActiveSet, Copier, Due, Joiner, Part, Pinning, RecentRecords, Record, Rows, Sampled, Sampler,
+    Selection, Settings, Step,
 };
-use vivace_sampling::{PolicySet, Threshold, TraceState};
+use vivace_sampling::{PolicySet, Threshold, TraceState, block_on};
 
 use super::traffic::{Log, position};
 use super::{MILLI, SECOND, START};
@@ -107,12 +109,36 @@ pub struct Driver<'l> {
     pub history: Vec<Logged>,
     pub crash: Option<Crash>,
     copier: Copier,
+    joiner: Joiner,
+    /// Records that were read for joins.
+    pub joined_records: Cell<usize>,
     /// The ingest log.
     pub forwarded: Vec<SpanBatch>,
     /// Bytes that are read between two calls of `expire`.
     pub read_bytes: u64,
     /// The highest `Sampler::bytes` so far.
     pub peak_bytes: u64,
+}
+
+/// With a count of the records that are read.
+struct Recent<'r>(&'r Log, &'r Cell<usize>);
+
+impl RecentRecords for Recent<'_> {
+    fn offsets_of(&self, tenant: &str, id: TraceId) -> Vec<u64> {
+        let is_own = |at: &u64| self.0.records[*at as usize].tenant == tenant;
+        self.0.offsets_of(id).filter(is_own).collect()
+    }
+
+    async fn read(&self, offsets: &mut &[u64]) -> Vec<Record> {
+        let part = offsets.split_off(..offsets.len().min(50)).unwrap();
+        self.1.update(|count| count + part.len());
+        let read = |at: &u64| self.0.records[*at as usize].clone();
+        part.iter().map(read).collect()
+    }
+
+    fn charge(&self, _: u64) {}
+
+    async fn pause(&self) {}
 }
 
 #[track_caller]
@@ -148,6 +174,8 @@ impl<'l> Driver<'l> {
             history: Vec::new(),
             crash: None,
             copier: Copier::default(),
+            joiner: Joiner::default(),
+            joined_records: Cell::new(0),
             forwarded: Vec::new(),
             read_bytes: STEP_BYTES / 8,
             peak_bytes: 0,
@@ -369,7 +397,25 @@ impl<'l> Driver<'l> {
     fn step(&mut self, due: &Due) {
         let read = |offset: &u64| self.log.records[*offset as usize].clone();
         let records: Vec<Record> = due.offsets.iter().map(read).collect();
-        let mut step = self.sampler.decide(due, &records);
+        if let Some(mut unresolved) = self.sampler.unresolved(&records) {
+            let recent = Recent(self.log, &self.joined_records);
+            block_on(self.joiner.run(&mut unresolved, &records, &recent));
+            self.sampler.resolve(unresolved);
+        }
+        let step = self.sampler.decide(due, &records);
+        self.carry_out(step, &records);
+    }
+
+    /// After a crash in its step the result is that which the client would have got.
+    pub fn pin(&mut self, tenant: &str, id: TraceId) -> Pinning {
+        let (step, results) = self.sampler.pin(&[(tenant, id)]);
+        if let Some(step) = step {
+            self.carry_out(step, &[]);
+        }
+        results[0]
+    }
+
+    fn carry_out(&mut self, mut step: Step, records: &[Record]) {
         if self
             .crash
             .take_if(|crash| *crash == Crash::BeforeLogging)
@@ -383,7 +429,7 @@ impl<'l> Driver<'l> {
             .push(step.time.max(self.marks.last().copied().unwrap_or(0)));
         self.decisions.push(step.encode());
         let before = self.forwarded.len();
-        self.forward(&step, &records);
+        self.forward(&step, records);
         self.history.push(Logged {
             step,
             lead: self.sampler.lead(),
@@ -410,10 +456,8 @@ impl<'l> Driver<'l> {
         }
         let log = self.log;
         for part in &step.parts {
-            let keeps = part.sampled.iter().flat_map(|sampled| &sampled.keeps);
-            let offsets = keeps
-                .filter(|keep| keep.is_revised)
-                .flat_map(|keep| log.offsets_of(keep.id));
+            let traces = part.sampled.iter().flat_map(Sampled::brought_back);
+            let offsets = traces.flat_map(|id| log.offsets_of(id));
             let offsets: BTreeSet<u64> = offsets
                 .filter(|at| (step.floor..part.from).contains(at))
                 .collect();

@@ -26,7 +26,7 @@ pub struct Span {
     /// When it ends and arrives, and how long it took, in milliseconds.
     pub at: u64,
     pub millis: u64,
-    pub is_child: bool,
+    pub parent: Option<SpanId>,
     pub has_failed: bool,
     pub flags: u32,
     pub state: &'static str,
@@ -40,7 +40,7 @@ pub fn span(trace: TraceId, at: u64) -> Span {
         tenant: 0,
         at,
         millis: 0,
-        is_child: false,
+        parent: None,
         has_failed: false,
         flags: 0,
         state: "",
@@ -59,7 +59,15 @@ impl Span {
 
     pub fn child(self) -> Self {
         Self {
-            is_child: true,
+            parent: Some(SpanId([9; 8])),
+            ..self
+        }
+    }
+
+    /// Of the span at a position among those of the log.
+    pub fn child_of(self, position: usize) -> Self {
+        Self {
+            parent: Some(SpanId((position as u64 + 1).to_be_bytes())),
             ..self
         }
     }
@@ -152,7 +160,7 @@ impl Log {
             }
             let id = SpanId((number as u64 + 1).to_be_bytes());
             let row = SpanRow {
-                parent_span_id: span.is_child.then_some(SpanId([9; 8])),
+                parent_span_id: span.parent,
                 status_code: if span.has_failed { 2 } else { 0 },
                 start_unix_nano: time - span.millis * MILLI,
                 end_unix_nano: time,

@@ -53,6 +53,8 @@ pub struct Trace {
     pub round: u32,
     pub spans: Vec<usize>,
     pub conditions: Conditions,
+    /// A pin was acknowledged.
+    pub is_pinned: bool,
     start_unix_nano: u64,
 }
 
@@ -136,6 +138,7 @@ impl Books {
             round: self.round,
             spans: Vec::new(),
             conditions: Conditions::default(),
+            is_pinned: false,
             start_unix_nano: unix_nanos() - 4 * SECOND,
         });
         self.traces.len() - 1

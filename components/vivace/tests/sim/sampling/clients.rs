@@ -97,6 +97,23 @@ pub async fn store_policies(tenant: &str, set: String) -> Result {
     .await
 }
 
+/// The status, if anybody has answered.
+pub async fn try_pin(trace: [u8; 16]) -> Option<u16> {
+    let post = Request::post(format!("{API}/decisions/{}/pin", hex(&trace)));
+    let answer = exchange(FRONTEND, SAMPLED, post, Bytes::new()).await;
+    answer.map(|(status, _)| status)
+}
+
+/// Retries until a sampler answers.
+pub async fn pin(trace: [u8; 16], expected: u16) -> Result {
+    eventually(async || match try_pin(trace).await {
+        Some(status) if status == expected => Ok(None),
+        refused @ (None | Some(503)) => Ok(Some(format!("{refused:?}"))),
+        Some(other) => Err(format!("a pin got {other} instead of {expected}").into()),
+    })
+    .await
+}
+
 /// Returns the id of the redaction. `port`: of the backend scheduler's gRPC server.
 pub async fn redact(port: u16, traces: Vec<[u8; 16]>) -> Result<String> {
     let http = Client::connect(([127, 0, 0, 1], port).into(), Version::Http2).await?;

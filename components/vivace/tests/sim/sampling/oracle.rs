@@ -122,6 +122,7 @@ impl Fate<'_> {
         let is_revised = self.floors.len() == 1 && !self.trace.conditions.is_cut;
         self.books.is_safe(span)
             && (self.is_within_every_floor()
+                || self.trace.is_pinned
                 || self.is_certain(span)
                 || is_revised && !self.reasons.is_empty())
     }
@@ -133,7 +134,7 @@ impl Fate<'_> {
     }
 
     fn may_be_kept(&self) -> bool {
-        self.may_have_reason || self.weights().next().is_some()
+        self.may_have_reason || self.trace.is_pinned || self.weights().next().is_some()
     }
 
     fn allows(
@@ -190,6 +191,7 @@ impl Fate<'_> {
             _ if self.trace.conditions.is_forgotten => true,
             Some("keep") if !self.reasons.is_empty() => weight == Some(1.0),
             Some("keep") => self.may_have_reason || weight == self.weights().next(),
+            Some("drop") if self.trace.is_pinned => return Err(about().into()),
             Some("drop") => self.reasons.is_empty() && !self.is_within_every_floor(),
             _ => return Err(about().into()),
         };

@@ -49,7 +49,37 @@ pub fn late_span_after_a_restart(world: &World, sampler: &'static str) -> Result
     world.verify().map(drop)
 }
 
-/// Dropped and undecided traces are redacted. Errors come for them during the redaction, after it, and after a restart.
+/// Samplers crash in the step of a pin, and right after its acknowledgement. Later spans follow, also after a late error.
+pub fn pinned_traces_are_whole(world: &World, sampler: &'static str) -> Result {
+    let cluster = &world.cluster;
+    for io_step in 1..=8 {
+        let dropped = world.begin(Kind::Ordinary)?;
+        world.deliver(dropped, Kind::Ordinary)?;
+        world.go_on(SETTLED)?;
+        (cluster.named(sampler)).for_each(|one| cluster.sim.crash_at_io(one.process, io_step));
+        world.try_pin(dropped)?;
+        restart(world, sampler, Duration::ZERO)?;
+        world.pin(dropped, 200)?;
+        let undecided = world.begin(Kind::Ordinary)?;
+        world.pin(undecided, 200)?;
+        restart(world, sampler, world.some(3))?;
+        world.deliver(dropped, Kind::Ordinary)?;
+        world.verify()?;
+        world.deliver(undecided, Kind::Error)?;
+        world.verify()?;
+    }
+    // The pin outlives the recent spans.
+    let trace = world.begin(Kind::Ordinary)?;
+    world.pin(trace, 200)?;
+    world.go_on(Duration::from_secs(world.settings.recent.into()))?;
+    world.load(15)?;
+    world.verify()?;
+    restart(world, sampler, SETTLED)?;
+    world.deliver(trace, Kind::Ordinary)?;
+    world.verify_blocks(Duration::from_secs(90)).map(drop)
+}
+
+/// Dropped, undecided and pinned traces are redacted. Pins and errors come for them during the redaction, after it, and after a restart.
 pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16) -> Result {
     let begin = |kinds: [Kind; 3]| -> Result<Vec<usize>> {
         kinds.into_iter().map(|kind| world.begin(kind)).collect()
@@ -59,11 +89,14 @@ pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16
     world.verify()?;
     // In a cluster the kept trace is in a fresh block now, which workers don't list yet.
     let undecided = begin([Kind::Error, Kind::Ordinary, Kind::SlowRoot])?;
-    let all = [&dropped[..], &undecided, &[kept]].concat();
+    let pinned = world.begin(Kind::Ordinary)?;
+    world.pin(pinned, 200)?;
+    let all = [&dropped[..], &undecided, &[kept, pinned]].concat();
     all.iter().try_for_each(|trace| world.find(*trace))?;
 
     let batch = world.redact(port, &all)?;
     all.iter().try_for_each(|trace| world.find(*trace))?;
+    all.iter().try_for_each(|trace| world.pin(*trace, 404))?;
     for trace in [dropped[0], undecided[0]] {
         world.deliver(trace, Kind::Error)?;
         // It is removed or stays, depending on when it is due.
@@ -85,6 +118,7 @@ pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16
     world.go_on(A_MINUTE)?;
 
     for at in [1, 2] {
+        world.pin(dropped[at], 404)?;
         world.deliver(dropped[at], Kind::Error)?;
         world.deliver(undecided[at], Kind::Error)?;
         world.verify()?;

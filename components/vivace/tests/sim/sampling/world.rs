@@ -233,6 +233,21 @@ impl World {
         self.call(async move { clients.find(trace).await })
     }
 
+    /// `expected`: the status.
+    pub fn pin(&self, trace: usize, expected: u16) -> Result {
+        let id = self.books().traces[trace].id;
+        self.call(clients::pin(id, expected))?;
+        self.books().traces[trace].is_pinned |= expected == 200;
+        Ok(())
+    }
+
+    /// Asks once, whatever comes of it.
+    pub fn try_pin(&self, trace: usize) -> Result {
+        let id = self.books().traces[trace].id;
+        self.call(async move { Ok(clients::try_pin(id).await) })
+            .map(drop)
+    }
+
     /// Returns the id of the redaction, once it is acknowledged.
     pub fn redact(&self, port: u16, traces: &[usize]) -> Result<String> {
         let ids = traces.iter().map(|trace| self.books().traces[*trace].id);

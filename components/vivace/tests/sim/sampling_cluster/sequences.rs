@@ -188,6 +188,12 @@ fn a_keep_outlives_recent_spans_and_a_restart() -> Result {
 }
 
 #[test]
+fn pins_survive_crashes() -> Result {
+    let cluster = SamplingCluster::start(1, Layout::Storing, Settings::USUAL)?;
+    sequences::pinned_traces_are_whole(&cluster.world, SAMPLERS)
+}
+
+#[test]
 fn nothing_brings_redacted_traces_back() -> Result {
     let cluster = SamplingCluster::start(1, Layout::Redacting, FOR_REDACTIONS)?;
     sequences::redacted_traces_stay_away(&cluster.world, SAMPLERS, SCHEDULER)
