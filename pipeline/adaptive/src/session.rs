@@ -50,6 +50,8 @@ pub struct Partition {
     pub wanted_floors: RefCell<BTreeMap<String, u64>>,
     /// No record below this offset is undecided, or part of a step that is not forwarded.
     pub forwarded: Cell<u64>,
+    /// Unix nanoseconds: when this process took it over.
+    pub restored: u64,
     pub pins: PinQueue,
 }
 
@@ -70,6 +72,7 @@ impl Partition {
             logged_floor: Cell::new(0),
             wanted_floors: RefCell::default(),
             forwarded: Cell::new(last.first_needed()),
+            restored: unix_nanos(),
             pins: PinQueue::default(),
         };
         (Rc::new(partition), marks, last)
@@ -381,7 +384,7 @@ impl<'s, L: Logs> Session<'s, L> {
         let (floor, bytes) = (sampler.borrow().floor(), sampler.borrow().own_bytes());
         recent.store.forget_before(recent.partition, floor).await;
         self.partition.forwarded.set(sampler.borrow().done());
-        self.charge = memory::charge(bytes, Kind::LiveData);
+        self.charge = memory::charge(bytes + sampler.borrow().stats().bytes(), Kind::LiveData);
     }
 
     async fn step(&mut self, due: &Due) -> Result<(), BoxError> {
@@ -397,11 +400,19 @@ impl<'s, L: Logs> Session<'s, L> {
 
     /// Pins have a step of their own, without records.
     async fn pin(&mut self) -> Result<(), BoxError> {
-        let Partition { sampler, pins, .. } = self.partition;
+        let Partition {
+            recent,
+            sampler,
+            pins,
+            ..
+        } = self.partition;
         let requests = pins.take(sampler.borrow().lead());
         if requests.is_empty() {
             return Ok(());
         }
+        // A full disk may have deleted recent records.
+        let start = recent.log.start_offset(recent.partition).unwrap_or(0);
+        sampler.borrow_mut().forget_before(start);
         let traces: Vec<_> = requests.iter().map(|one| (&*one.tenant, one.id)).collect();
         let (step, results) = sampler.borrow_mut().pin(&traces);
         if let Some(step) = step {
