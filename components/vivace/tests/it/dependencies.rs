@@ -33,7 +33,7 @@ fn layer_of(folder: &str) -> Option<Layer> {
     Some(match folder {
         "shards" => Layer::Shards,
         "protocol" => Layer::Protocol,
-        "bench" | "bench/guard" => Layer::Bench,
+        "bench" | "bench/guard" | "bench/sampling" => Layer::Bench,
         "components/vivace" => Layer::Binary,
         _ if folder.starts_with("core/") => Layer::Core,
         _ if folder.starts_with("components/") => Layer::Component,

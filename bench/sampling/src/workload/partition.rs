@@ -1,0 +1,55 @@
+//! The last minutes of one partition of the adaptive log, with the recent store's index of traces.
+
+use std::collections::VecDeque;
+
+use foldhash::HashMap;
+use vivace_model::{SpanBatch, TraceId};
+use vivace_sampler::Record;
+
+use super::MINUTE;
+
+pub const TENANT: &str = "bench";
+/// Longer than samplers keep recent records.
+const RETENTION: u32 = 7 * MINUTE;
+
+#[derive(Default)]
+pub struct Partition {
+    /// Each with its time, in seconds since the start.
+    records: VecDeque<(u32, Record)>,
+    first: u64,
+    offsets: HashMap<TraceId, VecDeque<u64>>,
+}
+
+impl Partition {
+    pub fn push(&mut self, second: u32, batch: SpanBatch) {
+        let offset = self.first + self.records.len() as u64;
+        for (id, _) in batch.view().trace_runs() {
+            self.offsets.entry(id).or_default().push_back(offset);
+        }
+        let record = Record {
+            offset,
+            tenant: TENANT.to_owned(),
+            batch,
+        };
+        self.records.push_back((second, record));
+        while let Some((_, old)) = self.records.pop_front_if(|old| old.0 + RETENTION < second) {
+            self.first += 1;
+            for (id, _) in old.batch.view().trace_runs() {
+                let offsets = self.offsets.entry(id).or_default();
+                offsets.pop_front();
+                if offsets.is_empty() {
+                    self.offsets.remove(&id);
+                }
+            }
+        }
+    }
+
+    pub fn get(&self, offset: u64) -> Option<(u32, &Record)> {
+        let (second, record) = self.records.get(offset.checked_sub(self.first)? as usize)?;
+        Some((*second, record))
+    }
+
+    pub fn offsets_of(&self, id: TraceId) -> impl Iterator<Item = u64> {
+        self.offsets.get(&id).into_iter().flatten().copied()
+    }
+}
