@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use vivace_model::TraceId;
 use vivace_sampling::{Explanation, Threshold};
 
-use crate::tenant::{Phase, Tenant};
+use crate::pins::PIN_POLICY;
+use crate::tenant::{Compiled, Phase, Tenant, Trace};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -28,6 +29,8 @@ pub struct Decision {
     pub probability: Option<f64>,
     /// Of the policies in force, with all spans so far. None: the trace is not recent.
     pub votes: Option<Explanation>,
+    /// Why anomaly detection has selected it.
+    pub anomaly: Option<String>,
 }
 
 impl Decision {
@@ -40,6 +43,7 @@ impl Decision {
         threshold: None,
         probability: None,
         votes: None,
+        anomaly: None,
     };
 
     /// The response of the decisions API. What is not known is left out.
@@ -58,6 +62,7 @@ impl Decision {
             "decided_at": decided.map(|at| at.to_rfc3339_opts(SecondsFormat::Secs, true)),
             "policy_set_version": self.version,
             "policy": self.policy,
+            "pinned": (self.policy.as_deref() == Some(PIN_POLICY)).then_some(true),
             "threshold": self.threshold.map(|threshold| threshold.to_string()),
             "probability": self.probability,
             "probability_before_limits": votes.map(|own| own.probability),
@@ -66,12 +71,28 @@ impl Decision {
             "spans": votes.map(|own| own.spans),
             "duration_ms": votes.map(|own| own.duration_ms),
             "votes": votes.map(|own| &own.votes),
+            "anomaly": self.anomaly,
         });
         if let Some(fields) = json.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }
         json
     }
+}
+
+fn votes(Compiled { rules, .. }: &Compiled, id: TraceId, trace: &Trace) -> Explanation {
+    let Some(outline) = &trace.outline else {
+        return rules.explain(id, &trace.summary);
+    };
+    let mut explanation = rules.explain_with(id, &trace.summary, &outline.votes());
+    for vote in &mut explanation.votes {
+        let position = rules
+            .learned()
+            .iter()
+            .position(|own| *own.name == vote.name);
+        vote.reason = position.map(|position| outline.reason(position));
+    }
+    explanation
 }
 
 impl Tenant {
@@ -83,7 +104,9 @@ impl Tenant {
         let current = trace.zip(self.compiled.as_ref());
         let known = Decision {
             version: current.map(|(_, compiled)| compiled.version),
-            votes: current.map(|(trace, compiled)| compiled.rules.explain(id, &trace.summary)),
+            votes: current.map(|(trace, compiled)| votes(compiled, id, trace)),
+            anomaly: (self.compiled.as_ref())
+                .and_then(|own| own.learned.anomalies.as_ref()?.reason(id)),
             ..Decision::UNDECIDED
         };
         if let Some(kept) = self.keeps.get(id) {

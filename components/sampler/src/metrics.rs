@@ -4,12 +4,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use prometheus::{CounterVec, GaugeVec, IntCounterVec};
-use vivace_sampling::Verdict;
+use vivace_rates::Voter;
+use vivace_sampling::{Learned, Verdict};
 use vivace_shards::metrics::{
     BoundedLabel, OVERFLOW, counter_vec, float_counter_vec, float_gauge_vec,
 };
 
 use crate::sampler::Sampler;
+use crate::stats::NewTraces;
 use crate::step::{Keep, Sampled};
 use crate::tenant::Compiled;
 
@@ -17,7 +19,7 @@ const RESULTS: [&str; 2] = ["dropped", "kept"];
 const OUTCOMES: [&str; 2] = ["match", "no_match"];
 const MODES: [&str; 2] = ["enforce", "shadow"];
 /// The `policy` of spans that were forwarded without a policy's vote.
-const NO_POLICY: &str = "_none";
+pub(crate) const NO_POLICY: &str = "_none";
 
 struct Tenants {
     head_dropped: IntCounterVec,
@@ -35,6 +37,8 @@ struct Tenants {
     errors: IntCounterVec,
     votes: IntCounterVec,
     factor: GaugeVec,
+    keys: GaugeVec,
+    refused: IntCounterVec,
 }
 
 static TENANTS: LazyLock<Tenants> = LazyLock::new(|| {
@@ -108,6 +112,16 @@ static TENANTS: LazyLock<Tenants> = LazyLock::new(|| {
             "The factor by which a limit lowered probabilities in the last step.",
             &["tenant", "scope"],
         ),
+        keys: float_gauge_vec(
+            "at_policy_keys",
+            "Fingerprints that a diversity policy remembers, or groups of a volumetric policy.",
+            &["tenant", "policy"],
+        ),
+        refused: counter_vec(
+            "at_diversity_refused_total",
+            "Traces with a fingerprint below its quota that were not kept because of max_percentage or max_keys.",
+            &["tenant", "policy"],
+        ),
     }
 });
 
@@ -147,6 +161,8 @@ fn policy_labels<'n>(tenant: &'n str, policy: &'n str) -> [&'n str; 2] {
         let _ = all.kept.remove_label_values(&[tenant, policy]);
         let _ = all.errors.remove_label_values(&[tenant, policy]);
         let _ = all.factor.remove_label_values(&[tenant, policy]);
+        let _ = all.keys.remove_label_values(&[tenant, policy]);
+        let _ = all.refused.remove_label_values(&[tenant, policy]);
         for (outcome, mode) in OUTCOMES
             .into_iter()
             .flat_map(|outcome| MODES.map(|mode| (outcome, mode)))
@@ -176,6 +192,7 @@ pub fn head_dropped(tenant: &str, spans: u64) {
 pub(crate) struct Tally {
     pub input: u64,
     pub is_early: bool,
+    pub new: NewTraces,
     traces: [u64; 2],
     late: [u64; 2],
     revisions: u64,
@@ -189,6 +206,7 @@ impl Tally {
     /// The first vote on a trace.
     pub fn decided(&mut self, spans: u64, verdict: &Verdict) {
         self.traces[usize::from(verdict.kept)] += 1;
+        self.new.decided += 1;
         if verdict.chance > 0.0 {
             self.eligible += spans as f64;
             self.estimated += if verdict.kept {
@@ -265,6 +283,14 @@ pub(crate) fn report(name: &str, tally: &Tally, sampled: Option<(&Sampled, &Comp
         all.errors
             .with_label_values(&[tenant, label])
             .inc_by(policy.errors);
+    }
+    let usage = compiled.learned.voter.iter().flat_map(Voter::usage);
+    for (policy, usage) in compiled.rules.learned().iter().zip(usage) {
+        let labels = policy_labels(name, &policy.name);
+        all.keys.with_label_values(&labels).set(usage.keys as f64);
+        if matches!(policy.settings, Learned::Diversity(_)) {
+            all.refused.with_label_values(&labels).inc_by(usage.refused);
+        }
     }
     for (scope, factor) in compiled.limiter.factors() {
         all.factor

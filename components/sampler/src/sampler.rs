@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
 use vivace_model::{SpanBatch, TraceId};
-use vivace_sampling::{Charge, Summary};
+use vivace_sampling::Charge;
 
 use crate::explain::Decision;
+use crate::learning::{Learning, Scratch};
 use crate::limits::{
     EXPIRED_AT_ONCE, STEP_BYTES, STEP_INTERVAL, STEP_INTERVAL_BEHIND, STEP_TENANTS, STEP_TRACES,
     STEPS_PER_LAG,
 };
 use crate::metrics::{self, Gauges, Tally};
 use crate::recent::Recent;
+use crate::stats::Stats;
 use crate::step::{Part, Step};
-use crate::tenant::{ActiveSet, Tenant, Waiting};
+use crate::tenant::{ActiveSet, Pass, Tenant, Waiting};
 
 const SECOND: u64 = 1_000_000_000;
 /// Summaries of one record that scratch space is kept for.
@@ -47,14 +49,15 @@ pub struct Record {
 pub struct Due {
     /// Ascending.
     pub offsets: Vec<u64>,
-    /// By tenant: how many of its waiting records.
+    /// By tenant: how many of its waiting records. 0: it only has traces that have waited for late spans.
     counts: BTreeMap<String, usize>,
 }
 
 pub struct Sampler {
-    settings: Settings,
-    tenants: BTreeMap<String, Tenant>,
+    pub(crate) settings: Settings,
+    pub(crate) tenants: BTreeMap<String, Tenant>,
     recent: Recent,
+    stats: Stats,
     /// Unix nanoseconds.
     clock: u64,
     /// The next offset to observe.
@@ -71,11 +74,12 @@ pub struct Sampler {
     is_crowded: bool,
     /// Memory is short: keeps from before this Unix second go, whatever their retention.
     keeps_since: u32,
-    scratch: Vec<Summary>,
+    learning: Learning,
+    scratch: Scratch,
 }
 
 /// Rounded up.
-fn seconds(nanos: u64) -> u32 {
+pub(crate) fn seconds(nanos: u64) -> u32 {
     u32::try_from(nanos.div_ceil(SECOND)).unwrap_or(u32::MAX)
 }
 
@@ -84,11 +88,17 @@ fn nanos(duration: Duration) -> u64 {
 }
 
 impl Sampler {
+    /// One that learns alone.
     pub fn new(settings: Settings) -> Self {
+        Self::with_learning(settings, &Learning::default())
+    }
+
+    pub fn with_learning(settings: Settings, learning: &Learning) -> Self {
         Self {
             settings,
             tenants: BTreeMap::new(),
             recent: Recent::default(),
+            stats: Stats::default(),
             clock: 0,
             lead: 0,
             resumed: 0,
@@ -97,7 +107,8 @@ impl Sampler {
             next_due: None,
             is_crowded: false,
             keeps_since: 0,
-            scratch: Vec::new(),
+            learning: learning.clone(),
+            scratch: Scratch::default(),
         }
     }
 
@@ -114,7 +125,9 @@ impl Sampler {
             let Some(sampled) = &part.sampled else {
                 continue;
             };
-            let keeps = &mut self.tenant(&part.tenant).keeps;
+            let tenant = self.tenant(&part.tenant);
+            tenant.restore_pins(sampled, seconds(step.time));
+            let keeps = &mut tenant.keeps;
             for keep in &sampled.keeps {
                 let reason = (sampled.policy_of(keep).unwrap_or_default(), sampled.version);
                 keeps.insert(
@@ -159,9 +172,9 @@ impl Sampler {
     /// floor up to the lead must be given to [`Sampler::observe_again`] before the next step, so that a late span is
     /// judged with all that the new policies see in its trace.
     pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>) -> bool {
-        let share = self.settings.share;
+        let (settings, learning) = (self.settings, self.learning.clone());
         let tenant = self.tenant(name);
-        if !tenant.set_policies(name, active, share) {
+        if !tenant.set_policies(name, active, &settings, &learning) {
             return false;
         }
         let has_records = !tenant.waiting.is_empty() || !tenant.traces.is_empty();
@@ -176,7 +189,7 @@ impl Sampler {
             tenant.observe(
                 record.offset,
                 &record.batch,
-                record.offset < self.resumed.max(tenant.border),
+                (Pass::Again, record.offset < self.resumed.max(tenant.border)),
                 self.recent.floor,
                 seconds(self.clock),
                 &mut self.scratch,
@@ -191,6 +204,10 @@ impl Sampler {
 
     pub fn clock(&self) -> u64 {
         self.clock
+    }
+
+    pub fn stats(&self) -> &Stats {
+        &self.stats
     }
 
     /// The next offset to observe.
@@ -219,13 +236,13 @@ impl Sampler {
         tenant.observe(
             offset,
             batch,
-            is_done,
+            (Pass::First, is_done),
             self.recent.floor,
             seconds(self.clock),
             &mut self.scratch,
         );
-        self.scratch.clear();
-        self.scratch.shrink_to(SCRATCH_SUMMARIES);
+        self.scratch.summaries.clear();
+        self.scratch.summaries.shrink_to(SCRATCH_SUMMARIES);
         self.recent
             .push(offset, self.clock, bytes.into(), traces.into());
         self.lead = offset + 1;
@@ -265,7 +282,8 @@ impl Sampler {
     /// What the clock must have reached for the next step. `now` is the wall clock. None: no record waits.
     pub fn next_step(&self, now: u64) -> Option<u64> {
         let due = self.next_due?;
-        if self.is_crowded {
+        let has_records = || self.tenants.values().any(|own| !own.waiting.is_empty());
+        if self.is_crowded && has_records() {
             return Some(self.clock);
         }
         let lag = Duration::from_nanos(now.saturating_sub(self.clock));
@@ -311,6 +329,11 @@ impl Sampler {
             }
             heap.extend(candidate(number, at + 1));
         }
+        for (name, tenant) in all {
+            if due.counts.len() < STEP_TENANTS && tenant.settles_alone(self.clock).is_some() {
+                due.counts.entry(name.clone()).or_insert(0);
+            }
+        }
         due
     }
 
@@ -326,32 +349,45 @@ impl Sampler {
                 .or_default()
                 .push(&record.batch);
         }
-        let mut parts = Vec::new();
+        let (mut parts, done_before) = (Vec::new(), self.done());
         for (name, &count) in &due.counts {
             let Some(tenant) = self.tenants.get_mut(name) else {
                 continue;
             };
             let taken: Vec<Waiting> = tenant.waiting.drain(..count).collect();
-            let (first, last) = (taken[0], taken[count - 1]);
+            let (from, times) = match taken.first().zip(taken.last()) {
+                Some((first, last)) => {
+                    tenant.border = last.offset + 1;
+                    (first.offset, (first.time, last.time))
+                }
+                None => {
+                    tenant.border = tenant.border.max(done_before);
+                    let time = tenant.settles_alone(self.clock).unwrap_or(0);
+                    (tenant.border, (time, time))
+                }
+            };
             tenant.waiting_traces -= taken
                 .iter()
                 .map(|record| u64::from(record.traces))
                 .sum::<u64>();
-            tenant.border = last.offset + 1;
             let batches = of_tenants.remove(name.as_str()).unwrap_or_default();
             let mut tally = Tally::default();
             tally.input = batches
                 .iter()
                 .map(|batch| batch.view().span_count() as u64)
                 .sum();
-            tally.is_early = tenant.due_at(&last) > self.clock;
-            let times = (first.time, last.time);
-            let sampled =
-                tenant.decide(batches.into_iter(), times, seconds(self.clock), &mut tally);
+            tally.is_early = (taken.last()).is_some_and(|last| tenant.due_at(last) > self.clock);
+            let (now, floor) = (seconds(self.clock), self.recent.floor);
+            let mut sampled =
+                tenant.decide(batches.iter().copied(), times, (now, floor), &mut tally);
+            if let Some(sampled) = &mut sampled {
+                tenant.follow_pins(&batches, sampled, now);
+            }
+            (self.stats).add(name, times.1, &batches, sampled.as_ref(), &tally.new);
             metrics::report(name, &tally, sampled.as_ref().zip(tenant.compiled.as_ref()));
             parts.push(Part {
                 tenant: name.clone(),
-                from: first.offset,
+                from,
                 to: tenant.border,
                 sampled,
             });
@@ -368,7 +404,7 @@ impl Sampler {
             sampled: None,
         }));
         self.find_next_due();
-        if !due.offsets.is_empty() && self.next_due.is_none_or(|next| next > self.clock) {
+        if !due.counts.is_empty() && self.next_due.is_none_or(|next| next > self.clock) {
             self.stepped = self.clock;
         }
         self.is_crowded = false;
@@ -425,11 +461,10 @@ impl Sampler {
         self.tenants.retain(|_, tenant| {
             tenant.expire_traces(self.recent.floor, self.lead, &mut budget);
             let retained = seconds(self.clock.saturating_sub(nanos(tenant.late_retention)));
-            tenant.keeps.expire(
-                retained.max(self.keeps_since).min(needed),
-                seconds(self.clock),
-                &mut budget,
-            );
+            let before = retained.max(self.keeps_since).min(needed);
+            for index in [&mut tenant.keeps, &mut tenant.pins] {
+                index.expire(before, seconds(self.clock), &mut budget);
+            }
             !tenant.is_unused(done)
         });
         if budget == 0 {
@@ -482,14 +517,16 @@ impl Sampler {
         let used = self
             .tenants
             .values()
-            .filter(|tenant| !tenant.keeps.is_empty());
-        let since = used.map(|tenant| u64::from(tenant.keeps.since.saturating_sub(1)) * SECOND);
+            .flat_map(|tenant| [&tenant.keeps, &tenant.pins])
+            .filter(|index| !index.is_empty());
+        let since = used.map(|index| u64::from(index.since.saturating_sub(1)) * SECOND);
         since.min().unwrap_or(self.clock)
     }
 
     /// None: nothing is known of the trace.
     pub fn explain(&self, tenant: &str, id: TraceId) -> Option<Decision> {
-        self.tenants.get(tenant)?.explain(id, self.recent.floor)
+        let tenant = self.tenants.get(tenant)?;
+        tenant.with_pin(id, tenant.explain(id, self.recent.floor))
     }
 
     pub(crate) fn gauges(&self) -> Gauges {

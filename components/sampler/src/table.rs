@@ -40,7 +40,7 @@ fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
-impl<T: Copy> Table<T> {
+impl<T: Clone> Table<T> {
     /// Memory of one entry, with its slot in a half-empty index.
     pub const ENTRY_BYTES: u64 = (size_of::<(TraceId, T)>() + 2 * size_of::<Slot>()) as u64;
 
@@ -125,11 +125,13 @@ impl<T: Copy> Table<T> {
     /// Judges entries, oldest first, until one stays or `budget` is used up.
     pub fn expire(&mut self, budget: &mut usize, mut judge: impl FnMut(&mut T) -> Fate) {
         while *budget > 0 && !self.is_empty() {
-            let (id, mut value) = self.chunks[0][self.head];
-            match judge(&mut value) {
+            let (id, value) = &mut self.chunks[0][self.head];
+            let id = *id;
+            match judge(value) {
                 Fate::Stay => break,
                 Fate::Remove => self.pop(id),
                 Fate::Requeue => {
+                    let value = value.clone();
                     self.pop(id);
                     self.push(id, value);
                 }

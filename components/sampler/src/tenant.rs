@@ -4,10 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use vivace_model::SpanBatch;
+use vivace_rates::Outline;
 use vivace_sampling::{Annotate, Limiter, PolicySet, Randomness, Rules, Summary};
 
 use crate::keeps::Keeps;
+use crate::learning::{Learned, Learning, Scratch};
 use crate::limits::{INDEX_RECORD_BYTES, INDEX_TRACE_BYTES, OVERSTAY_PARTS};
+use crate::sampler::Settings;
 use crate::table::{Fate, Table};
 
 /// The policies of a tenant that are in force.
@@ -24,6 +27,7 @@ pub struct ActiveSet<'s> {
 pub(crate) struct Compiled {
     pub rules: Rules,
     pub limiter: Limiter,
+    pub learned: Learned,
     /// The limiter has earned its tokens up to this time.
     pub earned_until: Option<u64>,
     pub version: u64,
@@ -42,9 +46,11 @@ pub(crate) enum Phase {
     Changed,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Trace {
     pub summary: Summary,
+    /// Only with `diversity` or `volumetric` policies.
+    pub outline: Option<Box<Outline>>,
     /// Of its last record.
     pub offset: u64,
     /// The low bits of the offset by which it has its place in the queue.
@@ -53,6 +59,20 @@ pub(crate) struct Trace {
     pub voted: u32,
     pub probability: f32,
     pub phase: Phase,
+}
+
+impl Trace {
+    fn outline_bytes(&self) -> u64 {
+        self.outline.as_deref().map_or(0, Outline::bytes)
+    }
+}
+
+/// When a record is observed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pass {
+    First,
+    /// After a change of policies.
+    Again,
 }
 
 /// A record that is not due yet.
@@ -75,6 +95,8 @@ pub(crate) struct Tenant {
     pub traces: Table<Trace>,
     pub undecided: u64,
     pub keeps: Keeps,
+    /// They expire like keeps. See `pins.rs`.
+    pub pins: Keeps,
     pub waiting: VecDeque<Waiting>,
     /// The sum of `traces` in `waiting`.
     pub waiting_traces: u64,
@@ -92,14 +114,21 @@ impl Tenant {
             traces: Table::new(seed),
             undecided: 0,
             keeps: Keeps::new(seed),
+            pins: Keeps::new(seed),
             waiting: VecDeque::new(),
             waiting_traces: 0,
             border: 0,
         }
     }
 
-    /// False: these are the policies that it has. `share`: this partition's part of each rate.
-    pub fn set_policies(&mut self, name: &str, active: Option<ActiveSet<'_>>, share: f64) -> bool {
+    /// False: these are the policies that it has.
+    pub fn set_policies(
+        &mut self,
+        name: &str,
+        active: Option<ActiveSet<'_>>,
+        settings: &Settings,
+        learning: &Learning,
+    ) -> bool {
         let fingerprint = active.map(|active| active.fingerprint);
         self.is_known = true;
         if std::mem::replace(&mut self.fingerprint, fingerprint) == fingerprint {
@@ -109,6 +138,7 @@ impl Tenant {
             return false;
         }
         self.keeps.forget_charges();
+        // The old policies hold on to the learned state until the new ones have taken it over.
         self.compiled = active.and_then(
             |ActiveSet {
                  set, version, now, ..
@@ -121,9 +151,10 @@ impl Tenant {
                         "failed to compile the sampling policies; keeping all spans of the tenant"
                     );
                 });
-                let rules = rules.ok()?;
+                let (rules, recent) = (rules.ok()?, settings.recent.saturating_sub(set.wait));
                 Some(Compiled {
-                    limiter: Limiter::new(&rules, share),
+                    limiter: Limiter::new(&rules, settings.share),
+                    learned: Learned::new(learning, name, &rules, recent),
                     rules,
                     earned_until: None,
                     version,
@@ -134,15 +165,28 @@ impl Tenant {
             },
         );
         for trace in self.traces.values_mut() {
-            trace.phase = Phase::Outdated;
+            (trace.phase, trace.outline) = (Phase::Outdated, None);
         }
         self.undecided = 0;
         true
     }
 
-    /// When its oldest waiting record is due.
+    /// When its oldest waiting record is due, or a trace that waits for late spans.
     pub fn next_due(&self) -> Option<u64> {
-        self.waiting.front().map(|record| self.due_at(record))
+        let record = self.waiting.front().map(|record| self.due_at(record));
+        record.into_iter().chain(self.settling_due()).min()
+    }
+
+    fn settling_due(&self) -> Option<u64> {
+        let compiled = self.compiled.as_ref()?;
+        u64::try_from((compiled.learned.overdue_at()? + compiled.wait).as_nanos()).ok()
+    }
+
+    /// If it needs a step only for traces that have waited: the time of a record that would just be due.
+    pub fn settles_alone(&self, clock: u64) -> Option<u64> {
+        let wait = self.compiled.as_ref()?.wait.as_nanos() as u64;
+        let has_records = (self.waiting.front()).is_some_and(|record| self.due_at(record) <= clock);
+        (self.settling_due()? <= clock && !has_records).then(|| clock - wait)
     }
 
     pub fn due_at(&self, record: &Waiting) -> u64 {
@@ -158,25 +202,44 @@ impl Tenant {
         &mut self,
         offset: u64,
         batch: &SpanBatch,
-        is_done: bool,
+        (pass, is_done): (Pass, bool),
         floor: u64,
         now: u32,
-        scratch: &mut Vec<Summary>,
+        scratch: &mut Scratch,
     ) {
-        let Some(Compiled { rules, .. }) = &mut self.compiled else {
+        let Some(Compiled { rules, learned, .. }) = &mut self.compiled else {
             return;
         };
-        scratch.clear();
-        rules.observe(batch, scratch);
+        rules.observe(batch, &mut scratch.summaries);
+        let learn_at = (pass == Pass::First && !is_done).then_some(now);
+        learned.read(rules, batch, learn_at, scratch);
+        let view = batch.view();
+        let mut outline = |trace: &mut Trace, rows| {
+            if learned.voter.is_some() {
+                let before = trace.outline_bytes();
+                let new = || {
+                    Box::new(if is_done {
+                        Outline::decided()
+                    } else {
+                        Outline::default()
+                    })
+                };
+                let own = trace.outline.get_or_insert_with(new);
+                scratch.reader.add(&view, rows, own);
+                learned.outline_bytes = learned.outline_bytes + own.bytes() - before;
+            }
+        };
+        let mut freed = 0;
         // Its keep may have been lost with the tail of the decision log. A new vote with the same coin finds it again.
         let phase = if is_done {
             Phase::Changed
         } else {
             Phase::Undecided
         };
-        for (id, summary) in batch.view().trace_runs().map(|(id, _)| id).zip(&*scratch) {
-            let new = Trace {
+        for ((id, rows), summary) in view.trace_runs().zip(&scratch.summaries) {
+            let mut new = Trace {
                 summary: *summary,
+                outline: None,
                 offset,
                 queued: offset as u32,
                 voted: 0,
@@ -184,11 +247,16 @@ impl Tenant {
                 phase,
             };
             match self.traces.get_mut(id) {
-                None => self.traces.push(id, new),
+                None => {
+                    outline(&mut new, rows);
+                    self.traces.push(id, new);
+                }
                 Some(trace) if trace.offset < floor || trace.phase == Phase::Outdated => {
                     // Only if its records could not be read.
                     self.undecided -= u64::from(trace.phase == Phase::Undecided);
+                    outline(&mut new, rows);
                     let old = std::mem::replace(trace, new);
+                    freed += old.outline_bytes();
                     trace.queued = old.queued;
                     if is_done {
                         (trace.voted, trace.probability) = (old.voted, old.probability);
@@ -196,6 +264,10 @@ impl Tenant {
                 }
                 Some(trace) => {
                     trace.offset = trace.offset.max(offset);
+                    outline(trace, rows);
+                    if !self.pins.is_empty() {
+                        self.pins.touch(id, now);
+                    }
                     if trace.phase != Phase::Undecided {
                         // A decided trace without a keep is dropped, so its keep must last until this record is due.
                         self.keeps.touch(id, now);
@@ -213,6 +285,7 @@ impl Tenant {
             }
             self.undecided += u64::from(!is_done);
         }
+        learned.outline_bytes -= freed;
     }
 
     /// Forgets the traces whose records are all below `floor`. `lead`: the offset after the last record.
@@ -222,6 +295,10 @@ impl Tenant {
             if trace.offset < floor {
                 // Only if its records could not be read.
                 self.undecided -= u64::from(trace.phase == Phase::Undecided);
+                if let Some((compiled, outline)) = self.compiled.as_mut().zip(trace.outline.take())
+                {
+                    compiled.learned.outline_bytes -= outline.bytes();
+                }
                 Fate::Remove
             } else if trace.queued.wrapping_sub(floor as u32).cast_signed() >= 0
                 || trace.offset <= soon
@@ -237,16 +314,22 @@ impl Tenant {
         }
     }
 
-    /// Memory of its summaries and of the queue.
+    /// Memory of its summaries, of the queue, and its part of the learned state.
     pub fn bytes(&self) -> u64 {
-        self.traces.bytes() + (self.waiting.len() * size_of::<Waiting>()) as u64
+        let learned = self.compiled.as_ref().map_or(0, |own| own.learned.bytes());
+        learned
+            + self.traces.bytes()
+            + self.pins.bytes()
+            + (self.waiting.len() * size_of::<Waiting>()) as u64
     }
 
     /// Memory that can't be given up before records are due, the recent store's index included.
     pub fn undecided_bytes(&self) -> u64 {
         let records =
             self.waiting.len() as u64 * (size_of::<Waiting>() as u64 + INDEX_RECORD_BYTES);
-        self.undecided * Table::<Trace>::ENTRY_BYTES
+        let outlines = self.compiled.as_ref().map(|own| own.learned.outline_bytes);
+        let mean_outline = outlines.unwrap_or(0) / self.traces.len().max(1) as u64;
+        self.undecided * (Table::<Trace>::ENTRY_BYTES + mean_outline)
             + self.waiting_traces * INDEX_TRACE_BYTES
             + records
     }
@@ -255,6 +338,7 @@ impl Tenant {
         self.waiting.is_empty()
             && self.traces.is_empty()
             && self.keeps.is_empty()
+            && self.pins.is_empty()
             && self.border <= done
     }
 }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use vivace_model::TraceId;
 
+use crate::learned::{Ballot, Learner, Unlearned};
 use crate::limiter::{Charge, Limiter};
 use crate::limits::MAX_RETAINED_ENTRIES;
 use crate::policy::Mode;
-use crate::program::ones;
-use crate::rules::{Rules, add};
+use crate::program::{Truth, ones};
+use crate::rules::{Rule, Rules, add};
 use crate::summary::Summary;
 use crate::threshold::Threshold;
 
@@ -66,6 +67,9 @@ pub(crate) struct Scratch {
     /// By candidate.
     best: Vec<Vote>,
     randomness: Vec<u64>,
+    /// The probability that no policy drops it.
+    undropped: Vec<f64>,
+    ballots: Vec<Ballot>,
     /// By rule: its votes that are under a limit.
     limited: Vec<Vec<Vote>>,
 }
@@ -82,35 +86,43 @@ impl Rules {
         candidates: &[Candidate],
         out: &mut Vec<Verdict>,
     ) {
-        limiter.earn(elapsed);
+        self.decide_with(limiter, elapsed, candidates, &mut Unlearned, out);
+    }
+
+    /// The same, with the votes of `diversity` and `volumetric` from a learner.
+    pub fn decide_with(
+        &self,
+        limiter: &mut Limiter,
+        elapsed: Duration,
+        candidates: &[Candidate],
+        learner: &mut dyn Learner,
+        out: &mut Vec<Verdict>,
+    ) {
         let mut scratch = std::mem::take(&mut limiter.scratch);
         scratch.limited.resize_with(self.rules.len(), Vec::new);
         for (number, candidate) in candidates.iter().enumerate() {
             self.vote(number, candidate, &mut scratch);
         }
+        let arrived = scratch.best.iter().map(|vote| vote.upstream.recip());
+        limiter.earn(elapsed, arrived.sum());
+        for (rule, votes) in self.rules.iter().zip(&mut scratch.limited) {
+            apply_limits(rule, votes, &mut scratch.best, limiter, candidates);
+        }
+        for position in 0..self.learned.len() {
+            let is_it = |rule: &Rule| rule.learned == Some(position);
+            if let Some(at) = self.rules.iter().position(is_it) {
+                self.ask(learner, at, candidates, &mut scratch);
+                let (votes, best) = (&mut scratch.limited[at], &mut scratch.best);
+                apply_limits(&self.rules[at], votes, best, limiter, candidates);
+            }
+        }
         let Scratch {
             best,
             randomness,
-            limited,
+            undropped,
+            ..
         } = &mut scratch;
         let demand = |vote: &Vote| (vote.chance(), &candidates[vote.candidate].summary);
-        for (rule, votes) in self.rules.iter().zip(limited) {
-            // A limit does not pay for traces that another policy keeps anyway.
-            votes.retain(|vote| vote.chance() > best[vote.candidate].chance());
-            for gate in ones(rule.logic.gates()) {
-                let is_under = |vote: &Vote| vote.gates >> gate & 1 != 0;
-                let under = votes.iter().filter(|vote| is_under(vote));
-                let factor = limiter.factor(gate, under.map(demand));
-                let under = votes.iter_mut().filter(|vote| is_under(vote));
-                under.for_each(|vote| vote.limit(factor));
-            }
-            for vote in votes.iter() {
-                if vote.probability > best[vote.candidate].probability {
-                    best[vote.candidate] = *vote;
-                }
-            }
-            release(votes);
-        }
         let factor = limiter.budget_factor(best.iter().map(demand));
 
         out.clear();
@@ -132,10 +144,56 @@ impl Rules {
         );
         release(best);
         release(randomness);
+        release(undropped);
         limiter.scratch = scratch;
     }
 
-    /// Asks every policy. The highest vote without a limit goes to `best`, those with one to `limited`.
+    /// Asks the learned policy at a position in `rules`. Its votes go to `limited`, with or without a limit.
+    fn ask(
+        &self,
+        learner: &mut dyn Learner,
+        at: usize,
+        candidates: &[Candidate],
+        scratch: &mut Scratch,
+    ) {
+        let rule = &self.rules[at];
+        let Some((position, branch)) = rule.learned.zip(rule.logic.branches.first()) else {
+            return;
+        };
+        let vote = self.learned[position].settings.default_vote();
+        for (candidate, best) in candidates.iter().zip(&scratch.best) {
+            match branch.when.of(&candidate.summary) {
+                Truth::Yes if scratch.undropped[best.candidate] > 0.0 => {
+                    scratch.ballots.push(Ballot {
+                        candidate: best.candidate,
+                        others: best.probability,
+                        upstream: best.upstream,
+                        vote,
+                    });
+                }
+                Truth::Error => add(&rule.errors, true),
+                Truth::Yes | Truth::No => add(&rule.unmatched, true),
+            }
+        }
+        learner.vote(position, &mut scratch.ballots);
+        for ballot in &scratch.ballots {
+            let is_match = ballot.vote > 0.0;
+            add(&rule.matched, is_match);
+            add(&rule.unmatched, !is_match);
+            if is_match && rule.mode == Mode::Enforce {
+                let undropped = scratch.undropped[ballot.candidate];
+                scratch.limited[at].push(Vote {
+                    policy: rule.policy,
+                    probability: ballot.vote.min(branch.probability) * undropped,
+                    gates: branch.gates,
+                    ..scratch.best[ballot.candidate]
+                });
+            }
+        }
+        release(&mut scratch.ballots);
+    }
+
+    /// Asks every policy that is not learned. The highest vote without a limit goes to `best`, those with one to `limited`.
     fn vote(&self, number: usize, candidate: &Candidate, scratch: &mut Scratch) {
         let trace = &candidate.summary;
         let randomness = self.coin.randomness(candidate.id, trace.upstream);
@@ -150,6 +208,9 @@ impl Rules {
         };
         let (mut dropped, mut dropped_by) = (0.0, NO_POLICY);
         for (rule, limited) in self.rules.iter().zip(&mut scratch.limited) {
+            if rule.learned.is_some() {
+                continue;
+            }
             let vote = rule.logic.vote(trace, |branch| {
                 let vote = Vote {
                     policy: rule.policy,
@@ -191,7 +252,34 @@ impl Rules {
         }
         scratch.best.push(best);
         scratch.randomness.push(randomness);
+        scratch.undropped.push(1.0 - dropped);
     }
+}
+
+/// Scales the votes of one policy by its limits, and moves them to `best` where they are higher.
+fn apply_limits(
+    rule: &Rule,
+    votes: &mut Vec<Vote>,
+    best: &mut [Vote],
+    limiter: &mut Limiter,
+    candidates: &[Candidate],
+) {
+    let demand = |vote: &Vote| (vote.chance(), &candidates[vote.candidate].summary);
+    // A limit does not pay for traces that another policy keeps anyway.
+    votes.retain(|vote| vote.chance() > best[vote.candidate].chance());
+    for gate in ones(rule.logic.gates()) {
+        let is_under = |vote: &Vote| vote.gates >> gate & 1 != 0;
+        let under = votes.iter().filter(|vote| is_under(vote));
+        let factor = limiter.factor(gate, under.map(demand));
+        let under = votes.iter_mut().filter(|vote| is_under(vote));
+        under.for_each(|vote| vote.limit(factor));
+    }
+    for vote in votes.iter() {
+        if vote.probability > best[vote.candidate].probability {
+            best[vote.candidate] = *vote;
+        }
+    }
+    release(votes);
 }
 
 fn release<T>(scratch: &mut Vec<T>) {

@@ -36,15 +36,28 @@ pub struct PolicyVote {
     /// Why the policy abstains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<&'static str>,
+    /// Why a learned policy votes so. For the owner of its state to set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<&'static str>,
 }
 
-const ERROR: &str =
-    "a condition failed on a span: division by zero, or an operator that does not apply to arrays";
+const ERROR: &str = "a condition failed on a span: division by zero, or an operator that does not apply to arrays; or the trace is too large for a structural or aggregate query";
 
 impl Rules {
     /// Counts nothing and changes nothing.
     pub fn explain(&self, id: TraceId, trace: &Summary) -> Explanation {
-        let vote = |rule: &Rule| rule.logic.vote(trace, |_| {});
+        self.explain_with(id, trace, &[])
+    }
+
+    /// The same with the votes of [`Rules::learned`], in their order. One that is missing or NaN counts as its default.
+    pub fn explain_with(&self, id: TraceId, trace: &Summary, learned: &[f32]) -> Explanation {
+        let vote = |rule: &Rule| {
+            let most = rule.learned.map_or(1.0, |at| match learned.get(at) {
+                Some(vote) if !vote.is_nan() => f64::from(*vote),
+                _ => self.learned[at].settings.default_vote(),
+            });
+            rule.logic.vote(trace, |_| {}).map(|vote| vote.min(most))
+        };
         let highest = |drops: bool| {
             let rules = self.enforced().filter(|rule| rule.logic.drops == drops);
             rules.filter_map(vote).fold(0.0, f64::max)
@@ -59,6 +72,7 @@ impl Rules {
             action: if rule.logic.drops { "drop" } else { "keep" },
             vote: vote(rule).unwrap_or(0.0),
             error: vote(rule).is_none().then_some(ERROR),
+            reason: None,
         });
         Explanation {
             randomness: format!("{:014x}", self.coin.randomness(id, trace.upstream)),

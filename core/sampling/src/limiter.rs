@@ -49,11 +49,13 @@ struct Bucket {
     /// This partition's part.
     per_second: f64,
     burst: f64,
+    per_trace: f64,
     /// Of all partitions.
     whole_burst: f64,
     /// Negative: debt.
     tokens: f64,
-    step_seconds: f64,
+    /// What the last step has earned, for the floor.
+    step_tokens: f64,
     /// What a trace costs, typically; 0 before the first.
     size: f64,
 }
@@ -106,11 +108,11 @@ impl Limiter {
         used.map(|gate| (gate.name.as_str(), gate.factor))
     }
 
-    /// Begins a step.
-    pub(crate) fn earn(&mut self, elapsed: Duration) {
+    /// Begins a step, whose candidates stand for so many traces of the original traffic.
+    pub(crate) fn earn(&mut self, elapsed: Duration, traces: f64) {
         for gate in self.gates.iter_mut().chain([&mut self.budget]) {
             for bucket in &mut gate.buckets {
-                bucket.earn(elapsed.as_secs_f64());
+                bucket.earn(elapsed.as_secs_f64(), traces);
             }
         }
     }
@@ -148,20 +150,29 @@ impl Bucket {
             unit: rate.unit,
             per_second: rate.per_second * share,
             burst: rate.burst * share,
+            per_trace: rate.per_trace,
             whole_burst: rate.burst,
             tokens: rate.burst * share,
-            step_seconds: 0.0,
+            step_tokens: 0.0,
             size: 0.0,
         }
     }
 
     /// Only what is carried over is capped by the burst, so a long step spends what short ones would have.
-    fn earn(&mut self, seconds: f64) {
+    fn earn(&mut self, seconds: f64, arrived: f64) {
         let traces = SAVED_TRACES * self.size;
+        if self.per_trace > 0.0 {
+            let burst = self.burst.max(traces);
+            self.step_tokens = self.per_trace * arrived;
+            let credit = self.whole_burst.max(self.step_tokens);
+            self.tokens = self.tokens.min(burst).max(-credit) + self.step_tokens;
+            return;
+        }
         let credit = (self.per_second * MAX_CREDIT_SECONDS).max(traces);
         let carried = self.tokens.min(self.burst.max(traces)).max(-credit);
         self.tokens = carried + (self.per_second * seconds).min(credit);
-        self.step_seconds = seconds.clamp(SHORTEST_STEP_SECONDS, MAX_CREDIT_SECONDS);
+        self.step_tokens =
+            self.per_second * seconds.clamp(SHORTEST_STEP_SECONDS, MAX_CREDIT_SECONDS);
     }
 
     fn factor<'t>(&mut self, demand: impl Iterator<Item = (f64, &'t Summary)>) -> f64 {
@@ -187,7 +198,7 @@ impl Bucket {
         self.size += SIZE_SMOOTHING * (size - self.size);
         let tolerated = (self.per_second * SINKING_SECONDS).max(SAVED_TRACES * self.size);
         let sinking = tolerated / tolerated.max(-self.tokens);
-        let floor = FLOOR * sinking * self.per_second * self.step_seconds;
+        let floor = FLOOR * sinking * self.step_tokens;
         (self.tokens.max(floor) / cost).min(1.0)
     }
 }

@@ -35,8 +35,27 @@ pub const MAX_LABEL_BYTES: usize = 4096;
 /// Distinct conditions on spans of a set: a summary has a bit for each. One that can fail takes two.
 pub const MAX_FILTERS: usize = 128;
 
+/// Distinct queries of a set that are evaluated on joined traces. Each takes three bits of a summary.
+pub const MAX_TRACE_QUERIES: usize = 16;
+
+/// Spans are copied for a join in batches of about this size.
+pub const JOIN_BATCH_BYTES: usize = 512 << 10;
+
 /// Rate limits of a set, the budget aside: a charge has a bit for each.
 pub const MAX_RATE_LIMITS: usize = 64;
+
+/// Policies of a set with `diversity` or `volumetric`.
+pub const MAX_LEARNED_POLICIES: usize = 16;
+
+/// Ranges of the settings of `diversity`: `window`, `per_key`, `max_keys`, and entries of `attributes`.
+pub const MIN_DIVERSITY_WINDOW: Duration = Duration::from_secs(1);
+pub const MAX_DIVERSITY_WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
+pub const MAX_PER_KEY: u8 = 100;
+pub const MAX_DIVERSITY_KEYS: usize = 200_000;
+pub const MAX_DIVERSITY_ATTRIBUTES: usize = 16;
+
+/// Traces that a `limit.percentage` can save for, and can owe, over all partitions.
+pub const PERCENTAGE_BURST: f64 = 200.0;
 
 /// Errors, and warnings, that are reported for one document.
 pub const MAX_PROBLEMS: usize = 100;

@@ -2,14 +2,17 @@
 
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use vivace_columns::{BatchChunk, Bitmap, Chunk};
-use vivace_engine::{Compiler, Keep, select};
+use vivace_engine::{Compiler, Keep, PlanError, select};
 use vivace_model::{Sizes, SpanBatch, StringId, View};
 
 use crate::coin::{States, Upstream};
 use crate::condition::{Key, by_key};
+use crate::join::{self, TraceQueries};
+use crate::learned::Sensitivity;
 use crate::limits::MAX_FILTER_RETRIES;
 use crate::problem::{Code, Problem};
 use crate::program::{Filter, SpanTest};
@@ -17,11 +20,14 @@ use crate::rules::Rules;
 use crate::summary::Summary;
 use crate::trace_state::member;
 
+#[derive(Default)]
 pub(crate) struct Observer {
     on_columns: Vec<ColumnFilter>,
     /// Bit, key and values.
     trace_states: Vec<(u8, String, Vec<String>)>,
     sampled_flag: Option<u8>,
+    pub anomaly: Option<(u8, Sensitivity)>,
+    pub queries: Option<Arc<TraceQueries>>,
     measures_bytes: bool,
 }
 
@@ -40,6 +46,9 @@ impl Rules {
         out.clear();
         self.observer.measure(&view, batch.as_bytes().len(), out);
         self.observer.read_context(&view, out);
+        if let Some(queries) = &self.observer.queries {
+            queries.mark_stale(out);
+        }
         let mut columns = None;
         for filter in &self.observer.on_columns {
             if filter.needs.as_ref().is_some_and(|key| !key.is_in(&view)) {
@@ -65,8 +74,17 @@ impl Observer {
             on_columns: Vec::new(),
             trace_states: Vec::new(),
             sampled_flag: None,
+            anomaly: None,
+            queries: None,
             measures_bytes,
         };
+        let problem = |error: PlanError| Problem {
+            path: "policies".to_owned(),
+            code: Code::BadTraceql,
+            message: error.to_string(),
+            column: None,
+        };
+        let mut queries = TraceQueries::default();
         for filter in filters {
             let (bit, error_bit) = (filter.bit, filter.error_bit);
             let (compiler, expr) = match filter.test {
@@ -76,18 +94,21 @@ impl Observer {
                     observer.trace_states.push((bit, key, values));
                     continue;
                 }
+                SpanTest::Joined(pipeline) => {
+                    queries.add(bit, join::plan(&pipeline).map_err(problem)?);
+                    continue;
+                }
+                SpanTest::Anomaly(sensitivity) => {
+                    observer.anomaly = Some((bit, sensitivity));
+                    continue;
+                }
                 SpanTest::SampledFlag => {
                     observer.sampled_flag = Some(bit);
                     continue;
                 }
             };
             for (needs, expr) in by_key(&expr) {
-                let filter = compiler.filter(&expr).map_err(|error| Problem {
-                    path: "policies".to_owned(),
-                    code: Code::BadTraceql,
-                    message: error.to_string(),
-                    column: None,
-                })?;
+                let filter = compiler.filter(&expr).map_err(problem)?;
                 observer.on_columns.push(ColumnFilter {
                     filter,
                     needs,
@@ -96,6 +117,7 @@ impl Observer {
                 });
             }
         }
+        observer.queries = queries.shared();
         Ok(observer)
     }
 
@@ -154,7 +176,7 @@ impl ColumnFilter {
     /// Sets the bit of the traces with a span of `among` that passes. False if the filter fails.
     fn mark(&self, chunk: &mut impl Chunk, among: &Bitmap, out: &mut [Summary]) -> bool {
         let mut keep = Keep::all();
-        let selected = finish(select(&self.filter, chunk, among, &mut keep, &async || ()));
+        let selected = block_on(select(&self.filter, chunk, among, &mut keep, &async || ()));
         let Ok(selected) = selected else {
             return false;
         };
@@ -191,8 +213,8 @@ impl ColumnFilter {
     }
 }
 
-/// Runs a future that waits for nothing: a batch is in memory, and its pauses are empty.
-fn finish<T>(future: impl Future<Output = T>) -> T {
+/// Runs a future that waits for nothing: its batches are in memory, and its pauses are empty.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     loop {
         if let Poll::Ready(value) = future

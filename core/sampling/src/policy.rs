@@ -55,6 +55,8 @@ pub struct Limit {
     pub traces_per_second: f64,
     pub spans_per_second: f64,
     pub bytes_per_second: f64,
+    /// Of all traces of the tenant.
+    pub percentage: f64,
 }
 
 impl Limit {
@@ -86,6 +88,7 @@ impl Policy {
             ("traces_per_second", self.limit.traces_per_second),
             ("spans_per_second", self.limit.spans_per_second),
             ("bytes_per_second", self.limit.bytes_per_second),
+            ("percentage", self.limit.percentage),
         ]);
         put("limit", limit);
         put("expires_at", self.expires_at.map(|at| rfc3339(at).into()));

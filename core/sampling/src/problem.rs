@@ -50,8 +50,6 @@ macro_rules! codes {
 codes! {
     UnknownField = "unknown_field",
     UnknownType = "unknown_type",
-    /// A type or a part of TraceQL that this version does not have.
-    NotAvailable = "not_available",
     Required = "required",
     /// A value of the wrong type or form.
     InvalidValue = "invalid_value",

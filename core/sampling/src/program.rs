@@ -2,8 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use vivace_traceql::Expr;
+use vivace_traceql::{Expr, Pipeline};
 
+use crate::join::NO_MATCH;
+use crate::learned::{Learned, Sensitivity};
+use crate::limits::PERCENTAGE_BURST;
 use crate::summary::Summary;
 
 /// What the checks of a set leave behind.
@@ -36,6 +39,10 @@ pub(crate) enum SpanTest {
         values: Vec<String>,
     },
     SampledFlag,
+    /// The caller sets its bit: `Rules::mark_anomalous`.
+    Anomaly(Sensitivity),
+    /// A query over the whole trace.
+    Joined(Pipeline),
 }
 
 /// A condition on a whole trace.
@@ -46,6 +53,10 @@ pub(crate) enum Tree {
     Filter {
         bit: u8,
         error_bit: Option<u8>,
+    },
+    /// A query has selected the joined trace. See `join.rs`.
+    Query {
+        bit: u8,
     },
     /// Nanoseconds.
     Duration(RangeInclusive<u64>),
@@ -103,6 +114,9 @@ impl Tree {
                 Some(bit) if trace.has(*bit) => Truth::Error,
                 _ => Truth::No,
             },
+            Self::Query { bit } if trace.has(*bit) => Truth::Yes,
+            Self::Query { bit } if trace.has(bit + NO_MATCH) => Truth::No,
+            Self::Query { .. } => Truth::Error,
             Self::Duration(range) => range.contains(&trace.duration_nanos()).into(),
             Self::Spans(range) => range.contains(&trace.spans.into()).into(),
             Self::Not(_) | Self::All(_) | Self::Any(_) => self.of_parts(trace),
@@ -139,6 +153,8 @@ pub(crate) struct Branch {
     pub probability: f64,
     /// A bit for each of `Program::gates`.
     pub gates: u64,
+    /// The vote is at most that of a `Learner`. Such a branch is the only one of its policy.
+    pub learned: Option<Learned>,
 }
 
 impl From<Tree> for Branch {
@@ -147,6 +163,7 @@ impl From<Tree> for Branch {
             when,
             probability: 1.0,
             gates: 0,
+            learned: None,
         }
     }
 }
@@ -199,6 +216,8 @@ pub(crate) struct Gate {
 pub(crate) struct Rate {
     pub unit: Unit,
     pub per_second: f64,
+    /// Tokens that each trace of a step earns, whatever the policies say about it.
+    pub per_trace: f64,
     pub burst: f64,
 }
 
@@ -209,7 +228,17 @@ impl Rate {
         Self {
             unit,
             per_second,
+            per_trace: 0.0,
             burst,
+        }
+    }
+
+    /// A percentage of all traces.
+    pub fn percentage(percentage: f64) -> Self {
+        Self {
+            per_trace: percentage / 100.0,
+            burst: PERCENTAGE_BURST,
+            ..Self::new(Unit::Traces, 0.0)
         }
     }
 

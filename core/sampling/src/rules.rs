@@ -1,10 +1,13 @@
 //! A policy set, compiled.
 
+mod variant;
+
 use std::cell::Cell;
 use std::sync::Arc;
 
 use crate::coin::{Coin, Upstream};
 use crate::document;
+use crate::learned::{Learned, LearnedPolicy};
 use crate::observe::Observer;
 use crate::policy::Mode;
 use crate::problem::Problem;
@@ -21,6 +24,7 @@ pub struct Rules {
     pub(crate) coin: Coin,
     /// By name, so that the order of a set changes nothing.
     pub(crate) rules: Vec<Rule>,
+    pub(crate) learned: Vec<LearnedPolicy>,
     /// No enforced policy keeps.
     pub(crate) keeps_rest: bool,
     pub(crate) gates: Vec<Gate>,
@@ -33,6 +37,7 @@ pub struct Rules {
     conflicting_randomness: Cell<u64>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Rule {
     /// Its position in the set.
     pub policy: u16,
@@ -40,6 +45,8 @@ pub(crate) struct Rule {
     pub kind: String,
     pub mode: Mode,
     pub logic: Logic,
+    /// Its position in `Rules::learned`.
+    pub learned: Option<usize>,
     pub matched: Cell<u64>,
     pub unmatched: Cell<u64>,
     pub errors: Cell<u64>,
@@ -80,6 +87,7 @@ impl Rules {
             kind: policy.kind.clone(),
             mode: policy.mode_at(now),
             logic,
+            learned: None,
             matched: Cell::new(0),
             unmatched: Cell::new(0),
             errors: Cell::new(0),
@@ -87,12 +95,13 @@ impl Rules {
         let is_on = |rule: &Rule| set.enabled && rule.mode != Mode::Off;
         let mut rules: Vec<Rule> = rules.filter(is_on).collect();
         rules.sort_by(|a, b| a.name.cmp(&b.name));
+        let learned = learned_policies(&mut rules);
 
         let (mut used, mut measures) = (0u128, Vec::new());
         for rule in &rules {
             for branch in &rule.logic.branches {
                 branch.when.leaves(&mut |leaf| match leaf {
-                    Tree::Filter { bit, .. } => used |= 1 << bit,
+                    Tree::Filter { bit, .. } | Tree::Query { bit } => used |= 1 << bit,
                     Tree::Duration(_) | Tree::Spans(_) if rule.mode == Mode::Enforce => {
                         measures.push(leaf.clone());
                     }
@@ -120,6 +129,7 @@ impl Rules {
             coin: Coin::new(set.randomness, program.salt.as_deref()),
             keeps_rest: !rules.iter().any(keeps),
             rules,
+            learned,
             gates: program.gates,
             budget,
             names,
@@ -179,6 +189,32 @@ impl Rules {
     pub(crate) fn enforced(&self) -> impl Iterator<Item = &Rule> {
         self.rules.iter().filter(|rule| rule.mode == Mode::Enforce)
     }
+}
+
+/// Numbers them. A `volumetric` for all traces comes last, so that it counts what one for some of them keeps.
+fn learned_policies(rules: &mut [Rule]) -> Vec<LearnedPolicy> {
+    let mut found = Vec::new();
+    for rule in rules {
+        if let Some(branch) = rule.logic.branches.first()
+            && let Some(settings) = branch.learned.clone()
+        {
+            let is_volumetric = matches!(settings, Learned::Volumetric(_));
+            let order = (is_volumetric, branch.when == Tree::Constant(true));
+            found.push((order, settings, rule));
+        }
+    }
+    found.sort_by_key(|(order, ..)| *order);
+    let numbered = found.into_iter().enumerate();
+    let policies = numbered.map(|(position, (_, settings, rule))| {
+        rule.learned = Some(position);
+        LearnedPolicy {
+            name: rule.name.clone(),
+            policy: rule.policy,
+            mode: rule.mode,
+            settings,
+        }
+    });
+    policies.collect()
 }
 
 #[inline]

@@ -24,6 +24,8 @@ pub struct PolicySet {
     pub late_retention: Duration,
     pub randomness: Randomness,
     pub annotate: Annotate,
+    /// A lookup by ID pins a dropped or undecided trace.
+    pub keep_on_read: bool,
     /// None: that of the `probabilistic` policies, else the collector's default.
     pub hash_salt: Option<String>,
     pub inverted: Option<Inverted>,
@@ -85,6 +87,7 @@ impl Default for PolicySet {
             late_retention: Duration::from_secs(2 * 60 * 60),
             randomness: Randomness::default(),
             annotate: Annotate::default(),
+            keep_on_read: false,
             hash_salt: None,
             inverted: None,
             policies: Vec::new(),
@@ -103,14 +106,16 @@ impl PolicySet {
         "late",
         "randomness",
         "annotate",
+        "keep_on_read",
         "hash_salt",
         "inverted",
+        "keep",
         "policies",
         "tail_sampling",
     ];
 
     /// Reads and checks a document: an object with `KEYS`. `tail_sampling` is the collector's block; its policies and its wait
-    /// become those of the set. Numbers and booleans may be written as text, and null is the same as a missing key.
+    /// become those of the set. `keep` adds [`crate::default_policies`], except those whose names are taken. Numbers and booleans may be written as text, and null is the same as a missing key.
     pub fn from_value(value: &Value) -> Result<Checked, Vec<Problem>> {
         document::read_set(value)
     }
@@ -133,6 +138,7 @@ impl PolicySet {
         ]);
         let optional = [
             ("budget", budget),
+            ("keep_on_read", self.keep_on_read.then_some(true.into())),
             ("hash_salt", self.hash_salt.as_deref().map(Value::from)),
             ("inverted", self.inverted.map(|one| word(INVERTED, one))),
         ];

@@ -65,13 +65,14 @@ impl Context {
     pub fn sampler(&self, all: u32, own: u32) -> Sampler {
         crate::destination::oversized_spans();
         let config = &self.shared.config.adaptive_traces;
-        Sampler::new(Settings {
+        let settings = Settings {
             recent: config.recent.as_std(),
             recent_bytes: config.recent_bytes.0.div_ceil(own.max(1).into()),
             memory_bytes: self.memory_bytes(),
             share: 1.0 / f64::from(all.max(1)),
             seed: rand::u64(),
-        })
+        };
+        Sampler::with_learning(settings, &self.shared.learning)
     }
 
     pub fn partition(&self, number: u32) -> Option<Rc<Partition>> {

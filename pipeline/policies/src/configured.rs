@@ -1,6 +1,7 @@
 //! Sets from files: `adaptive_traces`, then `overrides.defaults.adaptive_traces`, then a tenant's entry in the overrides.
 //!
-//! Each layer replaces single keys of the one below. `policies` and `tail_sampling` count as one key.
+//! Each layer replaces single keys of the one below. `keep`, `policies` and `tail_sampling` count as one key, except that `keep`
+//! alone over another `keep` changes only the percentage.
 
 use std::borrow::Cow;
 
@@ -13,7 +14,7 @@ use vivace_sampling::PolicySet;
 
 use crate::effective::Source;
 
-const POLICY_KEYS: [&str; 2] = ["policies", "tail_sampling"];
+const POLICY_KEYS: [&str; 3] = ["keep", "policies", "tail_sampling"];
 
 /// The set of tenants without a layer of their own.
 pub struct Defaults(Value);
@@ -47,12 +48,14 @@ pub fn with_defaults(config: &Config, mut document: Value) -> Value {
 
 fn overlay(mut below: Value, layer: &SamplingSet) -> Value {
     let layer = layer.document();
+    let has_keep = below.get("keep").is_some();
+    let replaces = |key: &&str| layer.get(key).is_some() && !(has_keep && *key == "keep");
     let mut remove = |section: &str, key: &str| {
         if let Some(Value::Object(section)) = below.pointer_mut(section) {
             section.remove(key);
         }
     };
-    if POLICY_KEYS.iter().any(|key| layer.get(key).is_some()) {
+    if POLICY_KEYS.iter().any(replaces) {
         POLICY_KEYS.iter().for_each(|key| remove("", key));
     }
     // The wait has two names.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use vivace_model::TraceId;
+use vivace_rates::{Outline, Round};
 use vivace_sampling::{
     Candidate, Explanation, Limiter, Mode, PolicySet, PolicyVote, Rules, Threshold, Verdict,
 };
@@ -84,7 +85,7 @@ pub struct Report {
 
 /// `now` is the time at which the rules were compiled, in Unix seconds.
 pub fn decide(set: &PolicySet, now: u64, traces: Traces, lists_traces: bool) -> Report {
-    let rules = traces.rules;
+    let (rules, mut voter) = (traces.rules, traces.voter);
     let mut all: Vec<(TraceId, Trace)> = traces.by_id.into_iter().collect();
     all.sort_unstable_by_key(|(id, trace)| (trace.end, *id));
     let mut limiter = Limiter::new(&rules, 1.0);
@@ -93,7 +94,7 @@ pub fn decide(set: &PolicySet, now: u64, traces: Traces, lists_traces: bool) -> 
 
     let second = |(_, trace): &(TraceId, Trace)| Duration::from_nanos(trace.end).as_secs();
     let (mut verdicts, mut last_second) = (Vec::new(), None);
-    for step in all.chunk_by(|one, other| second(one) == second(other)) {
+    for step in all.chunk_by_mut(|one, other| second(one) == second(other)) {
         let this = second(&step[0]);
         let idle = last_second.replace(this).map_or(0, |last| this - last - 1);
         if idle > 0 {
@@ -104,10 +105,30 @@ pub fn decide(set: &PolicySet, now: u64, traces: Traces, lists_traces: bool) -> 
             Some(Candidate { id: *id, summary })
         };
         let candidates: Vec<Candidate> = step.iter().filter_map(candidate).collect();
-        rules.decide(&mut limiter, STEP, &candidates, &mut verdicts);
+        if let Some(voter) = &mut voter {
+            let outlines = step
+                .iter_mut()
+                .filter_map(|(_, trace)| trace.outline.as_deref_mut());
+            let mut outlines: Vec<&mut Outline> = outlines.collect();
+            let round = Round {
+                elapsed: STEP,
+                now: this,
+                settle: 0,
+            };
+            voter.decide(
+                &rules,
+                &mut limiter,
+                round,
+                &candidates,
+                &mut outlines,
+                &mut verdicts,
+            );
+        } else {
+            rules.decide(&mut limiter, STEP, &candidates, &mut verdicts);
+        }
         report.count_step(&limiter);
         let mut verdicts = verdicts.iter();
-        for (id, trace) in step {
+        for (id, trace) in &*step {
             let decided = trace
                 .summary
                 .and_then(|summary| Some((summary, verdicts.next()?)));
@@ -120,7 +141,9 @@ pub fn decide(set: &PolicySet, now: u64, traces: Traces, lists_traces: bool) -> 
                         summary.bytes().into(),
                     );
                 }
-                report.count_votes(trace, verdict, &rules.explain(*id, &summary));
+                let learned = trace.outline.as_deref().map(Outline::votes);
+                let explanation = rules.explain_with(*id, &summary, &learned.unwrap_or_default());
+                report.count_votes(trace, verdict, &explanation);
             }
             report.count_trace(&rules, *id, trace, decided.map(|(_, verdict)| verdict));
         }

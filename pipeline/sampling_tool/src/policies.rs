@@ -90,7 +90,7 @@ fn sets(root: &Node) -> Vec<(String, Node)> {
     {
         // The inside of a `tail_sampling` block.
         under("tail_sampling", root.clone())
-    } else if has("policies") || has("head") {
+    } else if has("policies") || has("head") || has("keep") {
         root.clone()
     } else if has("tail_sampling") && !others().any(|entry| is_processor(&entry.key)) {
         // Other keys are processors beside it.
@@ -137,12 +137,14 @@ fn without_server_keys(block: &Node) -> Node {
     })
 }
 
-/// As in the server, a layer replaces single keys, and `policies` and `tail_sampling` count as one.
+/// As in the server, a layer replaces single keys, and `keep`, `policies` and `tail_sampling` count as one, unless `keep` replaces `keep`.
 fn overlay(below: &Node, layer: &Node) -> Node {
     let has = |key: &str| layer.get(key).is_some_and(|value| !value.is_null());
     let has_policies = POLICY_KEYS.into_iter().any(has);
+    let has_new_keep = has("keep") && below.get("keep").is_none();
     let kept = filtered(below, |key| match key {
-        "policies" | "tail_sampling" => !has_policies,
+        "keep" => !has_policies && !has("keep"),
+        "policies" | "tail_sampling" => !has_policies && !has_new_keep,
         // The wait has two names, which may contradict each other only within a layer. It changes no result here.
         "decision" => !has("tail_sampling"),
         key => !has(key),

@@ -5,16 +5,19 @@ use std::io::Read;
 use foldhash::HashMap;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
+use vivace_rates::{Outline, TenantRates, Voter};
 use vivace_sampling::{Candidate, HeadSampler, PolicySet, Rules, Stamper, Summary, block_on};
 use vivace_trace_files::{InputError, Refusal, Sink};
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub struct Trace {
     pub spans: u64,
     /// Of its last span, in Unix nanoseconds.
     pub end: u64,
     /// `None` if head sampling dropped it.
     pub summary: Option<Summary>,
+    /// Only with `diversity` or `volumetric` policies.
+    pub outline: Option<Box<Outline>>,
 }
 
 /// What one file had.
@@ -28,10 +31,12 @@ pub struct Contents {
 
 pub struct Traces {
     pub rules: Rules,
+    pub voter: Option<Voter>,
     pub by_id: HashMap<TraceId, Trace>,
     head: Option<(HeadSampler, Stamper, SpanBatchBuilder)>,
     scanner: Scanner,
     summaries: Vec<Summary>,
+    outlines: vivace_rates::Reader,
     /// For queries over whole traces.
     batches: Vec<SpanBatch>,
 }
@@ -40,11 +45,13 @@ impl Traces {
     pub fn new(set: &PolicySet, rules: Rules) -> Self {
         let with_scratch = |head| (head, Stamper::default(), SpanBatchBuilder::new());
         Self {
+            voter: Voter::new(&rules, TenantRates::default()),
             rules,
             by_id: HashMap::default(),
             head: HeadSampler::new(set).map(with_scratch),
             scanner: Scanner::new(),
             summaries: Vec::new(),
+            outlines: vivace_rates::Reader::default(),
             batches: Vec::new(),
         }
     }
@@ -97,8 +104,16 @@ impl Traces {
         if self.rules.trace_queries().is_some() {
             self.batches.push(batch.clone());
         }
-        for ((id, _), part) in batch.view().trace_runs().zip(&self.summaries) {
-            match &mut self.by_id.entry(id).or_default().summary {
+        let view = batch.view();
+        if self.voter.is_some() {
+            self.outlines.read(&view, self.voter.as_ref());
+        }
+        for ((id, rows), part) in view.trace_runs().zip(&self.summaries) {
+            let trace = self.by_id.entry(id).or_default();
+            if self.voter.is_some() {
+                (self.outlines).add(&view, rows, trace.outline.get_or_insert_default());
+            }
+            match &mut trace.summary {
                 Some(summary) => _ = self.rules.merge(summary, part),
                 unset => *unset = Some(*part),
             }

@@ -1,8 +1,13 @@
 mod cases;
 mod explain;
+mod joins;
 mod late_spans;
+mod learned;
 mod memory;
 mod metrics;
+mod pins;
+mod preview;
+mod recommend;
 mod record;
 mod selection;
 mod support;

@@ -20,7 +20,7 @@ fn with_memory(memory_bytes: u64) -> Settings {
 }
 
 /// What a sampler really holds: dropping it makes that much room for an allocation.
-fn heap_bytes(driver: &mut Driver<'_>) -> u64 {
+pub fn heap_bytes(driver: &mut Driver<'_>) -> u64 {
     const PROBE: usize = 1 << 30;
     let sampler = std::mem::replace(&mut driver.sampler, Sampler::new(settings()));
     let (_, measured) = vivace_allocations::measure(|| {
@@ -47,7 +47,7 @@ fn summaries_and_keeps_go_soon_after_their_last_span() {
     let mut driver = Driver::new(&log, &document);
     let counted = driver.run_until(900_000).sampler.own_bytes();
     // A summary and a keep for each trace of five minutes.
-    assert_within(counted as f64, 31_000.0 * (112.0 + 64.0), 0.15);
+    assert_within(counted as f64, 31_000.0 * (120.0 + 64.0), 0.15);
     assert_within(heap_bytes(&mut driver) as f64, counted as f64, 0.1);
 }
 

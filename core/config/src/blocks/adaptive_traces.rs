@@ -23,6 +23,7 @@ const TEXT_KEYS: &[&str] = &[
     "hash_salt",
     "labels",
     "query",
+    "attributes",
     "span",
     "spanevent",
 ];
@@ -72,6 +73,8 @@ block! {
     pub struct SamplingSet {
         /// `false` stores all spans, without removing the policies. Unset means `true`.
         enabled: Explicit<bool>;
+        /// Percentage of traces to keep, such as `5%`. Adds the policies `errors`, `anomalies`, `diversity` and `volumetric`.
+        keep: Explicit<String>;
         /// List of sampling policies. With at least one, traces that no policy keeps are dropped.
         policies: Document;
         /// The `tail_sampling` block of an OpenTelemetry Collector, as an alternative to `policies`.
@@ -86,6 +89,8 @@ block! {
         randomness: Explicit<String>;
         /// Spans that get the attribute `at.policy`. Unset means `root`; `none` turns it off.
         annotate: Explicit<String>;
+        /// `true` pins a dropped or undecided trace when it is looked up by ID. Unset means `false`.
+        keep_on_read: Explicit<bool>;
         /// Salt of the trace ID hash. Unset means the collector's default.
         hash_salt: Explicit<String>;
     }

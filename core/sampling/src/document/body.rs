@@ -1,15 +1,17 @@
 //! From the body of a policy to its logic: the types that have children, probabilities or rates.
 
+use super::learned;
 use super::policy::{self, ReadPolicy, Typed};
 use super::reader::{Node, quoted, suggestion};
 use crate::condition::Filters;
+use crate::learned::{Learned, Sensitivity};
 use crate::limits::{
-    MAX_CHILDREN, MAX_NAME_CHARS, MAX_NESTING, MAX_NODES, MAX_RATE_LIMITS, MAX_TEXT_BYTES,
-    MAX_VALUES,
+    MAX_CHILDREN, MAX_LEARNED_POLICIES, MAX_NAME_CHARS, MAX_NESTING, MAX_NODES, MAX_RATE_LIMITS,
+    MAX_TEXT_BYTES, MAX_VALUES,
 };
 use crate::policy::Mode;
 use crate::problem::Code;
-use crate::program::{Branch, Gate, Logic, Rate, Tree, Unit};
+use crate::program::{Branch, Gate, Logic, Rate, SpanTest, Tree, Unit};
 use crate::set::Inverted;
 
 const MAX_RATE: f64 = i64::MAX as f64;
@@ -25,6 +27,8 @@ pub(super) struct Builder<'d> {
     name: String,
     is_enforced: bool,
     nodes: usize,
+    learned: usize,
+    sensitivity: Option<Sensitivity>,
 }
 
 impl<'d> Builder<'d> {
@@ -50,11 +54,14 @@ impl<'d> Builder<'d> {
         if policy.limit.is_set() && logic.drops {
             limit.warn(Code::NoEffect, "has no effect in a policy that drops");
         } else if policy.limit.is_set() {
-            let rates = Rate::those_set(&[
+            let mut rates = Rate::those_set(&[
                 (Unit::Traces, policy.limit.traces_per_second),
                 (Unit::Spans, policy.limit.spans_per_second),
                 (Unit::Bytes, policy.limit.bytes_per_second),
             ]);
+            if policy.limit.percentage > 0.0 {
+                rates.push(Rate::percentage(policy.limit.percentage));
+            }
             let gate = self.gate(&limit, policy.name.clone(), rates);
             logic.branches.iter_mut().for_each(|one| one.gates |= gate);
         }
@@ -81,6 +88,9 @@ impl<'d> Builder<'d> {
             "and" => self.all(body, "and_sub_policy", depth),
             "not" => self.not(body, depth),
             "probabilistic" => self.probabilistic(body),
+            "diversity" => self.learned(typed, learned::diversity(body)?),
+            "volumetric" => self.learned(typed, learned::volumetric(body)?),
+            "anomaly" => self.anomaly(body),
             "rate_limiting" => self.rate(typed, depth, "spans_per_second", Unit::Spans),
             "bytes_limiting" => self.rate(typed, depth, "bytes_per_second", Unit::Bytes),
             kind @ ("drop" | "composite") => {
@@ -102,7 +112,17 @@ impl<'d> Builder<'d> {
     fn all(&mut self, body: &Node<'d>, key: &str, depth: usize) -> Option<Branch> {
         let children = body.object(&[key])?.get(key).filled_list(MAX_CHILDREN);
         let (mut parts, mut probability, mut gates) = (Vec::new(), 1.0, 0);
-        for child in children.iter().filter_map(|child| self.child(child, depth)) {
+        let mut learned = None;
+        for node in &children {
+            let Some(child) = self.child(node, depth) else {
+                continue;
+            };
+            if child.learned.is_some() && learned.is_some() {
+                let message =
+                    "a policy can have only one child of the types diversity and volumetric";
+                node.error(Code::Conflict, message);
+            }
+            learned = learned.or(child.learned);
             parts.push(child.when);
             probability = child.probability.min(probability);
             gates |= child.gates;
@@ -111,7 +131,34 @@ impl<'d> Builder<'d> {
             when: Tree::all(parts),
             probability,
             gates,
+            learned,
         })
+    }
+
+    fn learned(&mut self, typed: &Typed<'d>, settings: Learned) -> Option<Branch> {
+        self.learned += 1;
+        if self.learned > MAX_LEARNED_POLICIES {
+            let message = format!(
+                "a set has at most {MAX_LEARNED_POLICIES} policies of the types diversity and volumetric"
+            );
+            typed.node.error(Code::TooMany, message);
+            return None;
+        }
+        Some(Branch {
+            learned: Some(settings),
+            ..Tree::Constant(true).into()
+        })
+    }
+
+    /// A tenant has one detector, so all policies share its sensitivity.
+    fn anomaly(&mut self, body: &Node<'d>) -> Option<Branch> {
+        let sensitivity = learned::anomaly(body)?;
+        if *self.sensitivity.get_or_insert(sensitivity) != sensitivity {
+            let message = "all anomaly policies of a set must have the same sensitivity";
+            body.get("sensitivity").error(Code::Conflict, message);
+        }
+        let tree = self.filters.add(SpanTest::Anomaly(sensitivity));
+        super::leaves::reported(body, tree).map(Branch::from)
     }
 
     fn not(&mut self, body: &Node<'d>, depth: usize) -> Option<Branch> {
@@ -132,6 +179,7 @@ impl<'d> Builder<'d> {
             let message = "a percentage or a rate limit cannot be negated";
             node.error(Code::FractionalInDrop, message);
         }
+        refuse_learned(&node, &child, Code::FractionalInDrop, "not");
         Some(child.when.negated().into())
     }
 
@@ -142,6 +190,8 @@ impl<'d> Builder<'d> {
             body.get("drop_sub_policy")
                 .error(Code::FractionalInDrop, message);
         }
+        let children = body.get("drop_sub_policy");
+        refuse_learned(&children, &branch, Code::FractionalInDrop, "drop");
         Some(branch)
     }
 
@@ -207,6 +257,7 @@ impl<'d> Builder<'d> {
         let mut branches = Vec::new();
         for ((node, name), share) in children.iter().zip(&names).zip(shares) {
             if let Some(mut branch) = self.child(node, 0) {
+                refuse_learned(node, &branch, Code::InvalidValue, "composite");
                 let rate = Rate::new(Unit::Spans, total.unwrap_or(0.0) * share);
                 branch.gates |= self.gate(node, format!("{}/{name}", self.name), vec![rate]);
                 branches.push(branch);
@@ -228,6 +279,13 @@ impl<'d> Builder<'d> {
         }
         self.gates.push(Gate { name, rates });
         1 << number
+    }
+}
+
+fn refuse_learned(node: &Node<'_>, child: &Branch, code: Code, parent: &str) {
+    if child.learned.is_some() {
+        let message = format!("diversity and volumetric cannot be part of a {parent} policy");
+        node.error(code, message);
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) fn read(typed: &Typed<'_>, filters: &mut Filters) -> Option<Tree> {
     })
 }
 
-fn reported<T>(node: &Node<'_>, result: Result<T, Refusal>) -> Option<T> {
+pub(super) fn reported<T>(node: &Node<'_>, result: Result<T, Refusal>) -> Option<T> {
     let report = |refusal: Refusal| node.error_at(refusal.column, refusal.code, refusal.message);
     result.map_err(report).ok()
 }

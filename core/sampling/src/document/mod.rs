@@ -1,6 +1,7 @@
 //! Reads documents. One pass checks a set and makes its `Program`, so whatever passes the checks can run.
 
 mod body;
+mod learned;
 mod leaves;
 mod policy;
 mod reader;
@@ -10,10 +11,13 @@ mod whole;
 use serde_json::Value;
 
 use self::body::Builder;
+pub use self::learned::default_policies;
+use self::policy::ReadPolicy;
 use self::reader::Reader;
 pub(crate) use self::reader::{go_duration, quoted, suggestion};
+use crate::limits::MAX_POLICIES;
 use crate::policy::Policy;
-use crate::problem::Problem;
+use crate::problem::{Code, Problem};
 use crate::program::Program;
 use crate::set::{Checked, PolicySet};
 
@@ -38,7 +42,19 @@ pub(crate) fn read_policy(value: &Value) -> Result<Policy, Vec<Problem>> {
 fn read(value: &Value) -> Result<(Checked, Program), Vec<Problem>> {
     let reader = Reader::default();
     let root = reader.root(value);
-    let (mut set, policies) = set::read(&root);
+    let keep = root.get("keep");
+    let defaults = learned::keep(&keep);
+    let (mut set, mut policies) = set::read(&root);
+    for default in &defaults {
+        let is_taken = |read: &ReadPolicy<'_>| default["name"] == read.policy.name;
+        if !policies.iter().any(is_taken) {
+            policies.extend(policy::read(&keep.holding(default)));
+        }
+    }
+    if policies.len() > MAX_POLICIES {
+        let message = format!("with its policies the set has more than {MAX_POLICIES}");
+        keep.error(Code::TooMany, message);
+    }
     let program = whole::check(&root, &set, &policies);
     set.policies = policies.into_iter().map(|read| read.policy).collect();
     let warnings = reader.finish()?;

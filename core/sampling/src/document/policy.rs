@@ -11,9 +11,11 @@ use crate::problem::Code;
 const TYPES: &[&str] = &[
     "always_sample",
     "and",
+    "anomaly",
     "boolean_attribute",
     "bytes_limiting",
     "composite",
+    "diversity",
     "drop",
     "latency",
     "not",
@@ -27,10 +29,8 @@ const TYPES: &[&str] = &[
     "trace_flags",
     "trace_state",
     "traceql_condition",
+    "volumetric",
 ];
-
-/// Types of Grafana's API that need statistics of the traffic.
-const UNAVAILABLE_TYPES: &[&str] = &["anomaly", "diversity", "volumetric"];
 
 const TOP_LEVEL_KEYS: &[&str] = &[
     "id",
@@ -70,7 +70,12 @@ pub(super) fn read<'d>(node: &Node<'d>) -> Option<ReadPolicy<'d>> {
     let typed = typed(&node, TOP_LEVEL_KEYS)?;
     let text = |key, most| node.get(key).text(most).filter(|text| !text.is_empty());
     let limit = node.get("limit");
-    limit.object(&["traces_per_second", "spans_per_second", "bytes_per_second"]);
+    limit.object(&[
+        "traces_per_second",
+        "spans_per_second",
+        "bytes_per_second",
+        "percentage",
+    ]);
     let policy = Policy {
         id: text("id", MAX_NAME_CHARS),
         name: name(&node.get("name")).unwrap_or_default(),
@@ -84,6 +89,7 @@ pub(super) fn read<'d>(node: &Node<'d>) -> Option<ReadPolicy<'d>> {
             traces_per_second: limit.get("traces_per_second").rate(),
             spans_per_second: limit.get("spans_per_second").rate(),
             bytes_per_second: limit.get("bytes_per_second").rate(),
+            percentage: limit.get("percentage").number(0.0..=100.0).unwrap_or(0.0),
         },
         expires_at: time(&node.get("expires_at")),
         labels: labels(&node.get("labels")),
@@ -97,14 +103,6 @@ pub(super) fn read<'d>(node: &Node<'d>) -> Option<ReadPolicy<'d>> {
 /// Finds the type and the settings of a policy that may have `more_keys`.
 pub(super) fn typed<'d>(node: &Node<'d>, more_keys: &[&str]) -> Option<Typed<'d>> {
     let of_type = node.get("type");
-    if let Some(kind) = UNAVAILABLE_TYPES
-        .iter()
-        .find(|kind| of_type.value == **kind)
-    {
-        let message = format!("the type {kind} is not available in this version");
-        of_type.error(Code::NotAvailable, message);
-        return None;
-    }
     node.object(&[&["name", "type", "body"], more_keys, TYPES].concat())?;
     let kind = of_type.filled_text(MAX_TEXT_BYTES)?;
     let Some(&kind) = TYPES.iter().find(|known| **known == kind) else {

@@ -95,6 +95,11 @@ impl<'d> Node<'d> {
         self.child(&self.value[key], path)
     }
 
+    /// The same place, as if it had another value.
+    pub fn holding(&self, value: &'d Value) -> Self {
+        self.child(value, self.path.clone())
+    }
+
     fn child(&self, value: &'d Value, path: String) -> Self {
         Self {
             reader: self.reader,

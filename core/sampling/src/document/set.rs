@@ -64,6 +64,7 @@ pub(super) fn read<'d>(root: &Node<'d>) -> (PolicySet, Vec<ReadPolicy<'d>>) {
         late_retention: retention.unwrap_or(default.late_retention),
         randomness: root.get("randomness").word(RANDOMNESS).unwrap_or_default(),
         annotate: root.get("annotate").word(ANNOTATE).unwrap_or_default(),
+        keep_on_read: root.get("keep_on_read").boolean().unwrap_or_default(),
         hash_salt: salt.filter(|salt| !salt.is_empty()),
         inverted: root.get("inverted").word(INVERTED),
         policies: Vec::new(),

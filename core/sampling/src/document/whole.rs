@@ -3,6 +3,7 @@
 use super::body::{Builder, is_inverted};
 use super::policy::ReadPolicy;
 use super::reader::{Node, quoted};
+use crate::learned::Learned;
 use crate::policy::Mode;
 use crate::problem::Code;
 use crate::program::{Branch, Logic, Program, Tree};
@@ -121,14 +122,21 @@ fn warn(root: &Node<'_>, set: &PolicySet, has_drop: bool, keep: &[Enforced<'_, '
         let message = "has no effect without an enforced policy, such as always_sample";
         root.get("budget").warn(Code::NoEffect, message);
     }
-    let is_floor = |branch: &Branch| branch.when == Tree::Constant(true);
+    let is_floor = |branch: &Branch| {
+        branch.when == Tree::Constant(true)
+            && !matches!(branch.learned, Some(Learned::Diversity(_)))
+    };
     let mut branches = keep.iter().flat_map(|(_, logic)| &logic.branches);
     if !keep.is_empty() && !branches.any(is_floor) {
         let message = "no policy gives every trace a chance, so metrics over kept spans miss the traces that no policy matches; add a probabilistic policy";
         root.warn(Code::NoFloor, message);
     }
     for (read, logic) in keep.iter().filter(|_| !has_budget) {
-        let is_unbounded = |branch: &&Branch| branch.probability >= 1.0 && branch.gates == 0;
+        // These types have bounds of their own.
+        let is_bounded = |branch: &Branch| branch.learned.is_some() || read.typed.kind == "anomaly";
+        let is_unbounded = |branch: &&Branch| {
+            branch.probability >= 1.0 && branch.gates == 0 && !is_bounded(branch)
+        };
         match logic
             .branches
             .iter()

@@ -81,21 +81,6 @@ fn each_error_has_its_code_and_path() {
         (json!({"policies": [null]}), "required", "policies[0].type"),
         (of("latncy", json!({})), "unknown_type", "policies[0].type"),
         (
-            of("diversity", json!({})),
-            "not_available",
-            "policies[0].type",
-        ),
-        (
-            of("volumetric", json!({})),
-            "not_available",
-            "policies[0].type",
-        ),
-        (
-            of("anomaly", json!({})),
-            "not_available",
-            "policies[0].type",
-        ),
-        (
             of("always_sample", json!({"a": 1})),
             "unknown_field",
             "policies[0].body.a",

@@ -5,6 +5,8 @@ mod conditions;
 mod documents;
 mod files;
 mod fuzz;
+mod joins;
+mod learned;
 mod limits;
 mod model;
 mod stamps;

@@ -177,3 +177,32 @@ fn behind_the_gateway_policies_are_stamped_only_on_request() {
         }
     });
 }
+
+#[test]
+fn keep_replaces_the_policies_below_it_or_only_their_percentage() {
+    simulate(1, async |_| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let entries = "overrides:
+  more: {adaptive_traces: {keep: 20}}
+  own: {adaptive_traces: {policies: [{name: all, type: always_sample}]}}";
+        std::fs::write(&file, entries).unwrap();
+        let server = Frontend::with(config(&format!(
+            "adaptive_traces: {{policies: [{{name: replaced, type: always_sample}}]}}
+overrides:
+  per_tenant_override_config: {:?}
+  defaults:
+    adaptive_traces:
+      keep: 5%
+      policies: [{{name: slow, type: latency, body: {{threshold_ms: 900}}}}]",
+            file.path()
+        )));
+        server.policies.until_known().await;
+        for (tenant, percentage) in [("x", 5), ("more", 20)] {
+            let names = ["slow", "errors", "anomalies", "diversity", "volumetric"];
+            assert_eq!(server.names(tenant), names);
+            let last = server.policies.of(tenant).unwrap().set.policies[4].clone();
+            assert_eq!(last.body, json!({"sampling_percentage": percentage}));
+        }
+        assert_eq!(server.names("own"), ["all"]);
+    });
+}

@@ -137,3 +137,23 @@ fn head_sampling_comes_before_the_policies() {
     assert!((1060..1340).contains(&count(&report["kept"]).0), "{report}");
     assert_eq!(report["policies"][0]["only"], report["kept"]);
 }
+
+#[test]
+fn keep_has_its_policies_and_diversity_keeps_one_trace_of_each_shape() {
+    let name = |number| {
+        if number % 1000 == 999 {
+            "rare"
+        } else {
+            "usual"
+        }
+    };
+    let spans = (0..3000).map(|number| span(number + 1, number as u64 / 100, name(number), false));
+    let file = request(spans).to_string();
+    let report = run("keep: 5%", &[file.as_bytes()], &["--json"], b"").json();
+    let diversity = &report["policies"][2];
+    assert_eq!(
+        (&diversity["name"], count(&diversity["won"])),
+        (&json!("diversity"), (2, 2))
+    );
+    assert!((100..200).contains(&count(&report["kept"]).0), "{report}");
+}

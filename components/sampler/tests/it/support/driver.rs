@@ -9,8 +9,8 @@ use serde_json::Value;
 use vivace_model::{Partitions, SpanBatch, StringId, TraceId};
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_sampler::{
-    ActiveSet, Copier, Due, Joiner, Part, Pinning, RecentRecords, Record, Rows, Sampled, Sampler,
-    Selection, Settings, Step,
+    ActiveSet, Copier, Due, Joiner, Learning, Part, Pinning, RecentRecords, Record, Rows, Sampled,
+    Sampler, Selection, Settings, Step,
 };
 use vivace_sampling::{PolicySet, Threshold, TraceState, block_on};
 
@@ -94,6 +94,8 @@ pub struct Logged {
 pub struct Driver<'l> {
     log: &'l Log,
     settings: Settings,
+    /// None: each start learns anew.
+    learning: Option<Learning>,
     pub sampler: Sampler,
     /// Unix nanoseconds.
     wall: u64,
@@ -163,6 +165,7 @@ impl<'l> Driver<'l> {
         Self {
             log,
             settings,
+            learning: None,
             sampler: Sampler::new(settings),
             wall: START,
             sets: BTreeMap::new(),
@@ -180,6 +183,13 @@ impl<'l> Driver<'l> {
             read_bytes: STEP_BYTES / 8,
             peak_bytes: 0,
         }
+    }
+
+    /// Before it runs: makes it one of the samplers of a process.
+    pub fn sharing(mut self, learning: &Learning) -> Self {
+        self.sampler = Sampler::with_learning(self.settings, learning);
+        self.learning = Some(learning.clone());
+        self
     }
 
     /// Returns the version. None removes the tenant's policies.
@@ -264,7 +274,8 @@ impl<'l> Driver<'l> {
 
     /// Starts a new process from the decision log.
     pub fn restart(&mut self) {
-        self.sampler = Sampler::new(self.settings);
+        let learning = self.learning.clone().unwrap_or_default();
+        self.sampler = Sampler::with_learning(self.settings, &learning);
         let decode = |record: &Bytes| Step::decode(record).unwrap();
         let mut last = self.decisions.last().map(decode).unwrap_or_default();
         for record in &self.decisions[last.position.index_from as usize..] {

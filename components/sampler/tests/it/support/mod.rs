@@ -1,11 +1,13 @@
 mod driver;
 mod policies;
+mod shapes;
 mod traffic;
 
 use vivace_model::TraceId;
 
 pub use self::driver::{Crash, Driver, Stamp, settings};
 pub use self::policies::*;
+pub use self::shapes::Workload;
 pub use self::traffic::{Attribute, Log, Span, TENANT, span, tenant_name};
 
 pub const MILLI: u64 = 1_000_000;

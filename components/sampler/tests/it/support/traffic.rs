@@ -26,6 +26,10 @@ pub struct Span {
     /// When it ends and arrives, and how long it took, in milliseconds.
     pub at: u64,
     pub millis: u64,
+    /// By how much it has ended before `at`.
+    pub delay: u64,
+    /// 0: none.
+    pub name: u32,
     pub parent: Option<SpanId>,
     pub has_failed: bool,
     pub flags: u32,
@@ -40,6 +44,8 @@ pub fn span(trace: TraceId, at: u64) -> Span {
         tenant: 0,
         at,
         millis: 0,
+        delay: 0,
+        name: 0,
         parent: None,
         has_failed: false,
         flags: 0,
@@ -76,6 +82,19 @@ impl Span {
         Self { millis, ..self }
     }
 
+    /// It arrives so many milliseconds later.
+    pub fn delayed(self, millis: u64) -> Self {
+        Self {
+            at: self.at + millis,
+            delay: self.delay + millis,
+            ..self
+        }
+    }
+
+    pub fn named(self, name: u32) -> Self {
+        Self { name, ..self }
+    }
+
     pub fn of(self, tenant: u32) -> Self {
         Self { tenant, ..self }
     }
@@ -86,6 +105,13 @@ impl Span {
             ..self
         }
     }
+}
+
+/// A name in which nothing looks like an ID.
+fn letters(number: u32) -> String {
+    let parts = std::iter::successors(Some(number), |rest| Some(rest / 20));
+    let letter = |rest: u32| char::from(b'g' + (rest % 20) as u8);
+    parts.take_while(|rest| *rest > 0).map(letter).collect()
 }
 
 pub fn tenant_name(tenant: u32) -> String {
@@ -162,8 +188,9 @@ impl Log {
             let row = SpanRow {
                 parent_span_id: span.parent,
                 status_code: if span.has_failed { 2 } else { 0 },
-                start_unix_nano: time - span.millis * MILLI,
-                end_unix_nano: time,
+                start_unix_nano: time - (span.delay + span.millis) * MILLI,
+                end_unix_nano: time - span.delay * MILLI,
+                name: builder.intern(&letters(span.name)),
                 trace_state: builder.intern(span.state),
                 flags: span.flags,
                 ..span_row(span.trace, id, resource, scope)

@@ -1,8 +1,11 @@
 //! Adaptive sampling with real processes. Simulated crashes are in `tests/sim`.
 
+mod anomalies;
 mod cluster;
 mod forward;
+mod keep;
 mod pins;
+mod preview;
 mod single;
 mod unsampled;
 
