@@ -10,7 +10,7 @@ use crate::histogram::{BUCKETS, Counts, Distribution, bucket, nanos_at};
 use crate::latency;
 use crate::limits::INTERVAL;
 use crate::rate::{Aim, Rate};
-use crate::sample::Sample;
+use crate::sample::{Sample, UNEVEN};
 use crate::sequential::{Current, Earlier, Evidence, Level, Rule, Test};
 use crate::tuning::*;
 
@@ -115,6 +115,10 @@ impl Baseline {
         } else if self.test_tail(&sample, tuning, now) || self.test_shift(&sample, tuning, now) {
             self.accept(Kind::Latency);
         }
+        // A shift makes slow calls too.
+        if self.shift.has_alarm() {
+            self.tail.test.interrupt();
+        }
         if self.tail.test.is_idle() && self.shift.level() == Level::Normal {
             self.thresholds = self.derive_thresholds(tuning);
         }
@@ -143,7 +147,7 @@ impl Baseline {
     /// True: the deviation is the new normal.
     fn test_tail(&mut self, sample: &Sample, tuning: &Tuning, now: u64) -> bool {
         let aim = Aim {
-            floor: 0.002,
+            floor: 0.0015,
             step: tuning.error_step,
             part: 1.0,
             threshold: tuning.threshold + TAIL_MARGIN,
@@ -169,10 +173,10 @@ impl Baseline {
         } = latency::estimate(&self.durations, &sample.durations);
         let noisy = variance + self.shift.noise();
         let smallest = (MIN_SHIFT_NANOS / self.durations.quantile_nanos(0.5)).ln_1p();
-        let step = tuning.ratio.ln().max(smallest).max(2.0 * noisy.sqrt());
+        let step = tuning.ratio.ln().max(smallest).max(3.0 * noisy.sqrt());
         if effect > step / 4.0 {
             let usual = self.durations.share_from(self.thresholds.high.into());
-            effect *= tally.high.sustained(&tally.calls, usual);
+            effect *= tally.high.sustained(&tally.calls, usual, UNEVEN);
         }
         let evidence = Evidence {
             effect,
@@ -209,7 +213,9 @@ impl Baseline {
             return;
         }
         let memory = LATENCY_CALLS * f64::from(samples) / counts.total().max(1.0);
-        let memory = memory.clamp(*LATENCY_SAMPLES.start(), *LATENCY_SAMPLES.end());
+        let memory = self
+            .shift
+            .memory(memory.clamp(*LATENCY_SAMPLES.start(), *LATENCY_SAMPLES.end()));
         self.durations
             .scale((1.0 - 1.0 / memory).powi(samples as i32));
         self.durations.add(counts);
@@ -222,7 +228,7 @@ impl Baseline {
         }
         let [p50, p75, p95, p99] =
             [0.5, 0.75, 0.95, 0.99].map(|quantile| self.durations.quantile_nanos(quantile));
-        let slow = (1.25 * p99).max(2.0 * p50).max(p50 + MIN_SLOW_NANOS);
+        let slow = (1.5 * p99).max(2.0 * p50).max(p50 + MIN_SLOW_NANOS);
         let deviation = ((p95 / p50).ln() / 1.645).max(0.05);
         // A second mode makes the deviation huge, and a heavy tail too small.
         let outlier = (p50 * (tuning.outlier * deviation).exp()).clamp(2.0 * p99, 10.0 * p99);
@@ -250,6 +256,9 @@ impl Baseline {
             return;
         }
         let mut report = |kind, test: &Test, measure| {
+            if test.has_faded(now) {
+                return;
+            }
             let (started, last_fired) = test.times(now);
             out.push(Finding {
                 kind,

@@ -23,9 +23,8 @@ struct Set {
 impl Set {
     #[inline]
     fn push(&mut self, tag: u32, operation: u32) {
-        self.tags.copy_within(..WAYS - 1, 1);
-        self.operations.copy_within(..WAYS - 1, 1);
-        (self.tags[0], self.operations[0]) = (tag, operation);
+        let shift = |new, [a, b, c, d, e, f, g, _]: [u32; WAYS]| [new, a, b, c, d, e, f, g];
+        (self.tags, self.operations) = (shift(tag, self.tags), shift(operation, self.operations));
     }
 
     /// A bit for each way with this tag.

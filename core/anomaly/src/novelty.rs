@@ -6,7 +6,7 @@ use crate::codec::{Parsed, Reader, Writer};
 use crate::episode::{Finding, Kind, Measure};
 use crate::limits::{INTERVAL, MAX_CANDIDATES};
 use crate::report::Sighting;
-use crate::tuning::{NOVEL_CHANCE, NOVEL_INTERVALS, NOVEL_TRACES, NOVEL_WINDOW, WARM_UP};
+use crate::tuning::{NOVEL, NOVEL_EDGE, NOVEL_TYPE, NOVEL_WINDOW, WARM_UP};
 
 struct Candidate {
     sighting: Sighting,
@@ -79,9 +79,14 @@ impl Novelty {
             }
             // If it had always been there, its traces would be spread over all calls.
             let recent = 1.0 - candidate.calls_before / self.calls.max(1.0);
-            let is_firing = sighting.traces >= NOVEL_TRACES
-                && candidate.intervals >= NOVEL_INTERVALS
-                && recent.powf(f64::from(sighting.traces - 1)) <= NOVEL_CHANCE;
+            let (traces, intervals, chance) = match sighting.kind {
+                Kind::NewEdge => NOVEL_EDGE,
+                Kind::NewException if sighting.parts[1] != 0 => NOVEL_TYPE,
+                _ => NOVEL,
+            };
+            let is_firing = sighting.traces >= traces
+                && candidate.intervals >= intervals
+                && recent.powf(f64::from(sighting.traces - 1)) <= chance;
             known.extend(is_firing.then_some(key));
             if sighting.traces > 1 {
                 findings.push(Finding {

@@ -1,7 +1,7 @@
 //! Tests the share of an operation's calls that fail, or that are slow.
 
 use crate::codec::{Parsed, Reader, Writer};
-use crate::sample::Hits;
+use crate::sample::{Hits, SLIGHTLY_UNEVEN, UNEVEN};
 use crate::sequential::{Current, Earlier, Evidence, Rule, Test};
 use crate::tuning::{RATE_HITS, RATE_SAMPLES, RATE_VOLUME, SETTLED, WARM_UP};
 
@@ -41,21 +41,34 @@ impl Rate {
         let n = calls.total().max(1.0);
         let rate = (count / n).min(1.0);
         if self.learned < SETTLED {
-            self.learn(rate, n);
+            self.learn(rate * hits.sustained(calls, 0.0, UNEVEN), n);
             return false;
         }
         // One hit more on each side: a short history without errors does not prove that there are none.
         let usual = ((self.hits + 1.0) / (self.calls + 2.0)).clamp(aim.floor, 0.99);
-        let mut effect = rate - usual;
-        if effect > 0.0 {
-            effect *= hits.sustained(calls, usual);
-        }
+        let (seen, effect) = if rate > usual {
+            // A small rise would be lost by a wrong guess that it is a burst, and a large one would not.
+            let uneven = if rate - usual > 5.0 * aim.step {
+                SLIGHTLY_UNEVEN
+            } else {
+                UNEVEN
+            };
+            let effect = (rate - usual) * hits.sustained(calls, usual, uneven);
+            (usual + effect, effect)
+        } else {
+            // To be below the floor is no deviation.
+            (rate, (rate - self.baseline()).min(0.0))
+        };
         let binomial = |rate: f64| rate * (1.0 - rate) / n;
         let variance = binomial(usual) * hits.clustering() * (1.0 + 2.5 * n / self.calls.max(n));
         let noisy = variance + self.test.noise();
-        let step = aim.step.max(aim.part * usual).max(2.0 * noisy.sqrt());
+        // High rates are chronic, and move with the load.
+        let step = aim
+            .step
+            .max(aim.part * usual * (1.0 + 8.0 * usual))
+            .max(2.0 * noisy.sqrt());
         let step = step.min(0.9 * (1.0 - usual));
-        let (seen, raised) = (usual + effect, usual + step);
+        let raised = usual + step;
         let per_call =
             seen * (raised / usual).ln() + (1.0 - seen) * ((1.0 - raised) / (1.0 - usual)).ln();
         let evidence = Evidence {
@@ -67,7 +80,7 @@ impl Rate {
             calls: n,
         };
         let rule = Rule {
-            threshold: aim.threshold + (RATE_VOLUME / n).ln().max(0.0),
+            threshold: aim.threshold + 1.5 * (RATE_VOLUME / n).ln().max(0.0),
             samples: aim.samples,
             may_fire: self.learned >= WARM_UP,
         };
@@ -85,7 +98,11 @@ impl Rate {
 
     fn learn(&mut self, rate: f64, calls: f64) {
         let samples = RATE_HITS / (self.baseline() * calls).max(1e-9);
-        let keep = 1.0 - 1.0 / samples.clamp(*RATE_SAMPLES.start(), *RATE_SAMPLES.end());
+        let keep = 1.0
+            - 1.0
+                / self
+                    .test
+                    .memory(samples.clamp(*RATE_SAMPLES.start(), *RATE_SAMPLES.end()));
         self.hits = self.hits * keep + rate * calls;
         self.calls = self.calls * keep + calls;
         self.learned = self.learned.saturating_add(1);

@@ -146,12 +146,25 @@ impl Recorder {
         {
             self.selection.offer(kind.subject(key), id);
         }
-        let Some(minute) = self.known.0.get_mut(&key) else {
+        let minute = (self.now / INTERVAL) as u32;
+        let Some(used) = self.known.0.get_mut(&key) else {
             return self.sight_unknown(key, at, item, id);
         };
-        *minute = (self.now / INTERVAL) as u32;
-        if let (Item::Operation, Some(tracked)) = (item, self.table.get(at)) {
-            tracked.is_known = true;
+        *used = minute;
+        match item {
+            Item::Operation => self
+                .table
+                .get(at)
+                .into_iter()
+                .for_each(|tracked| tracked.is_known = true),
+            Item::Exception(name) => {
+                _ = self
+                    .known
+                    .0
+                    .entry(service_key(name))
+                    .and_modify(|used| *used = minute)
+            }
+            Item::Edge(_) => {}
         }
     }
 
@@ -165,21 +178,28 @@ impl Recorder {
             }
             return;
         }
+        let mut new_type = 0;
+        if let Item::Exception(name) = item
+            && !self.is_known(service_key(name))
+        {
+            new_type = service_key(name);
+            self.learn(new_type);
+        }
         if !self.finds_novelty || self.sightings.len() >= MAX_SIGHTINGS {
             return self.learn(key);
         }
-        let (kind, caller, detail) = match item {
+        let (kind, other, detail) = match item {
             Item::Operation => (Kind::NewOperation, 0, String::new()),
             Item::Edge(caller) => match self.table.get(caller) {
                 Some(caller) => (Kind::NewEdge, caller.key, describe(&caller.operation)),
                 None => return,
             },
-            Item::Exception(name) => (Kind::NewException, 0, name.to_owned()),
+            Item::Exception(name) => (Kind::NewException, new_type, name.to_owned()),
         };
         let Some(tracked) = self.table.get(at) else {
             return;
         };
-        let (operation, parts) = (Arc::clone(&tracked.operation), [tracked.key, caller]);
+        let (operation, parts) = (Arc::clone(&tracked.operation), [tracked.key, other]);
         self.selection.offer_single(Some(kind), &operation, id);
         let sighting = Sighting {
             kind,

@@ -19,7 +19,8 @@ pub(crate) struct Sighting {
     pub key: u64,
     pub operation: Arc<Operation>,
     pub detail: String,
-    /// The keys of its operation and of the caller. If one of them is new, that is the news.
+    /// The keys of its operation, and of the caller or of an exception type that no operation has had; else 0. If an operation is
+    /// new, that is the news.
     pub parts: [u64; 2],
     pub traces: u32,
 }

@@ -6,8 +6,9 @@ use crate::histogram::Counts;
 /// Calls are also counted by the ten seconds of the minute in which they start, which tells a burst from a lasting change.
 pub(crate) const SLOTS: usize = 6;
 
-/// Slots differ by more than chance above this chi-square: 0.3 % of even samples do.
-const UNEVEN: f64 = 18.0;
+/// Slots differ by more than chance above these chi-squares, which 0.1 % and 5 % of even samples reach.
+pub(crate) const UNEVEN: f64 = 20.0;
+pub(crate) const SLIGHTLY_UNEVEN: f64 = 11.0;
 
 #[inline]
 pub(crate) fn slot(start_unix_nanos: u64) -> usize {
@@ -38,8 +39,8 @@ impl Hits {
         1.0 + 2.0 * f64::from(self.pairs) / self.total().max(1.0)
     }
 
-    /// The part of their excess over a usual rate that is not a burst: that is also in the calmer half of the calls.
-    pub fn sustained(&self, calls: &Self, usual: f64) -> f64 {
+    /// The part of their excess over a usual rate that is not a burst: that is also in the calm slots.
+    pub fn sustained(&self, calls: &Self, usual: f64, uneven: f64) -> f64 {
         let rate = self.total() / calls.total();
         if rate <= usual || rate >= 1.0 || self.total() < 4.0 {
             return 1.0;
@@ -47,17 +48,21 @@ impl Hits {
         let mut slots: [(f64, f64); SLOTS] =
             std::array::from_fn(|at| (self.slots[at].into(), calls.slots[at].into()));
         let deviation = |(hits, calls): &(f64, f64)| (hits - rate * calls).powi(2) / calls.max(1.0);
-        if slots.iter().map(deviation).sum::<f64>() < UNEVEN * rate * (1.0 - rate) {
+        if slots.iter().map(deviation).sum::<f64>() < uneven * rate * (1.0 - rate) {
             return 1.0;
         }
         slots.sort_by(|one, other| {
             (one.0 / one.1.max(1.0)).total_cmp(&(other.0 / other.1.max(1.0)))
         });
-        let mut calm = (0.0, 0.0);
+        let mut calm = (0.0, 0.0_f64);
         for (hits, of) in slots {
-            if calm.1 < 0.42 * calls.total() {
-                calm = (calm.0 + hits, calm.1 + of);
+            let expected = (calm.0 + 1.0) / calm.1.max(1.0) * of;
+            if calm.1 >= 0.25 * calls.total()
+                && hits > expected + 3.0 * (expected * (1.0 - rate)).sqrt()
+            {
+                break;
             }
+            calm = (calm.0 + hits, calm.1 + of);
         }
         // The slots of a busy operation always differ, but little.
         match (calm.0 / calm.1 - usual) / (rate - usual) {

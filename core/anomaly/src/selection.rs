@@ -184,7 +184,9 @@ impl Selection {
         operation: &Arc<Operation>,
         id: TraceId,
     ) -> bool {
-        if !self.contains(id) && self.outliers.take(false) {
+        // A flood of new names must leave something for outliers.
+        let is_affordable = kind.is_none() || self.outliers.tokens >= 10.0;
+        if is_affordable && !self.contains(id) && self.outliers.take(false) {
             self.counts[1] += 1;
             self.insert(
                 id,

@@ -7,6 +7,9 @@ use crate::tuning::{LONGEST_EPISODE, NOISE_SAMPLES, QUIET};
 /// One sample gives at most this part of the threshold.
 const CAP: f64 = 0.4;
 
+/// An effect must be this many times the deviation of the noise, however many calls there are.
+const WANDERING: f64 = 5.0;
+
 /// A run that has not fired after this many samples is normal.
 const LONGEST_RUN: usize = 10;
 
@@ -68,6 +71,8 @@ pub(crate) enum Current {
 #[derive(Default)]
 struct Noise {
     smoothed: f64,
+    /// The signal is well below its baseline.
+    is_improving: bool,
     /// Means of the square of `smoothed`, and of what sampling alone would make of it.
     observed: f64,
     expected: f64,
@@ -86,7 +91,8 @@ impl Noise {
         let bound = (3.5 * deviation).max(evidence.step / 2.0);
         self.smoothed += SMOOTHING * (evidence.effect.clamp(-bound, bound) - self.smoothed);
         // An improvement is no noise, although the baseline takes a while to follow it.
-        if self.smoothed < -(1.5 * deviation).max(evidence.step / 4.0) {
+        self.is_improving = self.smoothed < -(1.5 * deviation).max(evidence.step / 4.0);
+        if self.is_improving {
             return;
         }
         self.samples = (self.samples + 1.0).min(NOISE_SAMPLES);
@@ -122,8 +128,24 @@ impl Test {
         self.noise.variance()
     }
 
+    /// Samples that a baseline should remember: few while it is too high, to catch up.
+    pub fn memory(&self, usual: f64) -> f64 {
+        if self.noise.is_improving { 8.0 } else { usual }
+    }
+
     pub fn is_idle(&self) -> bool {
         self.run.is_empty() && self.alarm.is_none()
+    }
+
+    /// An alarm whose episode is over, although there were too few samples to end it.
+    pub fn has_faded(&self, now: u64) -> bool {
+        self.alarm
+            .as_ref()
+            .is_some_and(|alarm| alarm.quiet > 0 && now >= alarm.last_fired + QUIET)
+    }
+
+    pub fn has_alarm(&self) -> bool {
+        self.alarm.is_some()
     }
 
     pub fn level(&self) -> Level {
@@ -170,7 +192,7 @@ impl Test {
         };
         if self.run.is_empty() {
             let is_raised = gain > -1.5 && evidence.effect > evidence.step / 4.0;
-            if !is_raised || !rule.may_fire {
+            if !is_raised {
                 self.noise.learn(&evidence);
                 return (earlier, Current::Learn);
             }
@@ -179,7 +201,7 @@ impl Test {
         self.run.push(evidence);
         self.score = (self.score + gain).max(0.0);
         self.strong += u8::from(gain >= cap);
-        if self.run.len() < rule.samples || self.score < rule.threshold || gain <= 0.0 {
+        if !rule.may_fire || !self.is_significant(&rule) {
             return (earlier, Current::Hold);
         }
         let excursion = self.excursion();
@@ -191,6 +213,21 @@ impl Test {
         });
         self.take_run();
         (Earlier::Discard, Current::Discard)
+    }
+
+    /// Only the last samples count: over a longer time, wandering adds up to any threshold.
+    fn is_significant(&self, rule: &Rule) -> bool {
+        let Some(first) = self.run.len().checked_sub(rule.samples) else {
+            return false;
+        };
+        let gain = |one: &Evidence| one.log_ratio.min(CAP * rule.threshold);
+        let (last, before) = (&self.run[first..], self.run[..first].last());
+        let score = last.iter().map(gain).sum::<f64>() + before.map_or(0.0, gain).max(0.0);
+        let effect = last.iter().map(|one| one.effect).sum::<f64>() / last.len() as f64;
+        score >= rule.threshold
+            && last.last().is_some_and(|one| one.log_ratio > 0.0)
+            && last.iter().filter(|one| one.log_ratio <= 0.0).count() <= 1
+            && effect >= WANDERING * (self.noise() / SMOOTHED_SAMPLES).sqrt()
     }
 
     fn mean(&self, of: impl Fn(&Evidence) -> f64) -> f64 {
@@ -208,9 +245,10 @@ impl Test {
     /// A run is one event. Otherwise a burst and the noise around it would add up to an episode.
     fn continues_run(&self, evidence: &Evidence, gain: f64) -> bool {
         let (mean, length) = (self.effect(), self.run.len() as f64);
-        let variance = self.mean(|one| one.own_variance).max(evidence.own_variance);
-        let is_apart = (evidence.effect - mean).powi(2)
-            > 9.0 * (variance * (1.0 + 1.0 / length) + self.noise());
+        let variance =
+            (self.mean(|one| one.own_variance) * length + evidence.own_variance) / length;
+        let limit = if gain > 0.0 { 9.0 } else { 6.0 };
+        let is_apart = (evidence.effect - mean).powi(2) > limit * (variance + self.noise());
         let has_dropped = is_apart && evidence.effect < mean / 2.0;
         let has_jumped = is_apart && evidence.effect > mean * 2.0 && self.strong == 0;
         let was_normal = self.run.last().is_some_and(|last| last.log_ratio <= 0.0);
@@ -230,7 +268,10 @@ impl Test {
             self.recurrence.record(&excursion);
         }
         // A burst is neither the baseline nor its noise.
-        if strong > 0 && run.len() < LONGEST_RUN {
+        if strong > 0
+            && run.len() < LONGEST_RUN
+            && run.iter().any(|one| one.effect > 1.5 * one.step)
+        {
             return Earlier::Discard;
         }
         run.iter().for_each(|evidence| self.noise.learn(evidence));
@@ -242,7 +283,7 @@ impl Test {
             return Current::Learn;
         };
         let excursion = &mut alarm.excursion;
-        if now >= excursion.started + LONGEST_EPISODE && alarm.quiet == 0 {
+        if now >= excursion.started + LONGEST_EPISODE && evidence.log_ratio > 0.0 {
             self.alarm = None;
             return Current::Restart;
         }
@@ -285,10 +326,10 @@ impl Test {
         })?;
         Ok(Self {
             noise: Noise {
-                smoothed: 0.0,
                 observed,
                 expected,
                 samples,
+                ..Noise::default()
             },
             recurrence,
             alarm: alarm.pop(),

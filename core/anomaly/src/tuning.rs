@@ -63,13 +63,13 @@ pub(crate) const RATE_SAMPLES: RangeInclusive<f64> = 30.0..=360.0;
 /// Samples over which the noise of a signal is learned.
 pub(crate) const NOISE_SAMPLES: f64 = 180.0;
 
-/// Most operations have few calls and would cause most false positives. Their threshold is higher by ln(these calls / theirs).
+/// Most operations have few calls and would cause most false positives. Their threshold rises with ln(these calls / theirs).
 pub(crate) const LATENCY_VOLUME: f64 = 50.0;
 pub(crate) const RATE_VOLUME: f64 = 500.0;
 
 /// Added to the threshold for error rates, and for the share of slow calls.
-pub(crate) const ERROR_MARGIN: f64 = 2.0;
-pub(crate) const TAIL_MARGIN: f64 = 7.0;
+pub(crate) const ERROR_MARGIN: f64 = 1.0;
+pub(crate) const TAIL_MARGIN: f64 = 4.0;
 
 /// A smaller rise of the median is no shift, of a call no slow call, and no outlier.
 pub(crate) const MIN_SHIFT_NANOS: f64 = 1e5;
@@ -85,12 +85,13 @@ pub(crate) const LONGEST_EPISODE: u64 = 3600;
 /// After this many seconds without a call, the daily cycle may have moved the latency as far as a fault does.
 pub(crate) const STALE: u64 = 90 * 60;
 
-/// Something unknown is new if it is in this many traces and intervals within this many seconds, and if the chance that it was
-/// missed before is this small.
-pub(crate) const NOVEL_TRACES: u32 = 10;
-pub(crate) const NOVEL_INTERVALS: u32 = 4;
+/// Something unknown is new if it is in so many traces and intervals within `NOVEL_WINDOW` seconds, and if the chance that it was
+/// missed before is so small. The more rare things of a kind there are, the more proof it takes.
+pub(crate) const NOVEL_EDGE: (u32, u32, f64) = (10, 4, 1e-9);
+pub(crate) const NOVEL: (u32, u32, f64) = (6, 4, 1e-7);
+/// An exception type that no operation has had.
+pub(crate) const NOVEL_TYPE: (u32, u32, f64) = (3, 3, 1e-3);
 pub(crate) const NOVEL_WINDOW: u64 = 15 * 60;
-pub(crate) const NOVEL_CHANCE: f64 = 1e-9;
 
 /// Traces that an episode gets whatever the budget says, and in each interval after those.
 pub(crate) const FIRST_TRACES: u32 = 25;

@@ -4,7 +4,10 @@ mod mask;
 mod name;
 mod traceql;
 
-use vivace_model::{AttributesView, StringId, ValueView, View};
+use std::hash::BuildHasher as _;
+
+use foldhash::quality::RandomState;
+use vivace_model::{AttributesView, Owner, StringId, ValueView, View};
 use xxhash_rust::xxh64::xxh64;
 
 use crate::name::{Form, Parts, truncate};
@@ -17,6 +20,8 @@ const STATUS_ERROR: i32 = 2;
 
 /// Entries that scratch space is kept for after a larger batch.
 const RETAINED: usize = 4096;
+
+const CACHED_NAMES: usize = 2048;
 
 /// One span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,9 +81,11 @@ impl Operation {
     }
 }
 
-/// What a string of the batch is as a span name or a route.
+/// What a text is as a span name or a route.
 #[derive(Clone, Copy)]
 struct Hashed {
+    /// Of the text as it is, with a secret seed.
+    text: u64,
     method: u64,
     rest: u64,
     form: Form,
@@ -90,9 +97,9 @@ pub struct Operations {
     calls: Vec<Call>,
     /// By resource.
     services: Vec<u64>,
-    /// By string id: 1 + its position in `hashed`, or 0.
-    positions: Vec<u32>,
-    hashed: Vec<Hashed>,
+    /// Recent texts, since masking one takes much longer than hashing it.
+    cache: Vec<Option<Hashed>>,
+    hasher: RandomState,
 }
 
 impl Operations {
@@ -100,9 +107,7 @@ impl Operations {
     pub fn read(&mut self, view: &View<'_>) -> &[Call] {
         reset(&mut self.calls, view.span_count());
         reset(&mut self.services, view.resource_count());
-        reset(&mut self.positions, view.string_count());
-        reset(&mut self.hashed, 0);
-        self.positions.resize(view.string_count(), 0);
+        self.cache.resize(CACHED_NAMES, None);
         let resources = 0..view.resource_count();
         self.services
             .extend(resources.map(|index| service_key(service_name(view, index))));
@@ -141,21 +146,20 @@ impl Operations {
 
     #[inline]
     fn hash(&mut self, view: &View<'_>, id: StringId) -> Hashed {
-        let position = self.positions.get_mut(id.0 as usize);
-        if let Some(&&mut known @ 1..) = position.as_ref() {
-            return self.hashed[known as usize - 1];
+        let name = view.string(id);
+        let text = self.hasher.hash_one(name.as_bytes());
+        match &mut self.cache[text as usize % CACHED_NAMES] {
+            Some(known) if known.text == text => *known,
+            slot => {
+                let parts = Parts::of(name);
+                *slot.insert(Hashed {
+                    text,
+                    method: parts.method_key(),
+                    rest: mask::hash(truncate(parts.rest)),
+                    form: parts.form,
+                })
+            }
         }
-        let parts = Parts::of(view.string(id));
-        let hashed = Hashed {
-            method: parts.method_key(),
-            rest: mask::hash(truncate(parts.rest)),
-            form: parts.form,
-        };
-        if let Some(position) = position {
-            self.hashed.push(hashed);
-            *position = self.hashed.len() as u32;
-        }
-        hashed
     }
 }
 
@@ -174,8 +178,9 @@ fn kind_of(kind: i32) -> u8 {
 
 /// `service.name` of a resource, or the empty string.
 pub fn service_name<'a>(view: &'a View<'a>, resource: usize) -> &'a str {
-    let attributes = view.resource(resource).attributes();
-    text_of(attributes, "service.name").unwrap_or_default()
+    let mut attributes = name::texts(view, Owner::Resource, resource);
+    let found = attributes.find(|(key, _)| *key == b"service.name");
+    found.map_or("", |(_, value)| truncate(view.string(value)))
 }
 
 /// The first [`MAX_NAME_BYTES`] of a string attribute.

@@ -90,23 +90,55 @@ pub(crate) fn target(
     if form == Form::Other {
         return None;
     }
-    let attributes = view.owned_attributes(Owner::Span);
-    let (starts, keys) = (attributes.starts(), attributes.keys());
     let takes_host = form == Form::Method && kind == KIND_CLIENT;
     let mut host = None;
-    for at in starts.get(row) as usize..starts.get(row + 1) as usize {
-        let (key, value) = (keys.get(at), StringId(attributes.values().get(at) as u32));
-        if key & 15 != ValueType::String as u32 || value.0 == 0 {
-            continue;
-        }
-        match view.string(StringId(key >> 4)) {
-            "http.route" => return Some((Source::HttpRoute, value)),
-            "url.template" => return Some((Source::UrlTemplate, value)),
-            "peer.service" if takes_host => host = Some((Source::PeerService, value)),
-            "server.address" if takes_host => host = host.or(Some((Source::ServerAddress, value))),
-            "net.peer.name" if takes_host => host = host.or(Some((Source::NetPeerName, value))),
+    for (key, value) in texts(view, Owner::Span, row) {
+        match key {
+            b"http.route" => return Some((Source::HttpRoute, value)),
+            b"url.template" => return Some((Source::UrlTemplate, value)),
+            b"peer.service" if takes_host => host = Some((Source::PeerService, value)),
+            b"server.address" if takes_host => host = host.or(Some((Source::ServerAddress, value))),
+            b"net.peer.name" if takes_host => host = host.or(Some((Source::NetPeerName, value))),
             _ => {}
         }
     }
     host
+}
+
+/// The attributes of a span or resource whose values are strings, and not empty.
+#[inline(always)]
+pub(crate) fn texts<'a>(
+    view: &View<'a>,
+    owner: Owner,
+    index: usize,
+) -> impl Iterator<Item = (&'a [u8], StringId)> {
+    let (attributes, starts, data) = (
+        view.owned_attributes(owner),
+        view.string_starts(),
+        view.string_data(),
+    );
+    let (first, end) = (
+        attributes.starts().get(index) as usize,
+        attributes.starts().get(index + 1) as usize,
+    );
+    let keys = attributes
+        .keys()
+        .as_bytes()
+        .as_chunks()
+        .0
+        .get(first..end)
+        .unwrap_or_default();
+    let values = attributes
+        .values()
+        .as_bytes()
+        .as_chunks()
+        .0
+        .get(first..end)
+        .unwrap_or_default();
+    keys.iter().zip(values).filter_map(move |(key, value)| {
+        let (key, value) = (u32::from_le_bytes(*key), u64::from_le_bytes(*value) as u32);
+        let id = key as usize >> 4;
+        let name = data.get(starts.get(id) as usize..starts.get(id + 1) as usize)?;
+        (key & 15 == ValueType::String as u32 && value != 0).then_some((name, StringId(value)))
+    })
 }

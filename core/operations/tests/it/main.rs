@@ -140,7 +140,7 @@ fn keys_tell_service_name_and_kind_apart_and_never_change() {
         )
     };
     assert_eq!([0, 1].map(facts), [(2, false, true), (4, true, false)]);
-    assert_eq!(calls[0].operation, 0x1234);
+    assert_eq!(calls[0].operation, 4_582_348_015_925_974_049);
 }
 
 #[test]

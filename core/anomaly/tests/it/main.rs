@@ -1,0 +1,9 @@
+mod bounds;
+mod episodes;
+mod formats;
+mod novelty;
+mod samplers;
+mod support;
+
+#[global_allocator]
+static ALLOCATOR: vivace_allocations::Counting = vivace_allocations::Counting;
