@@ -10,6 +10,7 @@
 //! | 1/8 of a shard; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |
 //! | 1/16 of a shard | series that are made of its spans; then new labels share one series |
 //! | 1/16 of all budgets, 512 MiB at most, or `memory.block_cache` | bloom filters, footers and columns of blocks |
+//! | 1/16 of all budgets, 512 MiB at most | counters and baselines of anomaly detection; then rare operations share one |
 //! | what is left | requests and queries; queries get 3/4 of a shard at most, and above 80 % ingest is refused (`shards::memory`) |
 
 use vivace_config::Config;
@@ -24,6 +25,7 @@ const SHARD_WITHOUT_BUDGET: u64 = 512 * MIB;
 const LIVE_WITHOUT_LIMIT: u64 = 40 * MIB;
 /// Smaller ones take less memory, but make more blocks, each with its own bloom filter and footer.
 const SECTION_WITHOUT_LIMIT: u64 = 32 * MIB;
+const ANOMALIES_MOST: u64 = 512 * MIB;
 const BLOCK_CACHE_MOST: u64 = 512 * MIB;
 const UNCOUNTED_LEAST: u64 = 56 * MIB;
 
@@ -46,6 +48,8 @@ pub struct MemoryPlan {
     pub generator: u64,
     /// The samplers of a shard.
     pub sampler: u64,
+    /// Anomaly detection, for the whole process.
+    pub anomalies: u64,
     /// What is kept of blocks, for all shards.
     pub block_cache: u64,
 }
@@ -88,6 +92,7 @@ impl MemoryPlan {
             index: known / 8,
             section: section(config, shard),
             generator: known / 16,
+            anomalies: (known * shards as u64 / 16).min(ANOMALIES_MOST),
             sampler: known / if config.target == "sampler" { 2 } else { 8 },
             block_cache: block_cache(config, budgets),
         }
@@ -167,7 +172,7 @@ mod tests {
                 let plan = MemoryPlan::new(&config(limit, 0), limit, shards);
                 let shard =
                     plan.live + plan.index + 3 * plan.section + plan.generator + plan.sampler;
-                let all = plan.block_cache + shard * shards as u64;
+                let all = plan.block_cache + plan.anomalies + shard * shards as u64;
                 assert!(limit == 0 || all <= plan.budgets, "{limit}: {plan:?}");
                 assert_eq!(plan.budgets + plan.set_aside(), limit);
             }

@@ -161,6 +161,7 @@ impl Process {
             topics.transpose()?,
             target.samples(),
             shards,
+            memory.anomalies,
         )?;
         let blocklist = Arc::new(Blocklist::new());
         let identity = vivace_self_tracing::Identity {

@@ -42,6 +42,7 @@ OTLP = 'tempo_tcp_connections_limit{{job="{}", instance="{}", protocol="otlp_htt
 END = 'vivace_ingest_log_end_offset{{instance="{}", partition="0"}} {}'.format
 COMMITTED = 'vivace_ingest_log_committed_offset{{instance="{}", group="live-store", partition="0"}} {}'.format
 LAG = 'tempo_ingest_group_partition_lag_seconds{{instance="{}", group="{}", partition="0"}} {}'.format
+EPISODES = 'at_anomaly_open_episodes{{instance="{}", tenant="t", service="s", type="{}"}} {}'.format
 LIVE_STORES = [f'vivace_live_store_block_builder_missing{{instance="{name}", partition="0"}} 0x60' for name in "ab"]
 RING = 'tempo_ring_members{{instance="{}", name="live-store", state="ACTIVE"}} {}'.format
 UPSTREAM = 'vivace_gateway_upstream_requests_total{{upstream="distributor", result="{}"}} {}'.format
@@ -324,6 +325,11 @@ CASES = {
         quiet("a burst", 'at_early_spans_total{tenant="t"} 0x9 900x50'),
     ],
     "VivaceSamplingPoliciesStale": [*gauge("at_policy_store_age_seconds", 700, 5, 5, ""), *gauge("at_policysets_invalid", 1, 0, 5, "")],
+    "VivaceTraceAnomaly": [
+        fires(8, 'tenant="t", service="s", type="latency"', "it lasts", EPISODES("a", "latency", "1x20 stale"), EPISODES("b", "latency", "1x20 stale"), resolves=23),
+        quiet("it ends at once", EPISODES("a", "error_rate", "1x4 stale")),
+        quiet("a release adds an operation", EPISODES("a", "new_operation", "1x30")),
+    ],
     "VivaceGatewayUpstreamDown": [
         fires(18, 'upstream="distributor"', "no instance responds", UPSTREAM("answered", "0+9x10 90x19 99+9x30"), UPSTREAM("unsent", "_x11 9+9x49"), resolves=32),
         fires(6, "", "the name does not resolve", REQUESTS(EXPORT, "error", "0+9x60"), "gw_snapshot_age_seconds 1x60"),

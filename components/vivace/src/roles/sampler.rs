@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_adaptive::{Client, Deps, Destination, Member, Node, ordinal};
+use vivace_adaptive::{AnomalyService, Client, Deps, Destination, Member, Node, ordinal};
 use vivace_distributor::PartitionSink;
 use vivace_ingest::{KafkaPartitions, Log, Message, Owners, Spread};
 use vivace_querier::Querier;
@@ -31,6 +31,22 @@ pub fn poll_bucket(shard: &Shard) -> Result<Role, BoxError> {
     );
     Ok(Role::new("overrides", async move {
         drop((polling, redactions));
+        Ok(())
+    }))
+}
+
+/// Anomaly detection for all samplers of the process. It stops after them.
+pub fn detect_anomalies(shard: &Shard) -> Result<Role, BoxError> {
+    let (process, shared) = (&shard.process, Arc::clone(&shard.process.sampling));
+    let in_cluster = process.target == Target::Sampler;
+    let ordinal = in_cluster.then(|| ordinal(&process.config, &process.host));
+    let service = AnomalyService::new(shared, process.storage()?, ordinal.transpose()?);
+    let service = Rc::new(service);
+    let own = Rc::clone(&service);
+    let running = spawn(Class::Background, async move { own.run().await });
+    Ok(Role::new("anomalies", async move {
+        drop(running);
+        service.stop().await;
         Ok(())
     }))
 }

@@ -471,6 +471,15 @@ groups:
           summary: Stored sampling policies cannot be read or used.
           description: Changes do not take effect, and tenants with an invalid set are not sampled.
           runbook: docs/troubleshooting.md#vivacesamplingpoliciesstale
+      # Each sampler reports all episodes. One stays open for 5 minutes after its last abnormal minute.
+      - alert: VivaceTraceAnomaly
+        expr: max by (cluster, namespace, tenant, service, type) (at_anomaly_open_episodes{type=~"latency|error_rate"}) > 0
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: Service {{ $labels.service }} of tenant {{ $labels.tenant }} has a {{ $labels.type }} anomaly.
+          description: An operation is slower or fails more often than its baseline. The episode has example traces.
+          runbook: docs/troubleshooting.md#vivacetraceanomaly
 
   - name: vivace-gateway
     rules:
