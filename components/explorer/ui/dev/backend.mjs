@@ -1,6 +1,6 @@
 // Starts a server of its own on free ports of this machine, with its data in a temporary folder.
 import { execFileSync, spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -38,8 +38,8 @@ export const freePort = () =>
 /**
  * @param {{
  *   tenants?: boolean, prefix?: string, overrides?: Record<string, object>, config?: Record<string, unknown>,
- *   port?: number, init?: boolean, probe?: string
- * }} [options] `overrides` are limits by tenant, `config` further top-level blocks, and `probe` the path that is waited for.
+ *   port?: number, init?: boolean, probe?: string, bucket?: Record<string, Uint8Array>
+ * }} [options] `overrides` are limits by tenant, `config` further top-level blocks, `probe` the path that is waited for, and `bucket` objects that it starts with.
  * @returns {Promise<Backend>}
  */
 export async function startBackend({
@@ -50,6 +50,7 @@ export async function startBackend({
   port,
   init = 'gateway' in more,
   probe = '/ready',
+  bucket = {},
 } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'vivace-explorer-'))
   const ports = await Promise.all([port ?? freePort(), freePort(), freePort(), freePort()])
@@ -92,6 +93,8 @@ export async function startBackend({
   // YAML takes JSON as it is.
   writeFileSync(join(folder, 'vivace.yaml'), JSON.stringify(config))
   writeFileSync(join(folder, 'overrides.yaml'), JSON.stringify({ overrides }))
+  mkdirSync(join(folder, 'blocks'))
+  for (const [key, bytes] of Object.entries(bucket)) writeFileSync(join(folder, 'blocks', key), bytes)
   const child = spawn(binary(), ['-config.file=vivace.yaml'], {
     cwd: folder,
     stdio: ['ignore', 'ignore', 'pipe'],

@@ -25,6 +25,7 @@ const TITLES: [View, string][] = [
   ['search', 'Search'],
   ['errors', 'Errors'],
   ['map', 'Map'],
+  ['sampling', 'Sampling'],
   ['operations', 'Operations'],
 ]
 
@@ -34,6 +35,7 @@ const VIEW: Record<View, (props: object) => VNode> = {
   errors: lazyView(async () => (await import('./errors/view')).ErrorsView),
   map: lazyView(async () => (await import('./map/view')).MapView),
   trace: TraceView,
+  sampling: lazyView(async () => (await import('./sampling/view')).SamplingView),
   operations: OperationsView,
 }
 
@@ -75,7 +77,7 @@ function Explorer(): VNode {
           {TITLES.map(([name, title]) => (
             <a
               key={name}
-              href={link(name, name === 'operations' ? {} : { from, to, q })}
+              href={link(name, name === 'operations' || name === 'sampling' ? {} : { from, to, q })}
               aria-current={view === name ? 'page' : undefined}
             >
               {title}

@@ -3,16 +3,18 @@ import {
   addCondition,
   errorPlace,
   inMatchingTraces,
+  isUnsampled,
+  isWeighted,
   metricsQuery,
   narrow,
   readConditions,
+  readsSample,
   searchQuery,
   splitQuery,
-  withHint,
-  writeConditions,
-  isWeighted,
-  readsSample,
   unweighted,
+  withHint,
+  withUnsampled,
+  writeConditions,
 } from './query'
 
 test('hints and metrics functions are cut off, but not inside of texts', () => {
@@ -107,4 +109,14 @@ test('hints decide on weights before the tenant does, and can be turned off', ()
     false,
     false,
   ])
+})
+
+test.each([
+  ['', '{} with(unsampled=true)'],
+  ['{ name = "with(unsampled=true)" }', '{ name = "with(unsampled=true)" } with(unsampled=true)'],
+  ['{} | rate() with(sample=0.5)', '{} | rate() with(sample=0.5, unsampled=true)'],
+])('%j is searched before sampling and back', (off, on) => {
+  expect([withUnsampled(off, true), withUnsampled(on, true), withUnsampled(on, false)]).toEqual([on, on, off])
+  expect([isUnsampled(off), isUnsampled(on)]).toEqual([false, true])
+  expect([isWeighted(off, true), isWeighted(on, true)]).toEqual([true, false])
 })

@@ -48,10 +48,24 @@ export function withHint(query: string, hint: string): string {
   return `${body} ${hints ? hints.replace(/\)$/, `, ${hint})`) : `with(${hint})`}`
 }
 
-/** Whether a query's metrics use sampling weights. Without the hint, that depends on the tenant. */
+/** Whether a query reads the samplers' recent spans, dropped ones included, instead of the stored traces. */
+export const isUnsampled = (query: string): boolean =>
+  /\bunsampled\s*=\s*true\b/.test(splitQuery(query).hints)
+
+/** The query with or without that hint. Other hints stay. */
+export function withUnsampled(query: string, on: boolean): string {
+  const { body, hints } = splitQuery(query)
+  const listed = /\(([^()]*)\)$/.exec(hints)?.[1]?.split(',') ?? []
+  const others = listed.map((hint) => hint.trim()).filter((hint) => hint && !/^unsampled\b/.test(hint))
+  const all = on ? [...others, 'unsampled=true'] : others
+  if (all.length > 0) return `${body} with(${all.join(', ')})`
+  return body === '{}' ? '' : body
+}
+
+/** Whether a query's metrics use sampling weights. Without a hint, that depends on the tenant. */
 export function isWeighted(query: string, byDefault: boolean): boolean {
   const hint = /\bextrapolate\s*=\s*(true|false)\b/.exec(splitQuery(query).hints)?.[1]
-  return hint ? hint === 'true' : byDefault
+  return hint ? hint === 'true' : byDefault && !isUnsampled(query)
 }
 
 /** Whether a hint lets the server read only a part of the spans. */

@@ -2,13 +2,13 @@ import { batch, effect, signal } from '@preact/signals'
 import { tenant } from './api/client'
 import { redact } from './auth/credential'
 
-export const VIEWS = ['overview', 'search', 'errors', 'map', 'trace', 'operations'] as const
+export const VIEWS = ['overview', 'search', 'errors', 'map', 'trace', 'sampling', 'operations'] as const
 export type View = (typeof VIEWS)[number]
 export type Params = Record<string, string | undefined>
 
 export interface Route {
   view: View
-  /** What follows the view: the id of a trace. */
+  /** What follows the view: the id of a trace, or a tab. */
   id: string
   params: Record<string, string>
 }

@@ -77,28 +77,33 @@ async function fetchWithinLimits(url: string, init: RequestInit): ReturnType<typ
   }
 }
 
-/** With a `body` the request is a POST of JSON. */
-export async function fetchText(
+/** Any request, with the credential and the tenant. */
+export async function fetchAuthorized(
   url: string,
   signal: AbortSignal,
-  accept = 'application/json',
-  body?: object,
+  init: RequestInit & { headers: Record<string, string> },
 ): Promise<string> {
-  const headers = { accept, ...accessHeaders() }
-  const init: RequestInit = body
-    ? {
-        method: 'POST',
-        body: JSON.stringify(body),
-        headers: { ...headers, 'content-type': 'application/json' },
-      }
-    : { headers }
+  const headers = { ...init.headers, ...accessHeaders() }
   try {
-    const { bytes } = await turn(signal, () => fetchWithinLimits(url, { ...init, signal }))
+    const { bytes } = await turn(signal, () => fetchWithinLimits(url, { ...init, headers, signal }))
     return new TextDecoder().decode(bytes)
   } catch (error) {
     if (error instanceof ApiError) noteRefusal(error)
     throw error
   }
+}
+
+/** With a `body` the request is a POST of JSON. */
+export function fetchText(
+  url: string,
+  signal: AbortSignal,
+  accept = 'application/json',
+  body?: object,
+): Promise<string> {
+  const init = body
+    ? { method: 'POST', body: JSON.stringify(body), headers: { accept, 'content-type': 'application/json' } }
+    : { headers: { accept } }
+  return fetchAuthorized(url, signal, init)
 }
 
 export async function fetchJson<T>(url: string, signal: AbortSignal, body?: object): Promise<T> {

@@ -1,5 +1,13 @@
 // HTTP requests and their errors, for the page and for its worker.
 
+/** One of the errors or warnings about a document that was sent. */
+export interface Problem {
+  path: string
+  code: string
+  message: string
+  column?: number
+}
+
 /** A failed request, with the server's own message. */
 export class ApiError extends Error {
   constructor(
@@ -7,6 +15,7 @@ export class ApiError extends Error {
     text: string,
     /** Seconds after which the server wants to be asked again; 0 if it does not say. */
     readonly retryAfter = 0,
+    readonly details: Problem[] = [],
   ) {
     super(text)
   }
@@ -29,11 +38,13 @@ export function explain(error: unknown): string {
   return cause ? `${cause}: ${text}` : text
 }
 
-/** The gateway's own routes answer errors in JSON. */
-function jsonMessage(body: string): string | undefined {
+/** The routes of the gateway and of sampling answer errors in JSON. */
+function jsonError(body: string): { message: string; details: Problem[] } | undefined {
   try {
-    const { message } = JSON.parse(body) as { message?: unknown }
-    return typeof message === 'string' ? message : undefined
+    const { message, details } = JSON.parse(body) as { message?: unknown; details?: unknown }
+    return typeof message === 'string'
+      ? { message, details: Array.isArray(details) ? details : [] }
+      : undefined
   } catch {
     return undefined
   }
@@ -41,7 +52,7 @@ function jsonMessage(body: string): string | undefined {
 
 /** Proxies answer with HTML pages, which say little as text. */
 function errorText(response: Response, body: string): string {
-  if (body !== '' && !/^<(!doctype|html)/i.test(body)) return jsonMessage(body) ?? body
+  if (body !== '' && !/^<(!doctype|html)/i.test(body)) return body
   const status = `${response.status} ${response.statusText}`.trim()
   return [502, 503, 504].includes(response.status)
     ? `No answer from the server: a proxy returned ${status}.`
@@ -63,10 +74,13 @@ export async function fetchBytes(
     throw init.signal?.aborted && !timedOut ? error : noAnswer(url)
   }
   if (response.ok) return { bytes, type: response.headers.get('content-type') ?? '' }
+  const body = new TextDecoder().decode(bytes).trim()
+  const json = jsonError(body)
   throw new ApiError(
     response.status,
-    errorText(response, new TextDecoder().decode(bytes).trim()),
+    json?.message ?? errorText(response, body),
     Number(response.headers.get('retry-after')) || 0,
+    json?.details,
   )
 }
 

@@ -14,7 +14,10 @@ export interface Identity {
 /** Null on a server without the gateway. */
 export const identity = signal<Identity | null>(null)
 
-export const mayOperate = (): boolean => identity.value?.scopes.includes('operator') ?? true
+/** In some tenant. The server still decides each request. */
+export const hasScope = (scope: string): boolean => identity.value?.scopes.includes(scope) ?? true
+
+export const mayOperate = (): boolean => hasScope('operator')
 
 /** The tenants that the access policies name. */
 export const namedTenants = (): string[] => identity.value?.tenants.filter((name) => name !== '*') ?? []

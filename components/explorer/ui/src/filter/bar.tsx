@@ -1,21 +1,26 @@
 import type { VNode } from 'preact'
 import { partialMessages } from '../api/partial'
-import { IconButton } from '../parts/common'
-import { conditionText, invert, readConditions, writeConditions } from '../query'
+import { IconButton, Toggle } from '../parts/common'
+import { conditionText, invert, isUnsampled, readConditions, withUnsampled, writeConditions } from '../query'
 import { change, route } from '../route'
+import { sampled } from '../tenants'
 import { AddFilter } from './add'
 import { Coverage } from './coverage'
 import { RangePicker } from './range-picker'
 
 /** The query as filters that can be removed and inverted. Queries that are more than that are shown as text. */
 function Chips(): VNode {
-  const query = route.value.params['q'] ?? ''
+  const typed = route.value.params['q'] ?? ''
+  // That hint has its own button.
+  const unsampled = sampled.value && isUnsampled(typed)
+  const query = unsampled ? withUnsampled(typed, false) : typed
+  const set = (q: string): void => change({ q: unsampled ? withUnsampled(q, true) : q })
   const conditions = readConditions(query)
   if (conditions === null) {
     return (
       <span class="filter">
         <span class="code">{query}</span>
-        <IconButton icon="close" label="Remove the query" onClick={() => change({ q: undefined })} />
+        <IconButton icon="close" label="Remove the query" onClick={() => set('')} />
       </span>
     )
   }
@@ -29,19 +34,35 @@ function Chips(): VNode {
               type="button"
               class="link code"
               title={`Invert: ${conditionText(invert(condition))}`}
-              onClick={() => change({ q: writeConditions(conditions.with(i, invert(condition))) })}
+              onClick={() => set(writeConditions(conditions.with(i, invert(condition))))}
             >
               {text}
             </button>
             <IconButton
               icon="close"
               label={`Remove ${text}`}
-              onClick={() => change({ q: writeConditions(conditions.toSpliced(i, 1)) })}
+              onClick={() => set(writeConditions(conditions.toSpliced(i, 1)))}
             />
           </span>
         )
       })}
     </>
+  )
+}
+
+/** Samplers hold only the last minutes, so turning it on narrows the time to those. */
+function Unsampled(): VNode {
+  const query = route.value.params['q'] ?? ''
+  const toggle = (on: boolean): void =>
+    change({ q: withUnsampled(query, on), ...(on && { from: '5m', to: undefined, box: undefined }) })
+  return (
+    <Toggle
+      on={isUnsampled(query)}
+      onChange={toggle}
+      title="All traces of the last minutes, dropped ones included"
+    >
+      Before sampling
+    </Toggle>
   )
 }
 
@@ -52,6 +73,7 @@ export function FilterBar(): VNode {
       <div class="filter-bar">
         <Chips />
         <AddFilter />
+        {sampled.value && <Unsampled />}
         <RangePicker />
       </div>
       <Coverage />

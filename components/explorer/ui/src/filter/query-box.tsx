@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import type { Editor } from '../editor/editor'
-import { isTraceQL, writeConditions } from '../query'
+import { isTraceQL, isUnsampled, withUnsampled, writeConditions } from '../query'
 import { currentRange } from '../range'
 import { change, go, link, route } from '../route'
 import { plainPattern, quote } from '../traceql'
@@ -27,7 +27,12 @@ export function QueryBox(): VNode {
       if (/^[0-9a-f]{32}$/i.test(input)) return go(link('trace', {}, input.toLowerCase()))
       const conditions = await typedConditions(input, currentRange(), signal)
       const inName = { attribute: 'name', operator: '=~', value: quote(`(?i).*${plainPattern(input)}.*`) }
-      change({ q: writeConditions(conditions ?? [inName]) })
+      change({
+        q: withUnsampled(
+          writeConditions(conditions ?? [inName]),
+          isUnsampled(route.peek().params['q'] ?? ''),
+        ),
+      })
     })
   useEffect(() => {
     text.value = query

@@ -130,7 +130,7 @@ function ChartCard(props: {
   none: string
   marks: number[]
 }): VNode {
-  const { range, key } = scope.value
+  const { range, key, estimated } = scope.value
   const { query, by } = props
   const loaded = useLoad(key + query + by.join(), (signal) => props.load(query, by, range, signal))
   if (loaded.error !== undefined && !loaded.loading) {
@@ -159,6 +159,7 @@ function ChartCard(props: {
         note={chart.note}
         format={props.format}
         marks={props.marks}
+        estimated={estimated}
       />
     </div>
   )

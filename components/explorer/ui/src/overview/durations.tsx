@@ -3,7 +3,7 @@ import type { VNode } from 'preact'
 import { rangeQuery } from '../api/metrics'
 import { inputText, inputTime } from '../filter/range-picker'
 import { clock } from '../format'
-import { Failure } from '../parts/common'
+import { Estimated, Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { metricsQuery } from '../query'
 import { change, route } from '../route'
@@ -78,7 +78,7 @@ function Buttons({ heat, deploys }: { heat: Heat; deploys: Deploy[] }): VNode {
 
 /** The heat map, and what is shared by the spans in a box of it. */
 export function Durations({ deploys }: { deploys: Deploy[] }): VNode {
-  const { range, key, requests, all } = scope.value
+  const { range, key, requests, all, estimated } = scope.value
   const loaded = useLoad(key + requests, async (signal) =>
     readHeat(await rangeQuery(metricsQuery(requests, '', 'histogram_over_time(duration)'), range, signal)),
   )
@@ -88,7 +88,7 @@ export function Durations({ deploys }: { deploys: Deploy[] }): VNode {
     <section class="card">
       <header class="card-head">
         <h2>
-          {all ? 'Spans' : 'Requests'} by duration{' '}
+          {all ? 'Spans' : 'Requests'} by duration {estimated && <Estimated />}{' '}
           <span class="muted">Drag a box to see what is special about it</span>
         </h2>
         {heat && heat.total > 0 && <Buttons heat={heat} deploys={deploys} />}

@@ -49,6 +49,11 @@ export function Toggle(props: {
   )
 }
 
+/** Beside the title of a chart whose values are not exact. */
+export function Estimated(): VNode {
+  return <span class="badge estimated">≈ estimated</span>
+}
+
 /** Copies text and says so for a moment. Without the clipboard API, as on plain HTTP, a selection is copied. */
 export async function copyText(text: string): Promise<void> {
   if (navigator.clipboard) return navigator.clipboard.writeText(text)

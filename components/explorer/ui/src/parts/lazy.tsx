@@ -3,8 +3,11 @@ import type { VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { Failure } from './common'
 
-/** A view, or a part of one, whose code is fetched when it is first shown. */
-export function lazyView<P extends object>(load: () => Promise<(props: P) => VNode>): (props: P) => VNode {
+/** A view, or a part of one, whose code is fetched when it is first shown. `waiting` is the class of what stands there until then. */
+export function lazyView<P extends object>(
+  load: () => Promise<(props: P) => VNode>,
+  waiting = 'empty',
+): (props: P) => VNode {
   const loaded = signal<((props: P) => VNode) | 'failed' | null>(null)
   return function LazyView(props: P): VNode {
     useEffect(() => {
@@ -14,7 +17,7 @@ export function lazyView<P extends object>(load: () => Promise<(props: P) => VNo
       )
     }, [])
     const View = loaded.value
-    if (View === null) return <p class="empty muted">Loading…</p>
+    if (View === null) return <p class={`${waiting} muted`}>Loading…</p>
     if (View !== 'failed') return <View {...props} />
     // Browsers remember a failed import, and after an upgrade the file has another name: only a reload helps.
     return (

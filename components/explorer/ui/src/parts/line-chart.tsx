@@ -5,6 +5,7 @@ import uPlot from 'uplot'
 import { tick, utc } from '../format'
 import { change } from '../route'
 import { colour, theme } from '../theme'
+import { Estimated } from './common'
 import { useWidth } from './size'
 
 export interface Line {
@@ -38,6 +39,10 @@ export function LineChart(props: {
   height?: number
   /** Shown below the legend. */
   note?: string | undefined
+  /** The values are not exact. */
+  estimated?: boolean
+  /** Dragging chooses no time. */
+  fixed?: boolean
 }): VNode {
   const { title, times, lines, format, marks = [], height = HEIGHT } = props
   const [box, width] = useWidth<HTMLDivElement>()
@@ -55,7 +60,7 @@ export function LineChart(props: {
         width,
         height,
         legend: { show: false },
-        cursor: { y: false, sync: { key: 'overview' }, points: { size: 6 } },
+        cursor: { y: false, sync: { key: 'overview' }, points: { size: 6 }, drag: { x: !props.fixed } },
         scales: {
           x: { time: true },
           y: { range: (_, min, max) => [Math.min(0, min * 1.05), max > 0 ? max * 1.05 : 1] },
@@ -119,7 +124,8 @@ export function LineChart(props: {
   return (
     <section class="card">
       <h2>
-        {title} <span class="muted">{times[place] ? `at ${tick((times[place] ?? 0) * 1000, 0)}` : ''}</span>
+        {title} {props.estimated && <Estimated />}{' '}
+        <span class="muted">{times[place] ? `at ${tick((times[place] ?? 0) * 1000, 0)}` : ''}</span>
       </h2>
       <div ref={box}>
         <div ref={target} aria-hidden="true" />

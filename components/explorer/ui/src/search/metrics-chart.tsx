@@ -3,6 +3,7 @@ import { metricsRange, rangeQuery, sum, type Labels, type Series } from '../api/
 import { duration, number } from '../format'
 import { LINE_COLOURS } from '../overview/groups'
 import { MetricsLimit } from '../overview/metrics-limit'
+import { scope } from '../overview/scope'
 import { Failure } from '../parts/common'
 import { LineChart, type Line } from '../parts/line-chart'
 import { useLoad } from '../parts/load'
@@ -65,7 +66,7 @@ export function MetricsChart({ query }: { query: string }): VNode {
   }
   return (
     <div class={loaded.loading ? 'stale' : ''}>
-      <LineChart title={TITLE} height={240} {...loaded.data} />
+      <LineChart title={TITLE} height={240} estimated={scope.value.estimated} {...loaded.data} />
       {route.value.view === 'search' && <MetricsLimit />}
     </div>
   )

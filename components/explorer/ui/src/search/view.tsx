@@ -12,7 +12,14 @@ import { Combobox } from '../parts/combobox'
 import { Failure } from '../parts/common'
 import { followScroll, keep, recall } from '../parts/kept'
 import { useLoad } from '../parts/load'
-import { readAttributes, readConditions, splitQuery, writeConditions } from '../query'
+import {
+  isUnsampled,
+  readAttributes,
+  readConditions,
+  splitQuery,
+  withUnsampled,
+  writeConditions,
+} from '../query'
 import { currentRange, rangeText, refreshes, type Range } from '../range'
 import { change, route } from '../route'
 import { cutoffSeconds } from '../server'
@@ -36,7 +43,15 @@ function Empty({ query, range }: { query: string; range: Range }): VNode {
           ` Spans of the last ${duration(cutoff * 1e9)} are not searched yet; a trace id finds them at once.`}
       </p>
       <p class="row-of-buttons">
-        {range.end - range.start < 86400 && (
+        {sampled.value && !isUnsampled(query) && (
+          <button
+            type="button"
+            onClick={() => change({ q: withUnsampled(query, true), from: '5m', to: undefined })}
+          >
+            Search dropped traces too
+          </button>
+        )}
+        {range.end - range.start < 86400 && !isUnsampled(query) && (
           <button type="button" class="primary" onClick={() => change({ from: '24h', to: undefined })}>
             Search 24 hours
           </button>
@@ -187,7 +202,7 @@ export function SearchView(): VNode {
                 <b role="status">
                   {more.all.next
                     ? `The ${traces.length} ${order}`
-                    : count(traces.length, sampled.value ? 'stored trace' : 'trace')}
+                    : count(traces.length, sampled.value && !isUnsampled(query) ? 'stored trace' : 'trace')}
                 </b>
                 <select
                   aria-label="Order"

@@ -1,15 +1,19 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
+import { tenant } from '../api/client'
 import { ago, count, duration, number, timestamp } from '../format'
 import { CopyButton, Failure, IconButton, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
+import { lazyView } from '../parts/lazy'
 import { change, link, route } from '../route'
-import { absence } from '../tenants'
+import { absence, sampled } from '../tenants'
 import { FileWarnings } from './files/view'
 import { FLAG, type TraceData } from './model'
 import { skewOf, skewSummary } from './skew'
 import type { TraceState } from './state'
+
+const DecisionLine = lazyView(async () => (await import('../sampling/decision')).DecisionLine, 'waited')
 
 function download(blob: Blob, name: string): void {
   const anchor = document.createElement('a')
@@ -135,6 +139,9 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
         </span>
       </p>
       <Waited trace={trace} state={state} />
+      {sampled.value && !file && (
+        <DecisionLine key={`${tenant.value} ${trace.id}`} id={trace.id} spans={trace.count} />
+      )}
       <PartialNotice trace={trace} />
       {file && <FileWarnings file={file} />}
       {route.value.params['part'] && (
