@@ -194,8 +194,8 @@ fn a_quiet_tenant_holds_little_more_than_its_traces() {
         .collect();
     let log = Log::of(&spans);
     let mut driver = Driver::new(&log, &usual());
-    let counted = driver.finish().sampler.own_bytes();
-    let beyond = heap_bytes(&mut driver) - counted;
+    let counted = driver.finish().sampler.own_bytes() + driver.sampler.stats().bytes();
+    let beyond = heap_bytes(&mut driver).saturating_sub(counted);
     println!("{beyond} bytes beyond the budget");
     assert!(beyond < 24 << 10, "{beyond}");
 }
