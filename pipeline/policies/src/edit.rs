@@ -2,15 +2,17 @@
 
 use chrono::{DateTime, SecondsFormat};
 use http::StatusCode;
-use serde_json::Value;
+use serde_json::{Value, json};
 use uuid::Uuid;
 use vivace_sampling::{Code, Policy, PolicySet, Problem};
 
+use crate::anomaly;
 use crate::configured::{merge, with_defaults};
 use crate::current::{Current, policy_etag};
 use crate::effective::{self, Source};
 use crate::limits::SET_BYTES;
 use crate::policies::Policies;
+use crate::recommendations::{self, Item};
 use crate::refusal::Refusal;
 
 pub enum Edit {
@@ -28,6 +30,8 @@ pub enum Edit {
     Configure(Value),
     /// An earlier stored set.
     Restore(Value),
+    /// All actions of a recommendation.
+    Recommended(Item),
     /// The overrides or the configuration apply again.
     Reset,
 }
@@ -83,8 +87,12 @@ impl Change {
                 (self.replace(current, &document, now)?, None)
             }
             Edit::Configure(settings) => {
-                let mut document = current.usable()?.to_value();
-                merge(&mut document, settings.clone());
+                let (mut settings, mut set) = (settings.clone(), current.usable()?.clone());
+                for (index, policy) in anomaly::take_switches(&mut settings, &set, now)? {
+                    set = self.put_policy(&set, index, &policy, now)?.0;
+                }
+                let mut document = set.to_value();
+                merge(&mut document, settings);
                 (
                     effective::parse(&document, version).map_err(Refusal::invalid)?,
                     None,
@@ -94,6 +102,17 @@ impl Change {
                 effective::parse(document, version).map_err(Refusal::invalid)?,
                 None,
             ),
+            Edit::Recommended(item) if item.is_part_of(current.usable()?) => {
+                return Ok(Edited {
+                    after: Current {
+                        set: Ok(current.usable()?.clone()),
+                        ..*current
+                    },
+                    policy: None,
+                    warnings: Vec::new(),
+                });
+            }
+            Edit::Recommended(item) => (self.recommended(current.usable()?, item, now)?, None),
             Edit::Reset => {
                 let version = if current.source == Source::Stored {
                     version
@@ -183,6 +202,26 @@ impl Change {
             None => set.policies.push(policy),
         }
         Ok((set, Some(index)))
+    }
+
+    fn recommended(&self, before: &PolicySet, item: &Item, now: u64) -> Result<PolicySet, Refusal> {
+        if !item.fits(before, now) {
+            return Err(recommendations::stale());
+        }
+        let mut set = before.clone();
+        for action in &item.actions {
+            let index = action.target(&set);
+            let mut document = match index {
+                Some(index) => set.policies[index].to_value(),
+                None => json!({"labels": {"type": "recommendation"}}),
+            };
+            for (key, value) in action.policy.as_object().into_iter().flatten() {
+                document[key] = value.clone();
+            }
+            document["version_recommendation_id"] = item.id.clone().into();
+            set = self.put_policy(&set, index, &document, now)?.0;
+        }
+        Ok(set)
     }
 
     /// A policy without an ID keeps that of the current policy with its name.

@@ -5,9 +5,11 @@
 //! check_config, SharedLimits::start_with(…, check_overrides) ─▶ Policies::new ─▶ run (one shard), routes (each shard of a frontend)
 //! ```
 
+mod anomaly;
 mod api;
 mod configured;
 mod current;
+mod draft;
 mod edit;
 mod effective;
 mod history;
@@ -16,13 +18,19 @@ mod metrics;
 mod object;
 mod policies;
 mod poll;
+mod recommendations;
 mod refusal;
 mod snapshot;
 mod write;
 
+pub use anomaly::{TEMPORARY_PREFIX, TemporaryPolicies, detects_anomalies};
+pub use api::request::body as request_body;
 pub use api::{PREFIX, routes};
 pub use configured::{check_config, check_overrides};
+pub use draft::Draft;
+pub use edit::timestamp;
 pub use effective::{Effective, Source};
 pub use object::StoreError;
 pub use policies::Policies;
+pub use recommendations::{Advice, Advisor, Proposal, recommendation_routes};
 pub use refusal::Refusal;

@@ -23,6 +23,17 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an expired policy is still listed.
 pub const EXPIRED_FOR: Duration = Duration::from_secs(24 * 3600);
 
+/// Recommendations of a tenant, with those that are applied, dismissed or stale.
+pub const RECOMMENDATIONS: usize = 50;
+/// An analysis of at least this many traces is reused for this long, unless the set changes. A smaller one is cheap to repeat.
+pub const CACHED_TRACES: u64 = 1000;
+pub const ANALYSIS_TTL: Duration = Duration::from_secs(300);
+/// An open recommendation is replaced by one with other numbers at this age, or if that is based on this many times the traces.
+pub const RECOMMENDATION_TTL: Duration = Duration::from_secs(3600);
+pub const BETTER_EVIDENCE: u64 = 4;
+/// How long a dismissed recommendation mutes its rule.
+pub const DISMISSED_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
+
 /// How often reloaded overrides and expired policies are looked for, and the first read is retried.
 pub const TICK: Duration = Duration::from_secs(1);
 /// How often a waiter checks whether the first read has succeeded.
@@ -33,3 +44,6 @@ pub const SMALL_OBJECT_BYTES: usize = 64 << 10;
 pub const TIME_RESOLUTION: Duration = Duration::from_secs(2);
 /// The pause after a failure to record which tenants are sampled.
 pub const RECORD_RETRY: Duration = Duration::from_secs(60);
+
+/// A list of policies waits this long for the temporary ones, and then comes without them.
+pub const TEMPORARY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,6 +1,6 @@
 //! The HTTP API of policies; docs/sampling-api.md describes it.
 
-mod request;
+pub(crate) mod request;
 mod response;
 
 use std::rc::Rc;
@@ -11,17 +11,16 @@ use vivace_protocol::access::Grant;
 use vivace_sampling::Code;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError};
 use vivace_shards::time::timeout;
-use vivace_shards::{rand, side};
 use vivace_storage::Storage;
 
 use self::response::Reply;
-use crate::current::Current;
-use crate::edit::{Change, Edit};
-use crate::effective::unix_seconds;
+use crate::anomaly::{TEMPORARY_PREFIX, TemporaryPolicies};
+use crate::edit::Edit;
 use crate::history;
-use crate::limits::{REQUEST_TIMEOUT, VERSIONS};
+use crate::limits::{REQUEST_TIMEOUT, TEMPORARY_TIMEOUT, VERSIONS};
 use crate::object::Revision;
 use crate::policies::Policies;
+use crate::recommendations;
 use crate::refusal::Refusal;
 
 /// Of all routes, below `http_api_prefix`.
@@ -59,10 +58,15 @@ const ROUTES: [(&str, Resource, &[Method]); 6] = [
 ];
 
 /// The routes of one shard, below `http_api_prefix`. They change state: add them after `Router::same_origin`.
-pub fn routes(policies: &Policies, storage: &Storage) -> Result<Vec<Route>, TemplateError> {
+pub fn routes(
+    policies: &Policies,
+    storage: &Storage,
+    temporary: Rc<dyn TemporaryPolicies>,
+) -> Result<Vec<Route>, TemplateError> {
     let api = Rc::new(Api {
         policies: policies.clone(),
         storage: storage.clone(),
+        temporary,
     });
     let prefix = policies.config().http_api_prefix.trim_end_matches('/');
     let route = |(path, resource, methods): (&str, Resource, &[Method])| {
@@ -78,12 +82,16 @@ pub fn routes(policies: &Policies, storage: &Storage) -> Result<Vec<Route>, Temp
 struct Api {
     policies: Policies,
     storage: Storage,
+    temporary: Rc<dyn TemporaryPolicies>,
 }
 
 impl Api {
     async fn serve(&self, resource: Resource, mut request: RequestContext) -> Response {
         let reply = timeout(REQUEST_TIMEOUT, async {
             let tenant = request.grant::<Grant>()?.tenant().to_owned();
+            if let Some(reply) = self.temporary_policy(&tenant, &request).await? {
+                return Ok(reply);
+            }
             match request.method.is_safe() {
                 true => self.read(resource, tenant, &request).await,
                 false => self.write(resource, tenant, &mut request).await,
@@ -99,6 +107,35 @@ impl Api {
             .await
             .unwrap_or_else(late)
             .map_or_else(Response::from, Response::from)
+    }
+
+    /// None: the request is not for one. To delete one closes its episode.
+    async fn temporary_policy(
+        &self,
+        tenant: &str,
+        request: &RequestContext,
+    ) -> Result<Option<Reply>, Refusal> {
+        let id = policy_id(request);
+        let Some(episode) = id.strip_prefix(TEMPORARY_PREFIX) else {
+            return Ok(None);
+        };
+        let current = self.policies.current(&self.storage, tenant).await?;
+        if current.policy(id).is_ok() {
+            return Ok(None);
+        }
+        let mut all = self.temporary.list(tenant).await?.into_iter();
+        let Some(policy) = all.find(|policy| policy["id"] == id) else {
+            return Ok(None);
+        };
+        if request.method == Method::PUT {
+            let message = "the policy of an anomaly episode cannot be changed, only deleted";
+            return Err(Refusal::new(StatusCode::CONFLICT, "read_only", message));
+        }
+        if request.method == Method::DELETE && !request::flag(request, "dry_run")? {
+            self.temporary.remove(tenant, episode).await?;
+            return Ok(Some(Reply::no_content(&current)));
+        }
+        Ok(Some(Reply::of(current.version, policy)))
     }
 
     /// Reads go to the bucket, so a client sees its own writes through any query frontend.
@@ -118,15 +155,16 @@ impl Api {
                         }| json!({"version": version, "created_at": created_at, "policy_set": set});
             return Ok(Reply::of(newest, versions.into_iter().map(show).collect()));
         }
-        let object = self.policies.read(&self.storage).await?.usable()?;
-        let policies = self.policies.clone();
-        let current =
-            side::blocking(move || Current::of(&policies, &object, &tenant, unix_seconds()))
-                .await?;
+        let current = self.policies.current(&self.storage, &tenant).await?;
         match resource {
-            Resource::Policies => Reply::policies(&current),
+            Resource::Policies => {
+                // Stored policies can be edited while the samplers are away.
+                let temporary = timeout(TEMPORARY_TIMEOUT, self.temporary.list(&tenant)).await;
+                let temporary = temporary.ok().and_then(Result::ok);
+                Reply::policies(&current, temporary.unwrap_or_default())
+            }
             Resource::Policy => Ok(Reply::policy(current.policy(policy_id(request))?.1)),
-            Resource::Settings => Reply::settings(&current),
+            Resource::Settings => Reply::settings(&current, self.recommends(&tenant).await?),
             Resource::Set | Resource::Versions | Resource::Rollback => {
                 Ok(Reply::policy_set(&current))
             }
@@ -139,8 +177,13 @@ impl Api {
         tenant: String,
         request: &mut RequestContext,
     ) -> Result<Reply, Refusal> {
-        let (is_dry_run, if_match) = (request::is_dry_run(request)?, request::if_match(request));
-        let edit = self.edit(resource, &tenant, request).await?;
+        let is_dry_run = request::flag(request, "dry_run")?;
+        let if_match = request::if_match(request);
+        let mut edit = self.edit(resource, &tenant, request).await?;
+        let recommends = match &mut edit {
+            Edit::Configure(settings) => request::take_recommendations(settings)?,
+            _ => None,
+        };
         if matches!(edit, Edit::Replace(_)) && if_match.is_none() && !is_dry_run {
             let message =
                 "set If-Match to the ETag of GET /policy-set, or to * to replace whatever is there";
@@ -150,21 +193,7 @@ impl Api {
                 message,
             ));
         }
-        let mut random = [0; 16];
-        rand::fill(&mut random);
-        let author = match &*request.grant::<Grant>()?.principal.name {
-            // Without the gateway.
-            "" => "api".to_owned(),
-            name => name.to_owned(),
-        };
-        let change = Change {
-            tenant: tenant.clone(),
-            edit,
-            author,
-            if_match,
-            is_dry_run,
-            id: uuid::Builder::from_random_bytes(random).into_uuid(),
-        };
+        let change = request::change(request, edit, is_dry_run)?;
         let edited = self.policies.change(&self.storage, change).await?;
         if !is_dry_run {
             let (method, path, version) = (
@@ -185,13 +214,33 @@ impl Api {
             _ if request.method == Method::DELETE && !is_dry_run => {
                 Reply::no_content(&edited.after)
             }
-            (None, Resource::Settings) => Reply::settings(&edited.after)?,
+            (None, Resource::Settings) => {
+                let recommends = match recommends {
+                    Some(wanted) if is_dry_run => wanted,
+                    Some(wanted) => self.switch_recommendations(&tenant, wanted).await?,
+                    None => self.recommends(&tenant).await?,
+                };
+                Reply::settings(&edited.after, recommends)?
+            }
             (None, _) => Reply::policy_set(&edited.after),
         };
         if resource == Resource::Policies && !is_dry_run {
             reply.status = StatusCode::CREATED;
         }
         Ok(reply.with_warnings(edited.warnings))
+    }
+
+    async fn recommends(&self, tenant: &str) -> Result<bool, Refusal> {
+        let (list, _) = recommendations::read(&self.storage, tenant).await?;
+        Ok(!list.is_disabled)
+    }
+
+    async fn switch_recommendations(&self, tenant: &str, is_on: bool) -> Result<bool, Refusal> {
+        let switched = (self.policies).change_recommendations(&self.storage, tenant, |list| {
+            list.is_disabled = !is_on;
+            Ok(())
+        });
+        Ok(!switched.await?.is_disabled)
     }
 
     async fn edit(

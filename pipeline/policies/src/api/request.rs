@@ -6,15 +6,17 @@ use http::{StatusCode, header};
 use serde_json::Value;
 use vivace_config::blocks::adaptive_traces::policy_json;
 use vivace_config::{text, yaml};
+use vivace_protocol::access::Grant;
 use vivace_sampling::Code;
 use vivace_shards::http::{BodyError, RequestContext};
 use vivace_shards::memory::Kind;
-use vivace_shards::side;
+use vivace_shards::{rand, side};
 
+use crate::edit::{Change, Edit};
 use crate::limits::SET_BYTES;
 use crate::refusal::Refusal;
 
-fn bad_request(message: impl Into<String>) -> Refusal {
+pub fn bad_request(message: impl Into<String>) -> Refusal {
     Refusal::new(StatusCode::BAD_REQUEST, "bad_request", message)
 }
 
@@ -35,21 +37,40 @@ pub fn if_match(request: &RequestContext) -> Option<Vec<String>> {
 }
 
 /// Any other parameter is refused: a mistyped `dry_run` must not write.
-pub fn is_dry_run(request: &RequestContext) -> Result<bool, Refusal> {
-    let mut is_dry_run = false;
+pub fn flag(request: &RequestContext, name: &str) -> Result<bool, Refusal> {
+    let mut is_set = false;
     for pair in request.query().split('&').filter(|pair| !pair.is_empty()) {
-        match pair.to_ascii_lowercase().as_str() {
-            "dry_run" | "dry_run=true" | "dry_run=1" => is_dry_run = true,
-            "dry_run=false" | "dry_run=0" => {}
+        match pair.to_ascii_lowercase().strip_prefix(name) {
+            Some("" | "=true" | "=1") => is_set = true,
+            Some("=false" | "=0") => {}
             _ => {
                 let pair = yaml::shorten(pair);
                 return Err(bad_request(format!(
-                    "invalid parameter {pair:?}: expected dry_run=true or dry_run=false"
+                    "invalid parameter {pair:?}: expected {name}=true or {name}=false"
                 )));
             }
         }
     }
-    Ok(is_dry_run)
+    Ok(is_set)
+}
+
+/// An edit in the name of whoever has sent the request.
+pub fn change(request: &RequestContext, edit: Edit, is_dry_run: bool) -> Result<Change, Refusal> {
+    let grant = request.grant::<Grant>()?;
+    let mut random = [0; 16];
+    rand::fill(&mut random);
+    Ok(Change {
+        tenant: grant.tenant().to_owned(),
+        edit,
+        author: match &*grant.principal.name {
+            // Without the gateway.
+            "" => "api".to_owned(),
+            name => name.to_owned(),
+        },
+        if_match: if_match(request),
+        is_dry_run,
+        id: uuid::Builder::from_random_bytes(random).into_uuid(),
+    })
 }
 
 /// The body, which is an object.
@@ -145,11 +166,21 @@ pub fn policy_set(mut body: Value) -> Value {
     body
 }
 
-/// Features of Grafana's API that have a switch in `/config`, and that this version does not have.
-pub const MISSING_FEATURES: [&str; 2] = ["anomaly", "recommendations"];
+/// Takes `recommendations.enabled` out of settings: it is stored with the recommendations, not in the set.
+pub fn take_recommendations(settings: &mut Value) -> Result<Option<bool>, Refusal> {
+    let switch = settings.as_object_mut();
+    let Some(switch) = switch.and_then(|keys| keys.remove("recommendations")) else {
+        return Ok(None);
+    };
+    let invalid = || {
+        let message = "must be true or false";
+        Refusal::at("recommendations.enabled", Code::InvalidValue, message)
+    };
+    switch["enabled"].as_bool().map(Some).ok_or_else(invalid)
+}
 
 pub fn settings(mut body: Value) -> Result<Value, Refusal> {
-    for key in ["policies", "tail_sampling"] {
+    for key in ["keep", "policies", "tail_sampling"] {
         if body.get(key).is_some() {
             return Err(Refusal::at(
                 key,
@@ -158,19 +189,6 @@ pub fn settings(mut body: Value) -> Result<Value, Refusal> {
             ));
         }
     }
-    for key in MISSING_FEATURES {
-        if body
-            .get(key)
-            .is_some_and(|switch| switch["enabled"] != false)
-        {
-            return Err(Refusal::at(
-                &format!("{key}.enabled"),
-                Code::NotAvailable,
-                "must be false in this version",
-            ));
-        }
-    }
-    remove(&mut body, &MISSING_FEATURES);
     remove(&mut body, &["version", "source", "warnings"]);
     Ok(body)
 }

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use vivace_sampling::{Policy, Problem};
 use vivace_shards::http::{Response, response};
 
-use super::request::MISSING_FEATURES;
+use crate::anomaly;
 use crate::current::{Current, policy_etag};
+use crate::effective::unix_seconds;
 use crate::refusal::Refusal;
 
 /// The codes of a write's warnings, for clients that ignore the body.
@@ -52,11 +53,11 @@ impl Reply {
         }
     }
 
-    pub fn policies(current: &Current) -> Result<Self, Refusal> {
+    pub fn policies(current: &Current, temporary: Vec<Value>) -> Result<Self, Refusal> {
         let policies = current.usable()?.policies.iter();
         Ok(Self::of(
             current.version,
-            policies.map(policy_value).collect(),
+            policies.map(policy_value).chain(temporary).collect(),
         ))
     }
 
@@ -75,12 +76,13 @@ impl Reply {
         Self::of(current.version, body)
     }
 
-    pub fn settings(current: &Current) -> Result<Self, Refusal> {
-        current.usable()?;
+    pub fn settings(current: &Current, recommends: bool) -> Result<Self, Refusal> {
+        let set = current.usable()?;
         let mut reply = Self::policy_set(current);
         if let Some(Value::Object(body)) = &mut reply.body {
             body.remove("policies");
-            body.extend(MISSING_FEATURES.map(|key| (key.to_owned(), json!({"enabled": false}))));
+            body.insert("recommendations".to_owned(), json!({"enabled": recommends}));
+            body.extend(anomaly::switches(set, unix_seconds()));
         }
         Ok(reply)
     }

@@ -1,15 +1,20 @@
 //! Query frontends that share a store.
 
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use http::{HeaderMap, Request};
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
-use vivace_policies::{Policies, check_overrides, routes};
+use vivace_policies::{
+    Advice, Advisor, Policies, Refusal, check_overrides, recommendation_routes, routes,
+};
+use vivace_sampling::PolicySet;
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::{Gate, Router, ServerOptions, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
@@ -18,6 +23,8 @@ use vivace_shards::{Class, Task, shutdown, spawn};
 use vivace_storage::Storage;
 use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
 use vivace_tenants::SharedLimits;
+
+use crate::anomaly::Episode;
 
 pub const KEY: &str = "vivace_policies.json";
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -62,10 +69,38 @@ pub fn floor(name: &str, percentage: u32) -> Value {
     json!({"name": name, "type": "probabilistic", "body": {"sampling_percentage": percentage}})
 }
 
+/// Gives the advice that a test has set, without the proposals whose policies the set has. None: the samplers are away.
+#[derive(Default)]
+pub struct Script {
+    pub advice: RefCell<Option<Advice>>,
+    pub calls: Cell<u32>,
+}
+
+impl Advisor for Script {
+    fn advise<'a>(
+        &'a self,
+        _: &'a str,
+        set: &'a PolicySet,
+    ) -> LocalBoxFuture<'a, Result<Advice, Refusal>> {
+        Box::pin(async move {
+            self.calls.update(|calls| calls + 1);
+            let advice = self.advice.borrow().clone();
+            let mut advice = advice.ok_or_else(|| Refusal::unavailable("no sampler"))?;
+            let has = |new: &Value| {
+                let mut policies = set.policies.iter();
+                policies.any(|old| new["name"] == *old.name && new["body"] == old.body)
+            };
+            advice.proposals.retain(|one| !one.policies.iter().all(has));
+            Ok(advice)
+        })
+    }
+}
+
 /// A process. Dropping it stops it.
 pub struct Frontend {
     pub policies: Policies,
     pub storage: Storage,
+    pub script: Rc<Script>,
     address: SocketAddr,
     _tasks: Vec<Task<()>>,
 }
@@ -109,7 +144,11 @@ impl Frontend {
         let listener =
             TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
         let address = listener.local_addr().unwrap();
-        let routes = routes(&policies, &storage).unwrap().into_iter();
+        let script = Rc::<Script>::default();
+        let routes = routes(&policies, &storage, Rc::new(Episode::default()));
+        let routes = routes.unwrap().into_iter();
+        let routes =
+            routes.chain(recommendation_routes(&policies, &storage, script.clone()).unwrap());
         let router = Rc::new(routes.fold(Router::new(gate).same_origin(), Router::add_route));
         let (polled, store) = (policies.clone(), storage.clone());
         let tasks = vec![
@@ -131,6 +170,7 @@ impl Frontend {
         Self {
             policies,
             storage,
+            script,
             address,
             _tasks: tasks,
         }
