@@ -29,6 +29,8 @@ pub struct Served {
     pub frontend: Option<Frontend>,
     /// For the decisions of samplers.
     pub samplers: Rc<vivace_adaptive::Client>,
+    /// For previews on stored traces.
+    pub traces: vivace_query::Late,
     /// Questions of other processes.
     pub answers: Option<Answers>,
     /// What a gateway passes on to other processes.
@@ -61,11 +63,17 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
         router = routes.into_iter().fold(router, Router::add_route);
     }
     if served.frontend.is_some() {
-        let decisions = vivace_adaptive::decisions_route(Rc::clone(&served.samplers))?;
-        let policies = vivace_policies::routes(&process.policies, &process.storage()?)?;
+        let previews =
+            vivace_adaptive::preview_routes(&served.samplers, &served.traces, &process.storage()?)?;
+        let decisions = vivace_adaptive::decision_routes(&served.samplers)?;
+        let anomalies = vivace_adaptive::anomaly_routes(&served.samplers)?;
+        let (storage, temporary) = (process.storage()?, Rc::clone(&served.samplers));
+        let policies = vivace_policies::routes(&process.policies, &storage, temporary)?;
         router = policies
             .into_iter()
-            .chain([decisions])
+            .chain(decisions)
+            .chain(anomalies)
+            .chain(previews)
             .fold(router, Router::add_route);
     }
     if let (Some(overrides), Some(_)) = (&process.overrides, &served.frontend) {

@@ -15,7 +15,7 @@ use crate::message::{Question, Request, Response, Search};
 use crate::node::Context;
 use crate::pin;
 use crate::session::Partition;
-use crate::unsampled;
+use crate::{preview, stats, unsampled};
 
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
 
@@ -25,6 +25,9 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
         tenant,
         question,
     } = request;
+    if let Some(Question::Anomalies(ask)) = question {
+        return crate::anomaly::answer(&context.shared, &tenant, ask).await;
+    }
     let Some(partition) = context.partition(number) else {
         return match (
             &context.shared.topics,
@@ -76,6 +79,12 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
         Question::Run(job) => {
             response.unsampled = Some(unsampled::run(context, &partition, job).await?)
         }
+        Question::Draw(draw) => {
+            response.drawn = Some(preview::draw::answer(context, &partition, &tenant, draw).await?)
+        }
+        Question::Stats(first) => response.stats = Some(stats::answer(&partition, &tenant, first)),
+        // Answered above.
+        Question::Anomalies(_) => {}
         Question::Forget(batch) => {
             response.is_pending = !forget(context, &partition, &tenant, batch).await?
         }

@@ -49,6 +49,15 @@ impl Client {
         }
     }
 
+    /// Before the embedded adaptive log is opened, one partition is assumed.
+    pub(crate) fn layout(&self) -> vivace_sampler::Layout {
+        let replicas = self.shared.config.adaptive_traces.replicas;
+        vivace_sampler::Layout {
+            partitions: self.partitions().max(1),
+            samplers: self.remote.as_ref().map_or(1, |_| replicas),
+        }
+    }
+
     /// Asks the sampler of a trace. Also returns the partition.
     pub(crate) async fn ask_about(
         &self,

@@ -87,3 +87,53 @@ pub const RANGE_READ_BYTES: u64 = 2 << 20;
 pub const PIN_QUEUE: usize = 1024;
 /// How long the API waits until a pin is durable and forwarded.
 pub const PIN_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Previews that a query frontend runs at once, those of one tenant, and how long one may take.
+pub const PREVIEWS: usize = 4;
+pub const TENANT_PREVIEWS: usize = 2;
+pub const PREVIEW_TIMEOUT: Duration = Duration::from_secs(25);
+/// The sample of a preview takes at most one part in so many of the shard's memory.
+pub const PREVIEWS_PER_BUDGET: u64 = 4;
+/// Defaults and maxima of `lookback` and `max_traces`, and the traces behind recommendations.
+pub const PREVIEW_LOOKBACK: Duration = Duration::from_secs(300);
+pub const PREVIEW_MAX_LOOKBACK: Duration = Duration::from_secs(3600);
+pub const PREVIEW_TRACES: usize = 100_000;
+pub const PREVIEW_MAX_TRACES: usize = 200_000;
+pub const ADVICE_TRACES: usize = 20_000;
+/// Bytes of records that all samplers together read for a preview, or its window is shortened; and that they send, or its sample is smaller.
+pub const PREVIEW_READ_BYTES: u64 = 2 << 30;
+pub const PREVIEW_COPIED_BYTES: u64 = 256 << 20;
+/// Ranges that a preview has samplers read at once, the bytes of the sample of one, which must fit a peer message, and of its batches.
+pub const DRAWS_AT_ONCE: usize = 2;
+pub const DRAWN_BYTES: usize = 48 << 20;
+pub const DRAWN_BATCH_BYTES: usize = 512 << 10;
+/// For a tenant that is not sampled: the window of the first search, and the traces after which no earlier window is searched.
+pub const STORED_FIRST_SECONDS: u64 = 4;
+pub const STORED_LISTED_TRACES: usize = 50_000;
+/// How many of them are looked up, how many at once, and for how long.
+pub const STORED_TRACES: usize = 5000;
+pub const STORED_LOOKUPS_AT_ONCE: usize = 8;
+pub const STORED_PATIENCE: Duration = Duration::from_secs(8);
+/// Of `GET /stats`.
+pub const STATS_DEFAULT_MINUTES: u64 = 60;
+
+/// Anomaly detection looks this often for a new minute, and for detectors to restore or save.
+pub const ANOMALY_TICK: Duration = Duration::from_secs(1);
+/// Baselines are saved this often, and when an episode opens or ends. A failure is retried after `ANOMALY_RETRY`.
+pub const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+pub const ANOMALY_RETRY: Duration = Duration::from_secs(30);
+/// How long the API waits for a tenant's baselines, and how many partitions it tries.
+pub const RESTORE_PATIENCE: Duration = Duration::from_secs(4);
+pub const ANOMALY_SOURCES: usize = 3;
+/// Seconds into a minute at which a sampler reads the reports of the others, and the missing ones again.
+pub const REPORT_READS: [u64; 2] = [4, 12];
+pub const REPORT_PATIENCE: Duration = Duration::from_secs(5);
+/// The reports of all other samplers together.
+pub const REPORT_BYTES: usize = 32 << 20;
+/// An older report is of a sampler that is gone. It is ignored, and deleted by the next sweep.
+pub const STALE_REPORT: Duration = Duration::from_secs(600);
+pub const SWEEP_INTERVAL: Duration = Duration::from_secs(1800);
+/// A tenant without spans for this long leaves the memory. Its baselines stay in the bucket.
+pub const IDLE_DETECTOR: Duration = Duration::from_secs(2 * 3600);
+/// The traces of a redaction are taken out of episodes for this long after its end.
+pub const REDACTION_MEMORY: Duration = Duration::from_secs(300);

@@ -34,7 +34,7 @@ pub struct Request {
     pub partition: u32,
     #[prost(string, tag = 2)]
     pub tenant: String,
-    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15")]
+    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15, 20, 21, 25")]
     pub question: Option<Question>,
 }
 
@@ -51,6 +51,9 @@ pub enum Question {
     /// The batch of a redaction.
     #[prost(string, tag = 6)]
     Forget(String),
+    /// The episodes of a tenant, whatever the partition.
+    #[prost(message, tag = 25)]
+    Anomalies(crate::anomaly::Ask),
     /// Pins a trace, and explains it.
     #[prost(bytes = "vec", tag = 15)]
     Pin(Vec<u8>),
@@ -60,6 +63,12 @@ pub enum Question {
     /// One of its jobs.
     #[prost(message, tag = 11)]
     Run(unsampled::message::RangeJob),
+    /// The ranges of a preview, or a sample of the traces of one.
+    #[prost(message, tag = 20)]
+    Draw(crate::preview::message::Draw),
+    /// From this minute since the Unix epoch on.
+    #[prost(uint64, tag = 21)]
+    Stats(u64),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -88,12 +97,21 @@ pub struct Response {
     /// Of `Forget`: not yet.
     #[prost(bool, tag = 4)]
     pub is_pending: bool,
+    /// Of `Anomalies`: JSON. None: the tenant has no such policy.
+    #[prost(string, optional, tag = 25)]
+    pub anomalies: Option<String>,
     /// Of `Pin`, which else has a decision if the trace is known.
     #[prost(bool, tag = 15)]
     pub has_too_many_pins: bool,
     /// Of `Ranges` and `Run`.
     #[prost(message, optional, tag = 10)]
     pub unsampled: Option<unsampled::message::Answer>,
+    /// Of `Draw`.
+    #[prost(message, optional, tag = 20)]
+    pub drawn: Option<crate::preview::message::Drawn>,
+    /// Of `Stats`.
+    #[prost(message, optional, tag = 21)]
+    pub stats: Option<crate::stats::Answer>,
 }
 
 pub fn encode(message: &impl prost::Message) -> Bytes {

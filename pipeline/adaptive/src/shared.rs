@@ -5,10 +5,12 @@ use std::sync::atomic::Ordering::Acquire;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use vivace_anomaly::Detectors;
 use vivace_config::Config;
 use vivace_exporter::Exporter;
 use vivace_policies::Policies;
 use vivace_redaction::Redactions;
+use vivace_sampler::Learning;
 use vivace_shards::BoxError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::mailbox::{self, Receiver, Sender};
@@ -22,6 +24,8 @@ pub struct Shared {
     pub(crate) config: Arc<Config>,
     pub(crate) policies: Policies,
     pub(crate) redactions: Arc<Redactions>,
+    pub(crate) learning: Learning,
+    pub(crate) anomalies: crate::anomaly::Flags,
     /// None: the logs are embedded.
     pub topics: Option<Topics>,
     forward: Option<vivace_exporter::Settings>,
@@ -29,6 +33,7 @@ pub struct Shared {
     pub(crate) decision_log: vivace_ingest_log::Shared,
     /// Of the embedded adaptive log. 0: no shard has opened it.
     pub(crate) partitions: AtomicU32,
+    pub(crate) previews: crate::preview::Running,
     senders: Arc<[Sender<Message>]>,
     receivers: Mutex<Vec<Option<Receiver<Message>>>>,
 }
@@ -41,6 +46,7 @@ impl Shared {
         topics: Option<Topics>,
         forwards: bool,
         shards: usize,
+        anomaly_bytes: u64,
     ) -> Result<Arc<Self>, BoxError> {
         let mailboxes = (0..shards).map(|_| mailbox::named("sampler", MAILBOX));
         let (senders, receivers): (Vec<_>, _) = mailboxes
@@ -54,10 +60,13 @@ impl Shared {
             config,
             policies,
             redactions,
+            learning: Learning::new(Arc::new(Detectors::new(anomaly_bytes))),
+            anomalies: Default::default(),
             topics,
             adaptive_log: vivace_ingest_log::Shared::new(),
             decision_log: vivace_ingest_log::Shared::new(),
             partitions: AtomicU32::new(0),
+            previews: Default::default(),
             senders: senders.into(),
             receivers: Mutex::new(receivers),
         }))

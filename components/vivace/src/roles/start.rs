@@ -50,6 +50,9 @@ pub async fn start(shard: &Shard) -> Result<Vec<Role>, BoxError> {
     if shard.id == 0 && target.reads_policies() {
         roles.push(sampler::poll_bucket(shard)?);
     }
+    if shard.id == 0 && matches!(target, Target::All | Target::Sampler) {
+        roles.push(sampler::detect_anomalies(shard)?);
+    }
     if target.has("partition-ring") {
         shard.set("partition-ring", State::Starting);
         process.cluster()?.rings()?.joined().await?;
@@ -188,6 +191,7 @@ fn listen(
             false => None,
         },
         samplers: sampler::client(shard),
+        traces: late.clone(),
         answers: matches!(target, Target::Querier | Target::LiveStore).then(|| answers.clone()),
         forwarding,
     };

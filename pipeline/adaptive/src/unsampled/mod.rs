@@ -53,7 +53,7 @@ pub fn ranges(
     zones.ranges(recent.partition, tenant, window, range_bytes())
 }
 
-fn complete_since(partition: &Partition) -> u64 {
+pub fn complete_since(partition: &Partition) -> u64 {
     let floor = partition.sampler.borrow().floor();
     let zones = partition.recent.arrivals.zones.borrow();
     zones.complete_since(floor)

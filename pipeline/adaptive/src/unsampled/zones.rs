@@ -98,6 +98,19 @@ impl Zones {
         }
     }
 
+    /// The first offset that was received in a Unix second or later.
+    pub fn offset_at(&self, second: u64) -> u64 {
+        let at = self.seconds.partition_point(|(own, _)| *own < second);
+        self.seconds.get(at).map_or(u64::MAX, |(_, first)| *first)
+    }
+
+    /// The Unix second in which a record was received.
+    pub fn second_of(&self, offset: u64) -> u64 {
+        let after = self.seconds.partition_point(|(_, first)| *first <= offset);
+        let found = self.seconds.get(after.saturating_sub(1));
+        found.map_or(0, |(second, _)| *second)
+    }
+
     /// The ranges that may have traces of a window, newest first. They begin small, since a search often needs only the first.
     pub fn ranges(
         &self,
