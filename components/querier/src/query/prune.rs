@@ -121,6 +121,8 @@ struct Indexed {
     /// Of the part.
     row_groups: usize,
     granules: usize,
+    /// Of the pages that were looked at, cached or not.
+    bytes: u64,
 }
 
 impl Querier {
@@ -149,6 +151,7 @@ impl Querier {
             }
             None => None,
         };
+        cost.inspected_bytes += indexed.as_ref().map_or(0, |indexed| indexed.bytes);
         if let Some(indexed) = indexed.as_ref().filter(|indexed| indexed.rows.is_empty()) {
             self.count_pruned(1, indexed.row_groups);
             return None;
@@ -246,11 +249,13 @@ async fn look_up(sidecar: &Sidecar<'_>, lookup: &Lookup, part: (u32, u32)) -> Op
     let segments = segments.map(|segment| (segment, segment.within(&groups)));
     let segments: Vec<_> = segments.filter(|(_, within)| *within != 0).collect();
     let terms = lookup.terms();
+    let mut bytes = 0;
     let answers = stream::iter(0..segments.len() * terms.len()).map(|number| {
         let (segment, within) = segments[number / terms.len()];
         let term = terms[number % terms.len()];
+        let (section, range) = segment.page(term);
+        bytes += range.end - range.start;
         async move {
-            let (section, range) = segment.page(term);
             let page = sidecar.range(section, range).await;
             vivace_shards::breathe().await;
             let matching = page.and_then(|page| segment.matching(term, &page, within).ok());
@@ -271,5 +276,6 @@ async fn look_up(sidecar: &Sidecar<'_>, lookup: &Lookup, part: (u32, u32)) -> Op
             .iter()
             .map(|(_, within)| within.count_ones() as usize)
             .sum(),
+        bytes,
     })
 }
