@@ -141,13 +141,28 @@ fn a_block_without_readable_rows_is_named_in_every_answer() -> Result {
         |rows| fs::write(rows, vec![0xa5; fs::read(rows)?.len()]),
     ];
     for damage in damages {
-        let (server, block) = damaged(|block| damage(&block.join("data.parquet")))?;
+        let (server, block) = damaged(|block| {
+            fs::remove_file(block.join("sidecar-0"))?;
+            damage(&block.join("data.parquet"))
+        })?;
         check_lookup(&server, SPLIT, &block)?;
         check_queries(&server, Some(&block), 2)?;
         // Its bloom filter says that it does not have this one.
         ask(&server, &format!("/api/v2/traces/{FRESH}"), &[], None)?;
         check_redaction_is_refused(&server, &block)?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_block_without_rows_is_still_counted_from_its_rollups() -> Result {
+    let (server, block) = damaged(|block| fs::remove_file(block.join("data.parquet")))?;
+    let counted = ask(&server, INSTANT, &[("q", "{} | count_over_time()")], None)?;
+    assert_eq!(counted["series"][0]["value"], 3);
+    let scanned = "{ traceDuration > 0ns } | count_over_time()";
+    let counted = ask(&server, INSTANT, &[("q", scanned)], Some(&block))?;
+    assert_eq!(counted["series"][0]["value"], 2);
+    ask(&server, SEARCH, &[("q", "{}")], Some(&block))?;
     Ok(())
 }
 
