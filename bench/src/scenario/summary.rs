@@ -114,7 +114,7 @@ impl Summary {
         let rows = names.iter().map(|first| {
             let values = runs.iter().filter_map(|run| {
                 run.iter()
-                    .find(|measured| measured.name == first.name)
+                    .find(|measured| measured.name == first.name && measured.unit == first.unit)
                     .map(|measured| measured.value)
             });
             let mut values: Vec<f64> = values.collect();

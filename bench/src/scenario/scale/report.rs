@@ -288,6 +288,7 @@ mod tests {
             "| 6M to 283k: tags, worst time ratio | **2.50 > 2** |",
             "| 60M: cold needles, bytes read, worst % of baseline | 1 ≤ 2 |",
             "| 6M: ingest CPU, us/span | 2 |",
+            "| 6M: ingest CPU, % of baseline | **100 > 50** |",
         ] {
             assert!(page.contains(row), "{page}");
         }
