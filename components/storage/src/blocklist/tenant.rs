@@ -128,15 +128,16 @@ impl TenantBlocks {
         self.compacted.iter().any(|one| one.meta.block_id == block)
     }
 
-    /// Moves a live block to the compacted ones.
+    /// Moves a live block to the compacted ones. Of two times the earlier counts: that of a replaced block is only a guess until its mark is read.
     pub(super) fn compact(&mut self, block: Uuid, compacted_time: DateTime<Utc>) {
-        let Some(place) = self.live.iter().position(|meta| meta.block_id == block) else {
-            return;
-        };
-        let meta = self.live.remove(place);
-        if self.is_compacted(block) {
+        let place = self.live.iter().position(|meta| meta.block_id == block);
+        let meta = place.map(|place| self.live.remove(place));
+        let mut compacted = self.compacted.iter_mut();
+        if let Some(known) = compacted.find(|one| one.meta.block_id == block) {
+            known.compacted_time = known.compacted_time.min(compacted_time);
             return;
         }
+        let Some(meta) = meta else { return };
         let key = order(&meta);
         let place = self.compacted.partition_point(|one| order(&one.meta) < key);
         let compacted = CompactedBlock {

@@ -39,6 +39,26 @@ fn made_of(id: u128, end: i64, partition: u32, first_offset: u64) -> BlockMeta {
 }
 
 #[test]
+fn a_replaced_block_has_the_time_of_its_mark() {
+    let list = Blocklist::new();
+    let (input, marked) = (Uuid::from_u128(1), DateTime::from_timestamp(30, 0).unwrap());
+    let merged = BlockMeta {
+        replaces: Some(Arc::new(vivace_block::Replaces {
+            blocks: [input].into(),
+            kept: false,
+        })),
+        ..meta("a", 2, 20)
+    };
+    let update = Update {
+        added: vec![meta("a", 1, 10), merged],
+        compacted: vec![(input, marked)],
+        removed: Vec::new(),
+    };
+    list.update("a", update);
+    assert_eq!(list.snapshot("a").compacted[0].compacted_time, marked);
+}
+
+#[test]
 fn a_block_hides_what_it_took_the_place_of() {
     let list = Blocklist::new();
     let found = |ids: &[u128]| {
