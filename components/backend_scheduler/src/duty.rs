@@ -1,6 +1,7 @@
 //! What the instance with the lease does beside answering workers.
 
-use std::collections::{BTreeSet, HashSet};
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +19,11 @@ use crate::limits::{
     BLOCKS_IN_PLACE, BLOCKS_PER_BREATH, FAILURES_WITHOUT_INPUT, HEARTBEAT, LISTED_MOST,
     RETRY_FIRST, RETRY_MOST,
 };
-use crate::selection::{Rules, Selection, select as select_blocks};
+use crate::selection::{Arrivals, Rules, Selection, select as select_blocks};
 use crate::work_list::Trouble;
+
+/// By tenant. None before the first plan, whose blocks count as old.
+type KnownArrivals = Cell<Option<BTreeMap<Arc<str>, Arrivals>>>;
 
 impl Inner {
     /// Loads the state, then does what has to be done, until somebody else writes `work.json`.
@@ -39,10 +43,11 @@ impl Inner {
         }
         self.open();
         let settings = &self.config.settings;
+        let arrivals = KnownArrivals::default();
         let plans = self.repeat(
             settings.provider.compaction.min_cycle_interval,
             async || {
-                while !self.plan().await {
+                while !self.plan(&arrivals).await {
                     sleep(RETRY_FIRST).await;
                 }
             },
@@ -113,7 +118,7 @@ impl Inner {
     }
 
     /// Chooses what to compact, tenant by tenant. False: blocks are not listed yet.
-    async fn plan(&self) -> bool {
+    async fn plan(&self, arrivals: &KnownArrivals) -> bool {
         let Some(tenants) = self.note_tenants() else {
             return false;
         };
@@ -121,8 +126,11 @@ impl Inner {
             self.metrics.forget(&gone);
         }
         let mut found = false;
+        let (mut before, mut known) = (arrivals.take(), BTreeMap::new());
         for tenant in &tenants {
-            let selection = self.choose(tenant).await;
+            let of_tenant = (before.as_mut()).map(|all| all.remove(tenant).unwrap_or_default());
+            let (selection, of_tenant) = self.choose(tenant, of_tenant).await;
+            known.insert(Arc::clone(tenant), of_tenant);
             let has_jobs = !selection.jobs.is_empty();
             found |= has_jobs;
             self.metrics.backlog(tenant, selection.backlog);
@@ -134,16 +142,17 @@ impl Inner {
             }
             breathe().await;
         }
+        arrivals.set(Some(known));
         if !found {
             self.metrics.empty_cycles.inc();
         }
         true
     }
 
-    async fn choose(&self, tenant: &str) -> Selection {
+    async fn choose(&self, tenant: &str, arrivals: Option<Arrivals>) -> (Selection, Arrivals) {
         let limits = self.deps.tenants.limits(tenant);
         if limits.compaction_disabled || self.state.borrow().batches.applies_to(tenant) {
-            return Selection::default();
+            return (Selection::default(), arrivals.unwrap_or_default());
         }
         let settings = &self.config.settings;
         let is_narrow = now() < self.state.borrow().narrow_until;
@@ -154,20 +163,27 @@ impl Inner {
         }
         let live = self.deps.blocks.live(tenant);
         let taken = self.state.borrow().jobs.taken(tenant);
-        let mut selection = if live.len() <= BLOCKS_IN_PLACE {
-            select_blocks(&live, &taken, &rules)
+        let is_short = live.len() <= BLOCKS_IN_PLACE;
+        let choose = move || {
+            let at = arrivals.as_ref().map_or(DateTime::<Utc>::MIN_UTC, |_| now);
+            rules.arrivals = arrivals.unwrap_or_default();
+            rules.arrivals.update(&live, at);
+            (select_blocks(&live, &taken, &rules), rules.arrivals)
+        };
+        let (mut selection, arrivals) = if is_short {
+            choose()
         } else {
-            let chosen = side::blocking(move || select_blocks(&live, &taken, &rules)).await;
+            let chosen = side::blocking(choose).await;
             chosen.unwrap_or_else(|error| {
                 tracing::warn!(tenant, %error, "failed to select blocks for compaction; skipping the tenant in this round");
-                Selection::default()
+                Default::default()
             })
         };
         let most = settings.provider.compaction.max_jobs_per_tenant;
         selection
             .jobs
             .truncate(usize::try_from(most).unwrap_or(usize::MAX));
-        selection
+        (selection, arrivals)
     }
 
     /// Goes on with redactions.
@@ -259,6 +275,13 @@ impl Inner {
                     crate::metrics::Metrics::job(&self.metrics.dropped, job);
                 }
                 state.jobs.forget(&id);
+            } else if let Some(block) = job.unreadable_input() {
+                tracing::warn!(
+                    job = id,
+                    %block,
+                    "an input block cannot be read; compacting the job's other blocks without it"
+                );
+                state.jobs.change(&id, |job| job.narrow_to(block));
             }
         }
     }

@@ -22,6 +22,10 @@ pub const WIDE_ROW_GROUP_BYTES: u64 = 144 << 20;
 pub const NEW_BLOCKS_WAIT: Duration = Duration::from_secs(10 * 60);
 pub const NEW_BLOCKS_IDLE: Duration = Duration::from_secs(45);
 
+/// A window that receives late blocks is merged when none has arrived for so long. By default a busy partition makes a block every
+/// 65 s at the latest.
+pub const LATE_BLOCKS_IDLE: Duration = Duration::from_secs(75);
+
 /// No wide merges are planned for so long after a worker that can't do them has asked for a job.
 pub const NARROW_WORKER_LASTS: Duration = Duration::from_secs(10 * 60);
 
@@ -62,7 +66,7 @@ pub const STOP_PATIENCE: Duration = Duration::from_secs(8);
 /// A job whose blocks are still listed is remembered at most for so long after its end.
 pub const LISTED_MOST: Duration = Duration::from_secs(24 * 3600);
 
-/// Times that a compaction is tried while one of its blocks is gone; then the others are free.
+/// Times that a compaction is tried while one of its blocks is gone or unreadable; then the others are free.
 pub const FAILURES_WITHOUT_INPUT: u32 = 3;
 
 /// A tenant whose retention has to wait is looked at again after this time.

@@ -8,6 +8,7 @@ mod tests;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use vivace_block::keys::DATA;
 use vivace_protocol::backend_work::{Assigned, Redaction, Work};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 
@@ -125,6 +126,22 @@ impl Job {
     /// It has failed so often that it is left alone.
     pub(crate) fn is_dead(&self) -> bool {
         self.stage == Stage::Failed && self.failures >= MOST_FAILURES
+    }
+
+    /// The input of a wide compaction whose rows could not be read. Such a job has written no output.
+    pub(crate) fn unreadable_input(&self) -> Option<Uuid> {
+        let inputs = self.blocks();
+        let is_named = |block: &&Uuid| self.why.contains(&format!("{block}/{DATA}"));
+        let is_wide = self.stage == Stage::Failed && inputs.len() > 2;
+        is_wide.then(|| inputs.iter().find(is_named).copied())?
+    }
+
+    /// Frees all inputs but this one and one more: a job with a single input would be part of retention.
+    pub(crate) fn narrow_to(&mut self, unreadable: Uuid) {
+        if let Task::Compaction { inputs, .. } = &mut self.task {
+            let other = inputs.iter().copied().find(|block| *block != unreadable);
+            inputs.retain(|block| *block == unreadable || Some(*block) == other);
+        }
     }
 
     pub(crate) fn start(&mut self, worker: &str, now: i64) {

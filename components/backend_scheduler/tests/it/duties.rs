@@ -138,6 +138,36 @@ fn a_compaction_that_always_fails_is_left_alone_and_others_go_on() {
 }
 
 #[test]
+fn an_unreadable_input_holds_back_only_one_other_block() {
+    simulate(|world, scheduler| async move {
+        let blocks: Vec<Uuid> = (0..4).map(|_| world.add("t", 5 * HOUR, false)).collect();
+        let bad = blocks[2];
+        world.poll();
+        let mut merged = Vec::new();
+        for _ in 0..60 {
+            sleep(MINUTE).await;
+            let Some(job) = scheduler.next("w").await? else {
+                continue;
+            };
+            let outcome = match &job.work {
+                Work::Compaction { inputs } if inputs.contains(&bad) => Outcome::Failed {
+                    why: format!("t/{bad}/data.parquet: the footer is truncated"),
+                },
+                Work::Compaction { inputs } => {
+                    merged.extend(inputs.iter().copied());
+                    let outputs = vec![Uuid::from_u128(99)];
+                    Outcome::Compacted { outputs }
+                }
+                _ => Outcome::Done,
+            };
+            scheduler.update(&job.id, outcome).await?;
+        }
+        assert_eq!(merged.len(), 2);
+        Ok(())
+    });
+}
+
+#[test]
 fn retention_has_its_hour() {
     simulate(|world, scheduler| async move {
         for tenant in ["t", "u", "off"] {
