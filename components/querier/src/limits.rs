@@ -6,6 +6,10 @@ pub const FILTERS_AT_ONCE: usize = 64;
 /// Blocks whose sidecars a query reads at once.
 pub const SIDECARS_AT_ONCE: usize = 64;
 
+/// How long a block is scanned after a read of its sidecar has failed, and for how many blocks a shard remembers that.
+pub const SIDECAR_BACKOFF: std::time::Duration = std::time::Duration::from_secs(60);
+pub const FAILED_SIDECARS: usize = 256;
+
 /// Blocks that are read at once for one lookup.
 pub const BLOCKS_AT_ONCE: usize = 8;
 

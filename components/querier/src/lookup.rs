@@ -26,6 +26,7 @@ use crate::limits::{
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
+use crate::sidecar::FailedSidecars;
 use crate::source::{Blocks, Part, StoreError};
 
 /// The querier of one shard; cheap to clone.
@@ -41,6 +42,7 @@ struct Inner {
     lines: RefCell<Throttle>,
     gate: Rc<Gate>,
     plans: Plans,
+    failed_sidecars: FailedSidecars,
 }
 
 impl Querier {
@@ -53,6 +55,7 @@ impl Querier {
                 lines: RefCell::new(Throttle::new(BLOCK_LINES_PER_SECOND)),
                 gate: Rc::default(),
                 plans: Plans::default(),
+                failed_sidecars: FailedSidecars::default(),
             }),
         }
     }
@@ -178,6 +181,10 @@ impl Querier {
             let (tenant, block) = (&meta.tenant_id, meta.block_id);
             tracing::warn!(tenant, %block, section, error, kept_back, "cannot use the sidecar; scanning the block instead");
         }
+    }
+
+    pub(crate) fn failed_sidecars(&self) -> &FailedSidecars {
+        &self.inner.failed_sidecars
     }
 
     pub(crate) fn count_rollup_job(&self) {

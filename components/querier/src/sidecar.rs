@@ -1,20 +1,23 @@
 //! Reads and caches the sidecars of blocks. Nothing here fails: what cannot be read is `None`, and the caller scans the block.
 
 use std::any::Any;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Kind, try_charge};
+use vivace_shards::time::Instant;
 use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
 
 use crate::cache::{KeptPart, PartOf};
-use crate::limits::SIDECARS_AT_ONCE;
+use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECARS_AT_ONCE};
 use crate::lookup::Querier;
 use crate::source::{Part, StoreError};
 
@@ -34,13 +37,34 @@ pub(crate) type Cached = Option<(Arc<dyn Any + Send + Sync>, usize)>;
 enum Unavailable {
     Missing,
     Damaged(String),
-    /// The next query tries again.
+    /// A later query tries again.
     Failed(String),
 }
 
 impl From<Damaged> for Unavailable {
     fn from(damaged: Damaged) -> Self {
         Self::Damaged(damaged.to_string())
+    }
+}
+
+/// Blocks whose sidecar the store has recently failed to serve, oldest first. Each read would wait for all its retries again.
+#[derive(Default)]
+pub(crate) struct FailedSidecars(RefCell<VecDeque<(Uuid, Instant)>>);
+
+impl FailedSidecars {
+    fn insert(&self, block: Uuid) {
+        let mut failed = self.0.borrow_mut();
+        if failed.len() == FAILED_SIDECARS {
+            failed.pop_front();
+        }
+        failed.push_back((block, Instant::now()));
+    }
+
+    fn contains(&self, block: Uuid) -> bool {
+        let mut failed = self.0.borrow_mut();
+        let is_old = |(_, at): &mut (Uuid, Instant)| at.elapsed() >= SIDECAR_BACKOFF;
+        while failed.pop_front_if(is_old).is_some() {}
+        failed.iter().any(|(other, _)| *other == block)
     }
 }
 
@@ -216,6 +240,10 @@ impl Reader<'_> {
     }
 
     async fn read(&self, object: u32, part: Part) -> Result<Bytes, Unavailable> {
+        let failed = self.querier.failed_sidecars();
+        if failed.contains(self.meta.block_id) {
+            return Err(Unavailable::Failed("a recent read has failed".into()));
+        }
         let object = BlockObject::Sidecar(object);
         let key = keys::block_object(self.tenant, self.meta.block_id, object);
         let read = self.querier.blocks().read(&key, part).await;
@@ -226,7 +254,10 @@ impl Reader<'_> {
         read.map_err(|error| match error {
             StoreError::NotFound => Unavailable::Missing,
             StoreError::Damaged(why) | StoreError::Refused(why) => Unavailable::Damaged(why),
-            StoreError::Other { text, .. } => Unavailable::Failed(text),
+            StoreError::Other { text, .. } => {
+                failed.insert(self.meta.block_id);
+                Unavailable::Failed(text)
+            }
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Queries with the value index of sidecars and without it: the same answers, for fewer reads.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::rc::Rc;
@@ -202,6 +202,7 @@ struct Store {
     metas: Vec<Arc<BlockMeta>>,
     /// The keys of all reads.
     reads: RefCell<Vec<String>>,
+    fails_sidecars: Cell<bool>,
 }
 
 impl Store {
@@ -275,6 +276,10 @@ impl Blocks for Store {
         part: Part,
     ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
         self.reads.borrow_mut().push(key.into());
+        if self.fails_sidecars.get() && key.contains("sidecar") {
+            let (text, retryable) = ("HTTP 503".into(), true);
+            return std::future::ready(Err(StoreError::Other { text, retryable })).boxed_local();
+        }
         let object = self.objects.get(key).ok_or(StoreError::NotFound);
         let read = object.map(|object| match part.range() {
             Some(range) => object.slice(range.start as usize..range.end as usize),
@@ -379,6 +384,28 @@ fn a_needle_of_any_kind_is_found_in_few_row_groups() {
             let average = inspected / SPANS.div_ceil(7);
             assert!(average < SPANS / 8, "{needle}: {average}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_failing_sidecar_is_tried_again_only_after_a_backoff() {
+    simulate(|| async {
+        let store = Rc::new(Store::new().await?);
+        let querier = querier(&store);
+        let query = format!("{{ {} }}", needles(7)[0]);
+        let sidecar_reads = async || {
+            let outcome = ask(&querier, &store, search(&query)).await?;
+            assert_eq!(outcome.traces.len(), 1);
+            let reads = store.reads.take();
+            Ok::<_, BoxError>(reads.iter().filter(|key| key.contains("sidecar")).count())
+        };
+        store.fails_sidecars.set(true);
+        assert_eq!(sidecar_reads().await?, BLOCKS as usize);
+        store.fails_sidecars.set(false);
+        assert_eq!(sidecar_reads().await?, 0);
+        vivace_shards::time::sleep(std::time::Duration::from_secs(61)).await;
+        assert!(sidecar_reads().await? >= BLOCKS as usize);
         Ok(())
     });
 }
