@@ -19,8 +19,10 @@ const ACCOUNTING: Duration = Duration::from_millis(1);
 /// A query is repeated for this long, within these numbers of rounds...
 const BUDGET: Duration = Duration::from_millis(300);
 const ROUNDS: std::ops::RangeInclusive<usize> = 3..=21;
-/// ...but no round begins after this time, and a target whose first run takes longer does not repeat it.
+/// ...but no round begins after this time.
 const LONG: Duration = Duration::from_millis(1_500);
+/// A target whose first run takes longer does not repeat it.
+const TOO_LONG: Duration = Duration::from_secs(8);
 
 /// What one run of a query cost.
 #[derive(Debug, Clone, Copy, Default)]
@@ -164,7 +166,7 @@ impl Meter<'_> {
 
     /// The medians of the runs that follow `first`.
     pub fn repeated(&mut self, targets: &mut [&mut dyn Target], first: &Line) -> Line {
-        let is_quick = |cost: Cost| cost.ms < LONG.as_secs_f64() * 1e3;
+        let is_quick = |cost: Cost| cost.ms < TOO_LONG.as_secs_f64() * 1e3;
         let mut runs = vec![Vec::new(); targets.len()];
         let began = Instant::now();
         for round in 1..=*ROUNDS.end() {

@@ -91,7 +91,7 @@ fn subjects(options: &Options, dataset: &Dataset) -> Result<Vec<Subject>, Error>
 
 fn measure_size(options: &Options, role: Role, mut meter: Meter<'_>) -> Result<Size, Error> {
     let (scale, dataset) = (&options.scale, meter.dataset);
-    let subjects = subjects(options, dataset)?;
+    let mut subjects = subjects(options, dataset)?;
     for (subject, phase) in subjects.iter().zip([Phase::Ingest, Phase::IngestBaseline]) {
         if scale.has(phase) {
             subject.ingest(options, dataset)?;
@@ -103,6 +103,11 @@ fn measure_size(options: &Options, role: Role, mut meter: Meter<'_>) -> Result<S
         ingested: subjects.iter().map(Subject::ingested).collect(),
         ..Size::default()
     };
+    if let [current, baseline] = &mut subjects[..]
+        && baseline.ingested().is_none()
+    {
+        baseline.folder.clone_from(&current.folder);
+    }
     let start = |phase: Phase, subjects: &[Subject]| {
         eprintln!("  {}: {phase:?}", dataset.name());
         let latency = (phase == Phase::Remote).then(|| Duration::from_millis(scale.scale_latency));
