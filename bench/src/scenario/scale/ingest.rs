@@ -1,5 +1,6 @@
 //! Loads a bucket through OTLP, and waits until compaction has nothing left to do.
 
+use std::collections::HashSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
@@ -24,6 +25,8 @@ const YAML: &str = "live_store: {max_block_duration: 5s}\n\
 const SCHEDULER: &str = "provider: {compaction: {min_cycle_interval: 3s}},";
 /// More than two cycles of the scheduler.
 const QUIET: Duration = Duration::from_secs(7);
+/// The same while a compaction window has several blocks: the scheduler waits 75 s for more.
+const QUIET_UNMERGED: Duration = Duration::from_secs(85);
 const LOOK: Duration = Duration::from_millis(500);
 /// How long the server may go without finishing a block or a job.
 const STALL_MAX: Duration = Duration::from_secs(1_800);
@@ -184,7 +187,8 @@ fn wait_for_rest(server: &Server, tenant: &Path) -> Result<(Instant, Duration), 
         if state != last {
             (last, since) = (state, (Instant::now(), cpu_time(server.at().pid)?));
         }
-        if is_idle && since.0.elapsed() > QUIET {
+        let quiet = since.0.elapsed();
+        if is_idle && quiet > QUIET && (quiet > QUIET_UNMERGED || is_merged(tenant)?) {
             return Ok(since);
         }
         if since.0.elapsed() > STALL_MAX {
@@ -195,6 +199,20 @@ fn wait_for_rest(server: &Server, tenant: &Path) -> Result<(Instant, Duration), 
         }
         std::thread::sleep(LOOK);
     }
+}
+
+/// No two live blocks end in the same hour.
+fn is_merged(tenant: &Path) -> Result<bool, Error> {
+    let hour = |block: &PathBuf| {
+        let meta = fs::read(block.join("meta.json")).ok()?;
+        let meta: serde_json::Value = serde_json::from_slice(&meta).ok()?;
+        Some(meta["endTime"].as_str()?.split(':').next()?.to_owned())
+    };
+    let (blocks, mut hours) = (entries(tenant)?, HashSet::new());
+    Ok(blocks
+        .iter()
+        .filter_map(hour)
+        .all(|hour| hours.insert(hour)))
 }
 
 /// Deletes compacted blocks, the tenant index that lists them, and the scheduler's state.

@@ -47,18 +47,21 @@ impl<'r> Jobs<'r> {
         }
         let before = self.found.len();
         let newest = members.iter().map(|one| one.end).max();
+        let is_settled = newest <= Some(self.settled);
+        let is_backfill =
+            is_settled && self.rules.is_wide && wide::are_arriving(&members, self.rules);
         members.sort_unstable_by_key(|one| {
             let id = one.meta.block_id;
             (one.level, one.class, one.source, one.offset, one.end, id)
         });
         let mut rest = if self.rules.is_wide {
-            self.wide(place, &members)
+            self.wide(place, &members, is_backfill)
         } else {
             let mut rest = self.full(place, members, |one| (one.level, one.class, one.source));
             rest.sort_unstable_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
             self.full(place, rest, |one| (one.level, one.class, None))
         };
-        if !is_quiet || self.found.len() > before || newest > Some(self.settled) {
+        if !is_quiet || self.found.len() > before || !is_settled || is_backfill {
             return;
         }
         rest.sort_unstable_by_key(|one| (one.class, one.meta.size, one.end, one.meta.block_id));
@@ -100,10 +103,15 @@ impl<'r> Jobs<'r> {
     }
 
     /// Makes jobs of all blocks of the levels that are due. Gives back what is left.
-    fn wide<'a>(&mut self, place: Place, members: &[Member<'a>]) -> Vec<Member<'a>> {
+    fn wide<'a>(
+        &mut self,
+        place: Place,
+        members: &[Member<'a>],
+        is_backfill: bool,
+    ) -> Vec<Member<'a>> {
         let mut rest = Vec::new();
         for alike in members.chunk_by(|a, b| (a.level, a.class) == (b.level, b.class)) {
-            if !wide::is_due(alike, self.rules) {
+            if !wide::is_due(alike, is_backfill, self.rules) {
                 rest.extend(alike);
                 continue;
             }

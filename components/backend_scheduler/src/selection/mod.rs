@@ -9,6 +9,7 @@
 //!
 //! So a busy window ends as one block, and each byte is written about as often as the window has levels.
 
+mod arrivals;
 mod job;
 mod member;
 mod rules;
@@ -24,6 +25,7 @@ use chrono::{DateTime, Utc};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 
+pub use self::arrivals::Arrivals;
 use self::job::Jobs;
 use self::member::{Classes, Member, Place};
 use crate::status::Backlog;
@@ -48,6 +50,8 @@ pub struct Rules {
     pub max_level: u32,
     /// Leftovers of a window wait until its newest block ended so long ago.
     pub patience: Duration,
+    /// A window that is past its `patience` accumulates again while blocks keep arriving.
+    pub arrivals: Arrivals,
 }
 
 /// Why a block is not to be chosen.

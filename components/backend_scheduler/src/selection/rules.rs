@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use vivace_config::blocks::backend_work::BackendScheduler;
 
-use super::Rules;
+use super::{Arrivals, Rules};
 use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_IDLE, WIDE_BLOCKS};
 use crate::needs::TenantLimits;
 
@@ -35,6 +35,7 @@ impl Rules {
             max_bytes: settings.compaction.max_block_bytes,
             max_level: settings.max_compaction_level,
             patience,
+            arrivals: Arrivals::default(),
         }
     }
 

@@ -24,6 +24,7 @@ fn rules(now: i64) -> Rules {
         max_bytes: 100 << 30,
         max_level: 0,
         patience: Duration::ZERO,
+        arrivals: Arrivals::default(),
     }
 }
 
@@ -196,6 +197,43 @@ fn new_blocks_accumulate_until_they_fill_a_job_have_waited_or_ingest_pauses() {
     // Few blocks, and merged ones, are leftovers.
     assert!(due(3, 5, 899, 0).is_empty() && due(31, 5, 899, 1).is_empty());
     assert_eq!((due(3, 5, 900, 0), due(31, 5, 900, 1)), (vec![3], vec![31]));
+}
+
+/// The jobs, and the second of each, for blocks of a window of yesterday that arrive so many seconds apart.
+fn backfill(count: i64, apart: i64, knows_arrivals: bool) -> Vec<(i64, usize)> {
+    let (mut blocks, mut arrivals) = (Vec::new(), Arrivals::default());
+    let mut done = Vec::new();
+    for second in (0..7200).step_by(5) {
+        let mut rules = wide(86_400 + second);
+        if second % apart == 0 && second / apart < count {
+            blocks.push(Arc::new(block(second as u128, second / apart)));
+        }
+        if knows_arrivals {
+            arrivals.update(&blocks, rules.now);
+            rules.arrivals = arrivals.clone();
+        }
+        for job in select(&blocks, &HashMap::new(), &rules).jobs {
+            let is_input = |meta: &mut Arc<BlockMeta>| job.inputs.contains(&meta.block_id);
+            let gone: Vec<_> = blocks.extract_if(.., is_input).collect();
+            let size = gone.iter().map(|meta| meta.size).sum();
+            done.push((second, (size >> 20) as usize));
+            let id = 10_000 + done.len() as u128;
+            let merged = |meta: &mut BlockMeta| (meta.size, meta.compaction_level) = (size, 1);
+            blocks.push(Arc::new(with(id, 0, merged)));
+        }
+    }
+    done
+}
+
+#[test]
+fn late_blocks_accumulate_while_they_keep_arriving() {
+    assert_eq!(backfill(12, 5, true), [(130, 12)]);
+    assert_eq!(backfill(40, 5, true), [(155, 32), (270, 8), (350, 40)]);
+    // A clock that is behind: every 10 minutes, as for blocks that are on time.
+    let slow = backfill(22, 60, true);
+    assert_eq!(slow, [(600, 11), (1260, 11), (1340, 22)]);
+    let written = |jobs: Vec<(i64, usize)>| jobs.iter().map(|job| job.1).sum::<usize>();
+    assert!(written(backfill(22, 60, false)) > 3 * written(slow));
 }
 
 #[test]

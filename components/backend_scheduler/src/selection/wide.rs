@@ -2,19 +2,31 @@
 
 use super::Rules;
 use super::member::Member;
-use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES};
+use crate::limits::{LATE_BLOCKS_IDLE, NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES};
+
+/// Whether a block has just arrived among those of a window.
+pub(super) fn are_arriving(members: &[Member<'_>], rules: &Rules) -> bool {
+    let idle = LATE_BLOCKS_IDLE.min(rules.patience);
+    let since = |one: &Member<'_>| (rules.now - rules.arrivals.of(one.meta)).abs().to_std();
+    (members.iter()).any(|one| since(one).is_ok_and(|since| since < idle))
+}
 
 /// Blocks are due when they fill a job. New ones also when they have waited long, or when no more are coming.
-pub(super) fn is_due(alike: &[Member<'_>], rules: &Rules) -> bool {
+/// `is_backfill`: late blocks are arriving in their window, so they wait from their arrival.
+pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &Rules) -> bool {
     let is_full = alike.len() >= rules.blocks.1
         || sum(alike, |one| one.meta.total_objects) > rules.max_objects
         || sum(alike, |one| one.meta.size) > rules.max_bytes;
     let are_new = alike.len() >= NARROW_BLOCKS && alike.iter().all(|one| one.level == 0);
-    let age = |one: &Member<'_>| rules.now - one.meta.retention_start();
+    let age = |one: &Member<'_>| match is_backfill {
+        true => rules.now - rules.arrivals.of(one.meta),
+        false => rules.now - one.meta.retention_start(),
+    };
     let has_waited = |one| age(one).to_std().is_ok_and(|age| age >= NEW_BLOCKS_WAIT);
     // An end far in the future does not tell when the block was written.
     let is_recent = |one| age(one).abs().to_std().is_ok_and(|age| age < rules.idle);
-    is_full || (are_new && (alike.iter().any(has_waited) || !alike.iter().any(is_recent)))
+    let has_paused = !is_backfill && !alike.iter().any(is_recent);
+    is_full || (are_new && (alike.iter().any(has_waited) || has_paused))
 }
 
 /// Divides blocks that are sorted by partition. Those of one partition share traces: they stay together if they fit into a job, and are
