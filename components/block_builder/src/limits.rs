@@ -31,3 +31,6 @@ pub const ASIDE_BYTES: u64 = 256 << 20;
 /// Spans from which a block that is about to be compacted gets no sidecar, and the tenants with such blocks that a shard remembers.
 pub const SHORT_LIVED_SPANS: u64 = 32_768;
 pub const BUSY_TENANTS: usize = 1_024;
+
+/// The zstd level of such a block, whatever is configured.
+pub const SHORT_LIVED_ZSTD_LEVEL: i32 = 1;

@@ -17,9 +17,11 @@ use crate::aside::Aside;
 use crate::build::{LocalBlock, build};
 use crate::config::Config;
 use crate::error::Error;
-use crate::limits::{MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST};
+use crate::limits::{
+    MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ZSTD_LEVEL,
+};
 use crate::metrics::Metrics;
-use crate::short_lived::ShortLived;
+use crate::short_lived::{ShortLived, spans_and_end};
 use crate::sidecar;
 use crate::source::{BoxError, Uploads};
 use crate::upload::upload;
@@ -131,16 +133,20 @@ impl Writer {
         batches: Vec<SpanBatch>,
     ) -> Result<Written, Error> {
         let (started, tenant, block) = (Instant::now(), new.tenant, new.id);
-        let options = (self.options)(tenant);
+        let mut options = (self.options)(tenant);
+        let (size, window) = (
+            spans_and_end(&batches).await,
+            (self.compaction_window)(tenant),
+        );
+        if self.short_lived.borrow_mut().observe(tenant, size, window) {
+            (options.sidecar, options.zstd_level) = (false, SHORT_LIVED_ZSTD_LEVEL);
+        }
         let (metrics, has_sidecar) = (&self.metrics, options.sidecar);
         let built = build(&self.config.folder, tenant, block, &batches, options);
         let mut local = metrics.write.polls(built).await?;
         local.built.meta.origin = Some(new.origin);
         drop(batches);
-        let size = (local.built.spans, local.built.meta.end_time.timestamp());
-        let window = (self.compaction_window)(tenant);
-        let is_short_lived = self.short_lived.borrow_mut().observe(tenant, size, window);
-        if has_sidecar && !is_short_lived {
+        if has_sidecar {
             let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
             local.sidecar = sidecar;
         }

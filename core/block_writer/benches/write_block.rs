@@ -1,11 +1,11 @@
 //! What writing a block costs, and how large it gets.
 //!
-//! `cargo bench -p vivace-block-writer -- [otlp|varied|generated] [leaves] [once] [partitions=N]`: `otlp` takes the spans of the
+//! `cargo bench -p vivace-block-writer -- [otlp|varied|generated] [leaves] [once] [partitions=N] [level=N]`: `otlp` takes the spans of the
 //! conformance data, `varied` 200,000 spans whose ids, times and values don't repeat, `generated` (the default) 250,000
 //! spans with 15 attributes from templates. `leaves` prints the size of each leaf as well, the largest first.
 //! `partitions=N` cuts each request into N batches, as a server with N shards does; all of them go into the block. `once`
 //! writes version 5 once, to count instructions: `valgrind --tool=callgrind --toggle-collect='*::write_counted'`.
-//! With `VIVACE_BENCH_FILE` the blocks' `data.parquet` go to that path and the format's name.
+//! `level=N` is that of zstd. With `VIVACE_BENCH_FILE` the blocks' `data.parquet` go to that path and the format's name.
 
 use bytes::Bytes;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
@@ -101,7 +101,9 @@ fn finish<T>(work: impl Future<Output = T>) -> T {
 /// Never inlined, so that a profiler can count what happens in it alone.
 #[inline(never)]
 fn write_counted(batches: &[SpanBatch], format: Format) -> Result<(Built, Vec<u8>)> {
-    let options = Options::new(format, "single-tenant", Uuid::nil());
+    let mut options = Options::new(format, "single-tenant", Uuid::nil());
+    let level = std::env::args().find_map(|one| one.strip_prefix("level=")?.parse().ok());
+    options.zstd_level = level.unwrap_or(options.zstd_level);
     let mut file = File::default();
     let built = finish(write_block(batches, &options, &mut file, async || {}))?;
     Ok((built, file.0))

@@ -17,6 +17,9 @@ const ROOM: usize = 1 << 10;
 /// Above this level zstd's own parameters are better.
 const TUNED_LEVEL: i32 = 4;
 
+/// Up to this level CPU counts more than bytes: no lazy search.
+const FASTEST_LEVEL: i32 = 1;
+
 /// What is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum What {
@@ -30,7 +33,7 @@ pub(crate) enum What {
 }
 
 impl What {
-    fn parameters(self) -> &'static [CParameter] {
+    fn parameters(self, level: i32) -> &'static [CParameter] {
         use CParameter::{HashLog, MinMatch, SearchLog, WindowLog};
         match self {
             Self::Values => &[],
@@ -39,6 +42,7 @@ impl What {
                 MinMatch(7),
                 HashLog(14),
             ],
+            Self::Repetition if level <= FASTEST_LEVEL => &[],
             Self::Repetition => &[
                 CParameter::Strategy(Strategy::ZSTD_lazy),
                 MinMatch(4),
@@ -66,7 +70,7 @@ impl Compressor {
         let mut set = |parameter| context.set_parameter(parameter).map_err(error);
         set(CParameter::CompressionLevel(level))?;
         if level <= TUNED_LEVEL {
-            for parameter in what.parameters() {
+            for parameter in what.parameters(level) {
                 set(*parameter)?;
             }
         }
