@@ -6,7 +6,7 @@
 //! | the rest | the budgets of the shards, in equal parts |
 //! | 3/8 of a shard; 40 MiB at most without `memory.limit` | live batches; older ones are read back from the log |
 //! | 1/8 of a shard | the index of live traces; when it is full, ingest is refused |
-//! | 1/32 of a shard, `live_store.max_block_bytes` at most; 32 MiB without both | a section that becomes blocks. Building takes three times its size |
+//! | 1/32 of a shard, `live_store.max_block_bytes` at most; 24 MiB without both | a section that becomes blocks. Building takes three times its size |
 //! | 1/8 of a shard; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |
 //! | 1/16 of a shard | series that are made of its spans; then new labels share one series |
 //! | 1/16 of all budgets, 512 MiB at most, or `memory.block_cache` | bloom filters, footers and columns of blocks |
@@ -22,8 +22,8 @@ const SHARD_WITHOUT_BUDGET: u64 = 512 * MIB;
 /// A server beside others should not take what it can. More than a section has, so that one which becomes a block is in memory while the
 /// next one grows.
 const LIVE_WITHOUT_LIMIT: u64 = 40 * MIB;
-/// Smaller ones take less memory, but make more blocks, each with its own bloom filter and footer.
-const SECTION_WITHOUT_LIMIT: u64 = 32 * MIB;
+/// Smaller ones take less memory, but make more blocks, each with its own bloom filter and footer, and a merge takes memory for each.
+const SECTION_WITHOUT_LIMIT: u64 = 24 * MIB;
 const BLOCK_CACHE_MOST: u64 = 512 * MIB;
 const UNCOUNTED_LEAST: u64 = 56 * MIB;
 
