@@ -76,7 +76,9 @@ impl Jobs {
     /// Blocks of a tenant that are not to be chosen.
     pub(crate) fn taken(&self, tenant: &str) -> HashMap<Uuid, Taken> {
         let held = self.holders.get(tenant).into_iter().flatten();
-        let why = |id: &String| match self.get(id).is_some_and(Job::is_dead) {
+        // Other blocks do not wait for the output of a job that keeps failing.
+        let keeps_failing = |job: &Job| job.failures >= crate::limits::FAILURES_WITHOUT_INPUT;
+        let why = |id: &String| match self.get(id).is_some_and(keeps_failing) {
             true => Taken::LeftAlone,
             false => Taken::UnderWay,
         };
