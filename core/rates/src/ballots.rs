@@ -3,6 +3,7 @@
 use vivace_sampling::{Ballot, Diversity, Level};
 
 use crate::diversity::{Occurrence, Quotas, window_of};
+use crate::fingerprint::Fingerprinter;
 use crate::outline::{Outline, Standing, Status};
 use crate::volumetric::{Arrival, SampleRates};
 use crate::voter::Round;
@@ -34,7 +35,7 @@ pub struct Asked<'a, 'o> {
 }
 
 impl Asked<'_, '_> {
-    pub fn fingerprints(&mut self, level: Level, scratch: &mut Vec<u64>) -> Vec<u64> {
+    pub fn fingerprints(&mut self, level: Level, scratch: &mut Fingerprinter) -> Vec<u64> {
         let of = |ballot: &Ballot| self.outlines[ballot.candidate].fingerprint(level, scratch);
         self.ballots.iter().map(of).collect()
     }

@@ -6,6 +6,8 @@
 
 mod ballots;
 mod diversity;
+mod fingerprint;
+mod fragments;
 pub mod limits;
 mod names;
 mod outline;

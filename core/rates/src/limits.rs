@@ -4,6 +4,9 @@
 pub const MAX_LINKED_SPANS: usize = 1000;
 pub const MAX_UNLINKED_LABELS: usize = 256;
 
+/// Spans that an outline makes room for at least, unless they are its first and have the root.
+pub const FIRST_SPANS: usize = 8;
+
 /// Entries that scratch space keeps between calls.
 pub const MAX_RETAINED_ENTRIES: usize = 4096;
 
@@ -18,8 +21,9 @@ pub const REFUSED_NAMES: usize = 4096;
 pub const NAME_RETENTION: u32 = 2 * 3600;
 pub const NAME_SWEEP_INTERVAL: u32 = 600;
 
-/// A trace without a root that arrives this long after it ended is taken for a late fragment, unless more than this share is like it.
-pub const FRAGMENT_AGE: u64 = 60;
+/// A trace that arrives this long after it ended, without or with a root, is taken for a fragment, unless more than this share is late.
+pub const FRAGMENT_AGE: u32 = 60;
+pub const ROOT_FRAGMENT_AGE: u32 = 240;
 pub const FRAGMENT_SHARE: f32 = 0.1;
 /// Traces without a root are one group of `volumetric`, unless more than this share has none.
 pub const ROOTLESS_SHARE: f32 = 0.25;

@@ -1,9 +1,10 @@
 //! What the learned policies remember of one trace, and its fingerprints.
 
-use vivace_operations::mix;
+use smallvec::SmallVec;
 use vivace_sampling::Level;
 
-use crate::limits::{MAX_LINKED_SPANS, MAX_UNLINKED_LABELS};
+use crate::fingerprint::Fingerprinter;
+use crate::limits::{FIRST_SPANS, MAX_LINKED_SPANS, MAX_UNLINKED_LABELS};
 
 /// Flags in the low bits of a label.
 pub(crate) const ROOT: u32 = 1;
@@ -11,7 +12,7 @@ pub(crate) const ROOT: u32 = 1;
 pub(crate) const INBOUND: u32 = 2;
 
 /// One span: hashes of its ID, its parent's ID, and its label.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub id: u32,
     pub parent: u32,
@@ -60,7 +61,7 @@ pub(crate) struct Standing {
 pub struct Outline {
     nodes: Vec<Node>,
     /// By learned policy; empty before the first vote.
-    pub(crate) standings: Box<[Standing]>,
+    pub(crate) standings: SmallVec<[Standing; 2]>,
     pub(crate) entry: Option<Entry>,
     /// Unix seconds: of its last end, and when it arrived.
     pub(crate) end: u32,
@@ -100,7 +101,9 @@ impl Outline {
         match standing.status {
             Status::NotAsked => "has not voted on this trace",
             Status::Weighted => "the sample rate of its root operation at the time",
-            Status::Fragment => "it has no root and arrived late: a fragment of an older trace",
+            Status::Fragment => {
+                "it arrived long after it ended: probably a fragment of an older trace"
+            }
             Status::Counted => "among the first traces with its fingerprint in the window",
             _ if standing.vote > 0.0 => "its fingerprint was new before its late spans arrived",
             Status::QuotaMet => "earlier traces in the window had the same fingerprint",
@@ -121,7 +124,8 @@ impl Outline {
     /// With its own size.
     pub fn bytes(&self) -> u64 {
         let nodes = self.nodes.capacity() * size_of::<Node>();
-        (size_of::<Self>() + nodes + size_of_val(&*self.standings)) as u64
+        let spilled = usize::from(self.standings.spilled()) * self.standings.capacity();
+        (size_of::<Self>() + nodes + spilled * size_of::<Standing>()) as u64
     }
 
     pub(crate) fn add_nodes(&mut self, nodes: &[Node]) {
@@ -129,7 +133,14 @@ impl Outline {
             let needed = self.nodes.len() + nodes.len();
             if needed > self.nodes.capacity() {
                 // Most traces come in a few parts, and then stay for minutes.
-                self.nodes.reserve_exact(nodes.len() + self.nodes.len() / 2);
+                let has_root = self.entry.is_some_and(|entry| !entry.has_parent);
+                let least = if has_root && self.nodes.is_empty() {
+                    0
+                } else {
+                    FIRST_SPANS
+                };
+                self.nodes
+                    .reserve_exact(nodes.len().max(least) + self.nodes.len() / 2);
             }
             self.nodes.extend_from_slice(nodes);
             if needed > MAX_LINKED_SPANS {
@@ -149,34 +160,15 @@ impl Outline {
         self.nodes.shrink_to(MAX_LINKED_SPANS);
     }
 
-    /// The hash of a set, so that repeated calls and spans that were sent twice change nothing.
-    pub(crate) fn fingerprint(&mut self, level: Level, set: &mut Vec<u64>) -> u64 {
+    pub(crate) fn fingerprint(&mut self, level: Level, scratch: &mut Fingerprinter) -> u64 {
         if self.is_unlinked {
             self.unlink();
         }
-        set.clear();
-        let label = |node: &Node| u64::from(node.label);
         match level {
-            Level::Entry => set.extend(self.entry.map(|entry| u64::from(entry.label))),
-            Level::Type => {
-                let inbound = self.nodes.iter().filter(|node| node.label & INBOUND != 0);
-                set.extend(inbound.map(label));
-            }
-            Level::Shape if self.is_unlinked => set.extend(self.nodes.iter().map(label)),
-            Level::Shape => {
-                self.nodes.sort_unstable();
-                let nodes = &self.nodes;
-                set.extend(nodes.iter().map(|node| {
-                    let at = nodes.partition_point(|other| other.id < node.parent);
-                    let is_parent = |other: &&Node| other.id == node.parent;
-                    let parent = nodes.get(at).filter(is_parent);
-                    let parent = parent.filter(|_| node.label & ROOT == 0);
-                    parent.map_or(0, label) << 32 | label(node)
-                }));
-            }
+            Level::Entry => self.entry.map_or(0, |entry| entry.label.into()),
+            Level::Type => scratch.of_labels(&self.nodes, |label| label & INBOUND != 0),
+            Level::Shape if self.is_unlinked => scratch.of_labels(&self.nodes, |_| true),
+            Level::Shape => scratch.of_edges(&self.nodes),
         }
-        set.sort_unstable();
-        set.dedup();
-        set.iter().fold(1, |hash, member| mix(hash, *member))
     }
 }

@@ -11,7 +11,8 @@ use vivace_sampling::{
 
 use crate::ballots::{Asked, rekey};
 use crate::diversity::{Quotas, window_of};
-use crate::limits::{FRAGMENT_AGE, FRAGMENT_SHARE, ROOTLESS_SHARE, SHARE_TRACES};
+use crate::fingerprint::Fingerprinter;
+use crate::fragments::Arrivals;
 use crate::outline::{Outline, Standing, Status};
 use crate::state::{TenantRates, lock};
 use crate::volumetric::SampleRates;
@@ -51,14 +52,6 @@ enum Policy {
     Volumetric(f64, Arc<Mutex<SampleRates>>),
 }
 
-/// Recent traces of the partition: all, those without a root, and those of them that came long after their end.
-#[derive(Default)]
-struct Shares {
-    traces: f32,
-    rootless: f32,
-    stale: f32,
-}
-
 pub struct Voter {
     pub(crate) tenant: TenantRates,
     /// Those of all `diversity` policies.
@@ -67,12 +60,12 @@ pub struct Voter {
     pub(crate) links_spans: bool,
     /// As `Rules::learned`.
     policies: Vec<(Policy, Usage)>,
-    shares: Shares,
+    arrivals: Arrivals,
     /// The position of the last enforced `volumetric` policy, and whether it was overdrawn in the last step.
     target: Option<(usize, bool)>,
     /// Its part of the shared state, as of the last step.
     bytes: u64,
-    scratch: Vec<u64>,
+    scratch: Fingerprinter,
     /// See [`Voter::set_sample_rate`].
     sample_rate: f64,
 }
@@ -103,10 +96,10 @@ impl Voter {
             attributes,
             links_spans,
             policies,
-            shares: Shares::default(),
+            arrivals: Arrivals::default(),
             target: target.map(|position| (position, false)),
             bytes: 0,
-            scratch: Vec::new(),
+            scratch: Fingerprinter::default(),
             sample_rate: 1.0,
         })
     }
@@ -154,29 +147,20 @@ impl Voter {
     }
 
     fn prepare(&mut self, round: Round, outlines: &mut [&mut Outline]) {
-        let is_rootless = |outline: &Outline| outline.entry.is_some_and(|entry| entry.has_parent);
-        let is_stale = |outline: &Outline| {
-            is_rootless(outline) && u64::from(outline.end) + FRAGMENT_AGE < round.now
-        };
-        let shares = &mut self.shares;
-        for outline in outlines.iter().filter(|outline| !outline.is_decided) {
-            if shares.traces >= SHARE_TRACES {
-                for count in [&mut shares.traces, &mut shares.rootless, &mut shares.stale] {
-                    *count /= 2.0;
-                }
-            }
-            shares.traces += 1.0;
-            shares.rootless += f32::from(is_rootless(outline));
-            shares.stale += f32::from(is_stale(outline));
-        }
-        let are_exceptions = shares.stale < shares.traces * FRAGMENT_SHARE;
-        for outline in outlines {
+        for outline in &mut *outlines {
             if outline.standings.is_empty() {
-                outline.standings = vec![Standing::default(); self.policies.len()].into();
-                outline.arrived = round.seconds();
-                outline.is_fragment = are_exceptions && is_stale(outline);
+                outline
+                    .standings
+                    .resize(self.policies.len(), Standing::default());
+                // Until it is ruled out below.
+                (outline.arrived, outline.is_fragment) = (round.seconds(), true);
             }
-            outline.is_fragment &= is_rootless(outline);
+            if !outline.is_decided {
+                self.arrivals.count(outline);
+            }
+        }
+        for outline in outlines {
+            outline.is_fragment &= self.arrivals.is_fragment(outline);
             for standing in &mut outline.standings {
                 // Unless it is asked again, it has stopped meeting the policy's other conditions.
                 if standing.status == Status::Waiting {
@@ -200,7 +184,7 @@ impl Voter {
             match status {
                 None | Some(Status::NotAsked) => continue,
                 Some(Status::Fragment) => {
-                    needs_vote |= outline.entry.is_some_and(|entry| !entry.has_parent);
+                    needs_vote |= !self.arrivals.is_fragment(outline);
                     continue;
                 }
                 Some(_) => {}
@@ -260,7 +244,7 @@ impl Learner for Poll<'_, '_> {
     fn vote(&mut self, position: usize, ballots: &mut [Ballot]) {
         let Voter {
             policies,
-            shares,
+            arrivals,
             target: overall,
             scratch,
             sample_rate,
@@ -288,8 +272,7 @@ impl Learner for Poll<'_, '_> {
             }
             Policy::Volumetric(target, shared) => {
                 let mut rates = lock(shared);
-                let has_roots = shares.rootless < shares.traces * ROOTLESS_SHARE;
-                asked.volumetric(*target, &mut rates, has_roots);
+                asked.volumetric(*target, &mut rates, arrivals.have_roots());
                 if let Some((_, is_overdrawn)) = overall.as_mut().filter(|own| own.0 == position) {
                     *is_overdrawn = rates.is_overdrawn();
                 }

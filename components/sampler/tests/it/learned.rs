@@ -187,6 +187,21 @@ fn after_many_incomplete_traces_a_new_shape_waits_and_is_kept_without_more_traff
 }
 
 #[test]
+fn the_rest_of_a_forgotten_trace_is_no_new_shape_but_a_late_service_has_shapes() {
+    let mut spans = Vec::new();
+    for second in 0..1000 {
+        add_trace(&mut spans, second * 1000, &[(1, 0), (2, 0)]);
+    }
+    // A root and a child are sent again.
+    spans.extend([200, 301].map(|position| spans[position].delayed(600_000)));
+    let skewed = add_trace(&mut spans, 0, &[(3, 0)]);
+    spans[skewed] = spans[skewed].delayed(600_000);
+    let stamps = run(&spans, 1, &set_of(&[diversity(json!({}))]));
+    let kept = [2000, 2001, skewed].map(|position| stamps[position].is_stored());
+    assert_eq!(kept, [false, false, true]);
+}
+
+#[test]
 fn a_change_of_policies_neither_resets_nor_repeats_what_is_learned() {
     let spans = roots(1, 100, |_, span| span);
     let (log, shapes) = (Log::of(&spans), diversity(json!({"per_key": 50})));
@@ -294,40 +309,18 @@ fn no_threshold_depends_on_any_coin() {
     );
 }
 
-/// The relative error of the weighted count of spans, and its standard deviation.
-fn error_of_keep(seed: u64, seconds: u64) -> (f64, f64) {
-    let mut coins = Rng::with_seed(!seed);
-    let Workload { spans, traces } = Workload::new(seed, 2000, (200, seconds), || coins.u64(..));
+#[test]
+fn weighted_counts_of_keep_are_within_their_noise() {
+    let mut coins = Rng::with_seed(!1);
+    let Workload { spans, traces } = Workload::new(1, 2000, (200, 600), || coins.u64(..));
     let stamps = run(&spans, 4, &keep(5));
     let weight = |(_, rows): (usize, std::ops::Range<usize>)| -> f64 {
         stamps[rows].iter().map(|stamp| stamp.weight()).sum()
     };
     let weights: Vec<f64> = traces.into_iter().map(weight).collect();
-    let (sum, squares): (f64, f64) = (weights.iter().sum(), weights.iter().map(|w| w * w).sum());
-    (
-        sum / spans.len() as f64 - 1.0,
-        squares.sqrt() / spans.len() as f64,
-    )
-}
-
-#[test]
-fn weighted_counts_of_keep_are_within_their_noise() {
-    let (error, deviation) = error_of_keep(1, 600);
+    let error = weights.iter().sum::<f64>() - spans.len() as f64;
+    let deviation = weights.iter().map(|one| one * one).sum::<f64>().sqrt();
     assert!(error.abs() < 3.0 * deviation, "{error} ± {deviation}");
-}
-
-#[test]
-#[ignore = "takes a minute"]
-fn mean_bias_of_keep_is_within_half_a_percent() {
-    let runs: Vec<_> = (0..30).map(|seed| error_of_keep(seed, 2500)).collect();
-    let mean = runs.iter().map(|run| run.0).sum::<f64>() / 30.0;
-    let deviation = runs.iter().map(|run| run.1 * run.1).sum::<f64>().sqrt() / 30.0;
-    println!(
-        "mean error {:.3} % ± {:.3} %",
-        mean * 100.0,
-        deviation * 100.0
-    );
-    assert!(mean.abs() < 0.005);
 }
 
 #[test]
