@@ -19,7 +19,7 @@ pub struct Volume {
     pub traces: u64,
     #[prost(uint64, tag = 2)]
     pub spans: u64,
-    /// An estimate of the size as OTLP.
+    /// As OTLP. Of the input it is an estimate.
     #[prost(uint64, tag = 3)]
     pub bytes: u64,
 }
@@ -191,19 +191,29 @@ fn count(
     step.input.traces = traces.decided;
     for batch in batches {
         let view = batch.view();
-        let bytes = batch.as_bytes().len() as f64 * otlp_ratio;
-        let span_bytes = (bytes / view.span_count().max(1) as f64).round() as u64;
-        let volume = |spans: usize| Volume {
-            traces: 0,
-            spans: spans as u64,
-            bytes: spans as u64 * span_bytes,
-        };
-        step.input.add(&volume(view.span_count()));
+        // Kept spans are measured: they are few, and often larger than the others.
+        let (mut sizes, mut all_kept) = (None, Volume::default());
         for (id, rows) in view.trace_runs() {
             if let Some(own) = keeps.get(&id).and_then(|at| kept.get_mut(*at as usize)) {
-                own.add(&volume(rows.len()));
+                let volume = Volume {
+                    traces: 0,
+                    spans: rows.len() as u64,
+                    bytes: sizes.get_or_insert_with(|| Sizes::new(&view)).of(rows),
+                };
+                own.add(&volume);
+                all_kept.add(&volume);
             }
         }
+        let spans = view.span_count() as u64;
+        let estimate = (batch.as_bytes().len() as f64 * otlp_ratio) as u64;
+        step.input.add(&Volume {
+            traces: 0,
+            spans,
+            bytes: match all_kept.spans == spans {
+                true => all_kept.bytes,
+                false => estimate.max(all_kept.bytes),
+            },
+        });
     }
     for (at, (name, mut volume)) in policies.iter().zip(kept).enumerate() {
         volume.traces = traces.kept.get(at).copied().unwrap_or(0);

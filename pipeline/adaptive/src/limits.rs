@@ -112,7 +112,7 @@ pub const STORED_FIRST_SECONDS: u64 = 4;
 pub const STORED_LISTED_TRACES: usize = 50_000;
 /// How many of them are looked up, how many at once, and for how long.
 pub const STORED_TRACES: usize = 5000;
-pub const STORED_LOOKUPS_AT_ONCE: usize = 8;
+pub const STORED_LOOKUPS_AT_ONCE: usize = 32;
 pub const STORED_PATIENCE: Duration = Duration::from_secs(8);
 /// Of `GET /stats`.
 pub const STATS_DEFAULT_MINUTES: u64 = 60;

@@ -383,6 +383,9 @@ fn stats_count_a_trace_once_and_each_span_in_its_minute() {
     let mut driver = Driver::new(&log, &usual());
     let minutes = driver.finish().sampler.stats().of(TENANT, 0);
     let bytes: u64 = minutes.iter().map(|minute| minute.input.bytes).sum();
-    let exact = Recent::of(&spans).whole(&usual(), &usual()).input.bytes;
-    assert_within(bytes as f64, exact.value, 0.15);
+    let report = Recent::of(&spans).whole(&usual(), &usual());
+    assert_within(bytes as f64, report.input.bytes.value, 0.15);
+    let kept = minutes.iter().flat_map(|minute| minute.kept.values());
+    let kept: u64 = kept.map(|volume| volume.bytes).sum();
+    assert_eq!(exactly(kept), report.kept.bytes);
 }
