@@ -138,8 +138,9 @@ fn a_cluster_pins_and_joins() -> Result {
     }
     let door = cluster.add_sampler_gateway("gateway-0")?;
     let each = |span: fn(u64) -> Span| (1..=12).map(span).collect::<Vec<_>>();
-    send(door, "", &each(|trace| Span::error(trace, 1)))?;
-    send(door, "", &[slow_root(12)])?;
+    let mut spans = each(|trace| Span::error(trace, 1));
+    spans.push(slow_root(12));
+    send(door, "", &spans)?;
     wait_for_stored(&cluster.face, "", 2)?;
     for trace in 1..=8 {
         wait_for_decision(&cluster.face, "", trace, "drop")?;
@@ -156,6 +157,7 @@ fn a_cluster_pins_and_joins() -> Result {
     assert_eq!(states(&cluster.face, "", 9)?.len(), 2);
     wait_for_stored(&cluster.face, "", 21)?;
     assert_eq!(states(&cluster.face, "", 1)?, [WEIGHTLESS; 2]);
+    assert_eq!(states(&cluster.face, "", 12)?, ["ot=th:0"; 3]);
     assert_eq!(metric(&cluster.face, "", "{} | count_over_time()")?, 3.0);
     Ok(())
 }

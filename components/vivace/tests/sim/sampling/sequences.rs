@@ -85,13 +85,16 @@ pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16
         kinds.into_iter().map(|kind| world.begin(kind)).collect()
     };
     let dropped = begin([Kind::Ordinary; 3])?;
+    let pinned = world.begin(Kind::Ordinary)?;
     let kept = world.begin(Kind::Error)?;
     world.verify()?;
+    // That of `verify`. If a partition ended with a trace that is not redacted, its files would be erased only after `recent`.
+    let last = world.books().traces.len() - 1;
     // In a cluster the kept trace is in a fresh block now, which workers don't list yet.
     let undecided = begin([Kind::Error, Kind::Ordinary, Kind::SlowRoot])?;
-    let pinned = world.begin(Kind::Ordinary)?;
     world.pin(pinned, 200)?;
-    let all = [&dropped[..], &undecided, &[kept, pinned]].concat();
+    world.pin(undecided[1], 200)?;
+    let all = [&dropped[..], &undecided, &[kept, pinned, last]].concat();
     all.iter().try_for_each(|trace| world.find(*trace))?;
 
     let batch = world.redact(port, &all)?;
