@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
-use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Source};
+use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
 use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
@@ -93,7 +93,12 @@ impl Inner {
         window: &RangeInclusive<u64>,
         take: Take<T>,
     ) -> Jobs<T> {
-        let answer = samplers.ranges(&job.caller.tenant, window).await;
+        // A trace may overlap the window of a search with some spans before it and the others after it.
+        let read = match job.question {
+            Question::Search(_) => *window.start()..=u64::MAX,
+            Question::Metrics(_) | Question::Tags(_) => window.clone(),
+        };
+        let answer = samplers.ranges(&job.caller.tenant, &read).await;
         let query = Rc::new(Unsampled {
             inner: Rc::clone(self),
             samplers,

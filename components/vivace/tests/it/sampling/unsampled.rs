@@ -83,6 +83,17 @@ fn search(server: &Server, tenant: &str, query: &str, since: &str) -> Result<Val
     ask(server, tenant, "/api/search", &params)
 }
 
+/// Blocks list the spans of a span set in another order than live data does.
+fn sorted(result: &Value) -> Value {
+    let mut result = result.clone();
+    for set in ["/spanSet/spans", "/spanSets/0/spans"] {
+        if let Some(Value::Array(spans)) = result.pointer_mut(set) {
+            spans.sort_by_key(|span| span["spanID"].to_string());
+        }
+    }
+    result
+}
+
 /// Tenant `a` with the hint, and tenant `b` without, over the range of `traffic`.
 fn compare(server: &Server, start: u64) -> Result {
     let at = |seconds: u64| (start / SECOND + seconds).to_string();
@@ -98,37 +109,67 @@ fn compare(server: &Server, start: u64) -> Result {
         assert!(!list(others).is_empty(), "{query} finds nothing");
         assert_eq!(list(own).len(), list(others).len(), "{query} {more:?}");
         for (own, other) in list(own).iter().zip(list(others)) {
-            assert_eq!(own, other, "{query} {more:?}");
+            assert_eq!(sorted(own), sorted(other), "{query} {more:?}");
         }
         Result::Ok([found, expected])
     };
     let structural = r#"{ name = "step-1" } >> { status = error }"#;
     let everything = [("limit", "1000"), ("spss", "10")];
-    for (query, range) in [
-        ("{ status = error }", &all),
-        (r#"{ span.user = "u1" } | count() > 2"#, &all),
-        (r#"{ span.user = "u1" } > { span.user = "u2" }"#, &all),
-        ("{ trace:duration < 9s && span:childCount = 0 }", &all),
-        (structural, &all),
-        (structural, &narrow),
-    ] {
-        same("/api/search", query, range, &everything, "traces")?;
-    }
-    for order in ["newest", "slowest"] {
-        let mut params = vec![("order", order), ("limit", "25"), ("spss", "10")];
-        let [page, _] = same("/api/search", "{}", &all, &params, "traces")?;
-        params.push(("cursor", page["nextCursor"].as_str().ok_or("no cursor")?));
-        same("/api/search", "{}", &all, &params, "traces")?;
-    }
     for query in [
-        "{} | count_over_time() by (resource.service.name)",
-        "{} | quantile_over_time(duration, 0.9) by (name)",
-        "{ status = error } | max_over_time(duration) by (trace:rootService)",
-        r#"{ span.user = "u1" } >> { span.user = "u2" } | count_over_time()"#,
+        "{ status = error }",
+        r#"{ span.user = "u1" } | count() > 2"#,
+        r#"{ span.user = "u1" } > { span.user = "u2" }"#,
+        "{ trace:duration < 9s && span:childCount = 0 }",
     ] {
-        for range in [&all, &narrow] {
-            same("/api/metrics/query", query, range, &[], "series")?;
+        same("/api/search", query, &all, &everything, "traces")?;
+    }
+    // A narrow range leaves out blocks, so stored traces would not be whole.
+    let [_, expected] = same("/api/search", structural, &all, &everything, "traces")?;
+    let overlaps = |trace: &&Value| {
+        let begins = trace["startTimeUnixNano"].as_str().unwrap_or_default();
+        let begins: u64 = begins.parse().unwrap_or(0);
+        let ends = begins + trace["durationMs"].as_u64().unwrap_or(0) * 1_000_000;
+        begins < start + 41 * SECOND && ends >= start + 20 * SECOND
+    };
+    let query = format!("{structural}{HINT}");
+    let params = [("q", &*query), ("start", &narrow[0]), ("end", &narrow[1])];
+    let found = ask(
+        server,
+        "a",
+        "/api/search",
+        &[&params[..], &everything].concat(),
+    )?;
+    let expected = list(&expected["traces"]).iter().filter(overlaps);
+    assert_eq!(
+        Vec::from_iter(list(&found["traces"]).iter().map(sorted)),
+        Vec::from_iter(expected.map(sorted))
+    );
+    for order in ["newest", "slowest"] {
+        let params = [("order", order), ("limit", "1000"), ("spss", "1")];
+        let range = [("start", &*all[0]), ("end", &all[1])];
+        let stored = [&[("q", "{}")], &params[..], &range].concat();
+        let expected = ask(server, "b", "/api/search", &stored)?;
+        let mut cursor = String::new();
+        for expected in list(&expected["traces"]).chunks(25).take(2) {
+            let own = [("q", "{} with(unsampled=true)"), ("limit", "25")];
+            let params = [&own[..], &[("order", order), ("cursor", &cursor)], &range].concat();
+            let page = ask(server, "a", "/api/search", &params)?;
+            let ids =
+                |traces: &[Value]| Vec::from_iter(traces.iter().map(|one| one["traceID"].clone()));
+            assert_eq!(ids(list(&page["traces"])), ids(expected), "{order}");
+            cursor = page["nextCursor"].as_str().ok_or("no cursor")?.to_owned();
         }
+        assert!(!cursor.is_empty());
+    }
+    let by_service = "{} | count_over_time() by (resource.service.name)";
+    for (query, range) in [
+        (by_service, &all),
+        (by_service, &narrow),
+        ("{} | quantile_over_time(duration, 0.9) by (name)", &narrow),
+        ("{} | max_over_time(duration) by (trace:rootService)", &all),
+        (r#"{ .user = "u1" } >> { .user = "u2" } | rate()"#, &all),
+    ] {
+        same("/api/metrics/query", query, range, &[], "series")?;
     }
     let (rate, step) = ("{} | count_over_time()", [("step", "5s")]);
     same("/api/metrics/query_range", rate, &narrow, &step, "series")?;
@@ -209,16 +250,24 @@ fn a_range_that_is_older_than_the_recent_store_is_partial() -> Result {
 
 #[test]
 fn a_redacted_trace_is_in_no_unsampled_answer() -> Result {
-    let server = start(&format!(
-        "adaptive_traces: {{decision: {{wait: 10m}}, policies: [{ERRORS}]}}"
-    ))?;
+    // Only a tenant with blocks can be redacted.
+    let server = start("live_store: {flush_check_period: 50ms, max_block_duration: 200ms}")?;
+    send(server.otlp_http, "", &[Span::child(3, 1)])?;
+    server.wait_for_blocks()?;
+    let set = format!("decision: {{wait: 10m}}\npolicies: [{ERRORS}]");
+    put_set(&server, "", &set)?;
     let spans = [Span::child(1, 1), Span::child(2, 1)];
     send(server.otlp_http, "", &spans)?;
-    send(server.otlp_http, "", &[Span::error(2, 2)])?;
+    let now = unix_nanos().to_string();
+    let secret = json!({
+        "traceId": hex(2), "spanId": format!("{:016x}", 2), "startTimeUnixNano": now, "endTimeUnixNano": now,
+        "attributes": [{"key": "user", "value": {"stringValue": "secret"}}],
+    });
+    server.post_json(&json!({"resourceSpans": [{"scopeSpans": [{"spans": [secret]}]}]}))?;
     assert_eq!(metric(&server, "", COUNT)?, 3.0);
     let output = Command::new(env!("CARGO_BIN_EXE_vivace"))
-        .args(["backend", "redact", "--query", "{ status = error }"])
-        .args(["--server", &format!("127.0.0.1:{}", server.grpc)])
+        .args(["backend", "redact", "--query", "{ span.user = `secret` }"])
+        .args(["--apply", "--server", &format!("127.0.0.1:{}", server.grpc)])
         .output()?;
     assert!(output.status.success(), "{output:?}");
     assert_eq!(metric(&server, "", COUNT)?, 1.0);
