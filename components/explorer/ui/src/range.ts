@@ -15,6 +15,8 @@ export const PRESETS: [value: string, title: string][] = [
   ['7d', 'Last 7 days'],
 ]
 export const DEFAULT_RANGE = '1h'
+/** For spans before sampling. Samplers hold five minutes by default, and a range that reaches their edge is partial. */
+export const RECENT_RANGE = '4m'
 
 /** Unix seconds. */
 export interface Range {

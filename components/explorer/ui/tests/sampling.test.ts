@@ -112,6 +112,29 @@ async function save(page: Page): Promise<void> {
   await page.getByText('Saved.', { exact: true }).waitFor()
 }
 
+// First, because the stored episodes resolve within minutes.
+test('an episode shows its traces, and can be closed', async () => {
+  await putSet('a', { name: 'anomalies', type: 'anomaly' })
+  const failed = span(Date.now(), { service: 'shop', name: 'pay', kind: KIND.server, error: 'declined' })
+  const episodes = async () => JSON.parse(await api('a', 'GET', 'anomalies')).episodes
+  await vi.waitFor(async () => expect(await episodes()).toHaveLength(3), WAIT)
+  await send(backend.receiver, [failed], 'a')
+  const page = await open('a', 'sampling/anomalies')
+  await page.getByRole('link', { name: 'Anomalies 3 open' }).waitFor()
+  const episode = page.getByRole('listitem').filter({ hasText: 'error rate of shop: pay' })
+  for (const collapsed of await episode.getByRole('button', { expanded: false }).all())
+    await collapsed.click()
+  await vi.waitFor(async () => {
+    await button(page, 'Refresh').click()
+    await episode.locator(`table a[href*="${failed.traceId}"]`).first().waitFor({ timeout: 1000 })
+  }, WAIT)
+  expect(await episode.locator('.trace-links a').count()).toBeGreaterThan(0)
+  await button(episode, 'Close episode').click()
+  await page.getByRole('link', { name: 'Anomalies 2 open' }).waitFor()
+  await texts(episode.locator('.badge').first()).toEqual(['closed'])
+  await expectAccessible(page)
+})
+
 test('the page shows input and kept by policy, with names as text', async () => {
   const page = await open('shop', 'sampling')
   await texts(page.locator('.state > p')).toEqual(like('30 % kept: 60 of 200 traces'))
@@ -158,7 +181,7 @@ test('errors stand at their fields, and a draft is previewed and saved as one ve
   await submit(page, { Type: 'traceql_condition', Query: '{ duration > }', 'Traces per second': '' })
   await texts(notes).toEqual(like(/^Query .*col 14/))
   await submit(page, { Name: 'floor', Query: '{ duration > 2s }' })
-  await texts(notes).toEqual(like(/^Name .*floor/))
+  await texts(notes).toEqual(like(/^Name another policy has this name/))
   await submit(page, { Name: 'slow' })
   await page.getByRole('dialog').waitFor({ state: 'detached' })
   await texts(rows(page, 'Preview totals').first()).toEqual(['Traces 200 60 80 40 % 20 0'])
@@ -231,7 +254,7 @@ test('a dropped trace is found before sampling, explained and pinned', async () 
   await texts(page.locator('h2 .estimated')).toHaveLength(4)
   await button(page, 'Before sampling').click()
   await texts(page.locator('.state [role=status]')).toEqual(like(/^200 spans from/))
-  await texts(page.locator('.estimated')).toEqual([])
+  await texts(page.locator('.estimated, .stale, .notice')).toEqual([])
 
   await page.goto(`${url}#/search?${new URLSearchParams({ tenant: 'shop', q: '{ name = "job 2" }' })}`)
   await button(page, 'Search dropped traces too').click()
@@ -253,28 +276,6 @@ test('a dropped trace is found before sampling, explained and pinned', async () 
   ])
   await page.goto(`${url}#/search?${new URLSearchParams({ tenant: 'shop', q: '{ name = "job 2" }' })}`)
   await texts(page.locator('.result-head [role=status]')).toEqual(['1 stored trace'])
-})
-
-test('an episode shows its traces, and can be closed', async () => {
-  await putSet('a', { name: 'anomalies', type: 'anomaly' })
-  const failed = span(Date.now(), { service: 'shop', name: 'pay', kind: KIND.server, error: 'declined' })
-  const episodes = async () => JSON.parse(await api('a', 'GET', 'anomalies')).episodes
-  await vi.waitFor(async () => expect(await episodes()).toHaveLength(3), WAIT)
-  await send(backend.receiver, [failed], 'a')
-  const page = await open('a', 'sampling/anomalies')
-  await page.getByRole('link', { name: 'Anomalies 3 open' }).waitFor()
-  const episode = page.getByRole('listitem').filter({ hasText: 'error rate of shop: pay' })
-  for (const collapsed of await episode.getByRole('button', { expanded: false }).all())
-    await collapsed.click()
-  await vi.waitFor(async () => {
-    await button(page, 'Refresh').click()
-    await episode.locator(`table a[href*="${failed.traceId}"]`).first().waitFor({ timeout: 1000 })
-  }, WAIT)
-  expect(await episode.locator('.trace-links a').count()).toBeGreaterThan(0)
-  await button(episode, 'Close episode').click()
-  await page.getByRole('link', { name: 'Anomalies 2 open' }).waitFor()
-  await texts(episode.locator('.badge').first()).toEqual(['closed'])
-  await expectAccessible(page)
 })
 
 test('readers are told which scope they lack', async () => {

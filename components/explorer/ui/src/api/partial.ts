@@ -9,10 +9,13 @@ export interface Status {
 const MAX_MESSAGES = 3
 const reported = signal<{ message: string }[]>([])
 
-/** Why results on the page are incomplete. */
-export const partialMessages = computed(() =>
-  [...new Set(reported.value.map(({ message }) => message))].slice(0, MAX_MESSAGES),
-)
+const TIMES = /\d{4}-\d\d-\d\dT[\d:.]+Z/g
+
+/** Why results on the page are incomplete. Of messages that differ only in a time, the last one stays. */
+export const partialMessages = computed(() => {
+  const distinct = new Map(reported.value.map(({ message }) => [message.replace(TIMES, ''), message]))
+  return [...distinct.values()].slice(0, MAX_MESSAGES)
+})
 
 /** Shows the warning of a partial response until `shown` aborts, which a view does when it replaces the result. */
 export function reportPartial({ status, message }: Status, shown: AbortSignal): void {

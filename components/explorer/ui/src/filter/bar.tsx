@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { partialMessages } from '../api/partial'
 import { IconButton, Toggle } from '../parts/common'
 import { conditionText, invert, isUnsampled, readConditions, withUnsampled, writeConditions } from '../query'
+import { RECENT_RANGE } from '../range'
 import { change, route } from '../route'
 import { sampled } from '../tenants'
 import { AddFilter } from './add'
@@ -54,7 +55,7 @@ function Chips(): VNode {
 function Unsampled(): VNode {
   const query = route.value.params['q'] ?? ''
   const toggle = (on: boolean): void =>
-    change({ q: withUnsampled(query, on), ...(on && { from: '5m', to: undefined, box: undefined }) })
+    change({ q: withUnsampled(query, on), ...(on && { from: RECENT_RANGE, to: undefined, box: undefined }) })
   return (
     <Toggle
       on={isUnsampled(query)}

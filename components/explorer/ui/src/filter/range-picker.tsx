@@ -3,7 +3,16 @@ import type { VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { utc } from '../format'
 import { CopyButton, IconButton, Toggle } from '../parts/common'
-import { currentRange, DEFAULT_RANGE, isRelative, lastingLink, PRESETS, rangeText, refreshes } from '../range'
+import {
+  currentRange,
+  DEFAULT_RANGE,
+  isRelative,
+  lastingLink,
+  PRESETS,
+  rangeText,
+  RECENT_RANGE,
+  refreshes,
+} from '../range'
 import { change, route } from '../route'
 
 const EVERY = 15_000
@@ -74,6 +83,7 @@ export function RangePicker(): VNode {
         value={own.value ? 'own' : relative ? (params['from'] ?? DEFAULT_RANGE) : 'fixed'}
         onChange={(event) => choose(event.currentTarget.value)}
       >
+        {params['from'] === RECENT_RANGE && <option value={RECENT_RANGE}>Last 4 minutes</option>}
         {PRESETS.map(([value, title]) => (
           <option key={value} value={value}>
             {title}

@@ -5,7 +5,7 @@ import { duration, number } from '../format'
 import { Failure, serviceClass } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { SortHead, type Column } from '../parts/table'
-import { addCondition, metricsQuery, unweighted } from '../query'
+import { addCondition, isUnsampled, metricsQuery, unweighted } from '../query'
 import type { Range } from '../range'
 import { link, route } from '../route'
 import { about, equals, filterBy, isService, scope } from './scope'
@@ -39,15 +39,17 @@ async function load(
 ): Promise<Endpoint[]> {
   const length = range.end - range.start
   const earlier = { start: range.start - length, end: range.start }
+  // Spans before sampling do not reach back that far.
+  const hasEarlier = !isUnsampled(query)
   const counting = `count_over_time()${byClause(BY)}`
   const counts = metricsQuery(query, '', counting)
   const stored = weighted ? unweighted(counts) : counts
   const [now, before, countNow, storedNow, storedBefore, errors] = await Promise.all([
     instantQuantiles(query, [0.95], BY, range, signal),
-    instantQuantiles(query, [0.95], BY, earlier, signal).then(byKey),
+    hasEarlier ? instantQuantiles(query, [0.95], BY, earlier, signal).then(byKey) : byKey([]),
     instantQuery(counts, range, signal).then(byKey),
     weighted ? instantQuery(stored, range, signal).then(byKey) : undefined,
-    instantQuery(stored, earlier, signal).then(byKey),
+    hasEarlier ? instantQuery(stored, earlier, signal).then(byKey) : byKey([]),
     instantQuery(metricsQuery(query, 'status = error', counting), range, signal).then(byKey),
   ])
   return now.map((value) => {
@@ -60,7 +62,8 @@ async function load(
       name: value.labels['name'] ?? '',
       rate: spans / length,
       count: spans,
-      errors: spans > 0 ? (errors.get(key) ?? 0) / spans : 0,
+      // Spans may arrive between the two queries.
+      errors: spans > 0 ? Math.min(1, (errors.get(key) ?? 0) / spans) : 0,
       now: nanos,
       before: old,
       change: old === null || ((storedNow ?? countNow).get(key) ?? 0) < ENOUGH ? 0 : nanos - old,

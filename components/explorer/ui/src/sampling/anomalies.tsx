@@ -30,7 +30,7 @@ function Traces({ episode }: { episode: Episode }): VNode {
     <div class="episode-traces">
       {episode.examples.length > 0 && (
         <p>
-          <span class="muted">Examples:</span> <TraceLinks ids={episode.examples} />
+          <span class="muted">Examples:</span> <TraceLinks ids={episode.examples.slice(0, TRACES)} />
         </p>
       )}
       <p class="row-of-buttons">

@@ -163,7 +163,8 @@ export const problemsOf = (error: unknown): Problem[] => (hasStatus(error, 422) 
 
 type SetDocument = Json & Pick<SavedSet, 'version' | 'source' | 'policies'> & { errors?: Problem[] }
 
-function readSet({ version, source, errors, policies, warnings: _, ...settings }: SetDocument): SavedSet {
+function readSet({ version, source, errors, policies, ...settings }: SetDocument): SavedSet {
+  delete settings['warnings']
   return errors
     ? { version, source, errors, settings: {}, policies: [] }
     : { version, source, errors: [], settings, policies }

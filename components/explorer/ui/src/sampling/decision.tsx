@@ -45,7 +45,7 @@ function Details({ decision }: { decision: Decision }): VNode {
             <tr>
               <th>Policy</th>
               <th>Vote</th>
-              <th>Type</th>
+              <th>Type and reason</th>
             </tr>
           </thead>
           <tbody>

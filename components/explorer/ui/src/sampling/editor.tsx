@@ -195,7 +195,7 @@ export function Editor(props: {
     panel.current?.scrollIntoView({ block: 'nearest' })
     // The button that had the focus may be gone.
     if (document.activeElement === document.body && unsaved) heading.current?.focus({ preventScroll: true })
-  }, [unsaved])
+  }, [unsaved, showsPreview])
 
   const accept = (next: PolicySet): void => setDraft(owner, { base, set: next })
   const finish = (): void => {

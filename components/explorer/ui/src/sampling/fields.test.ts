@@ -27,11 +27,11 @@ test('a time survives its input, and JSON must be an object', () => {
 })
 
 test('no integer is rounded, and no string or fraction is touched', () => {
-  const json = '[-9223372036854775808, 9007199254740991, 0.12345678901234567, 1e21, "\\" 9007199254740993"]'
+  const json = '[-9223372036854775808, 9007199254740991, 0.30000000000000004, 1e21, "\\" 9007199254740993"]'
   expect(JSON.parse(quoteLargeIntegers(json))).toEqual([
     '-9223372036854775808',
     9007199254740991,
-    0.12345678901234567,
+    0.30000000000000004,
     1e21,
     '" 9007199254740993',
   ])

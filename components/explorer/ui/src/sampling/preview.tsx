@@ -206,7 +206,7 @@ export function PreviewResult({ loaded }: { loaded: Loaded<Preview> }): VNode {
   if (loaded.error !== undefined) return <Failure error={loaded.error} retry={loaded.retry} />
   if (loaded.data) return <Result preview={loaded.data} />
   return (
-    <p class="muted card-empty" role="status">
+    <p class="muted card-empty preview-waiting" role="status">
       Trying the policies on recent traces…
     </p>
   )

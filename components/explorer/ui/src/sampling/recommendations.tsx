@@ -98,9 +98,7 @@ export function Recommendations({ saved }: { saved: SavedSet }): VNode {
       </header>
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       {action.failure}
-      {open?.length === 0 && (
-        <p class="muted">None. They come from the traces of the last minutes, and need a hundred or more.</p>
-      )}
+      {open?.length === 0 && <p class="muted">None for the traffic of the last five minutes.</p>}
       <ul class="entries">
         {open?.map((item) => (
           <Item

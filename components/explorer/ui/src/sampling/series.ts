@@ -40,7 +40,7 @@ export function statsLines(
   return {
     times: minutes.map(({ time }) => Date.parse(time) / 1000),
     volume: [
-      { name: 'input', colour: 'service-8', values: values(({ input }) => input[unit]) },
+      { name: 'input', colour: 'muted', dashed: true, values: values(({ input }) => input[unit]) },
       { name: 'kept', colour: 'accent', values: values(({ kept }) => kept[unit]) },
     ],
     policies,

@@ -15,7 +15,7 @@ export const estimateText = ({ value, low, high }: Estimate, format: (value: num
   `${low === high ? '' : '≈\u00a0'}${format(value)}`
 
 export const intervalText = ({ low, high }: Estimate, format: (value: number) => string): string =>
-  low === high ? '' : `${format(low)} to ${format(high)}`
+  format(low) === format(high) ? '' : `${format(low)} to ${format(high)}`
 
 const RESERVED = new Map([
   ['_none', '(no policy)'],

@@ -6,7 +6,7 @@ import { identity } from '../auth/identity'
 import { Failure, IconButton } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { withUnsampled } from '../query'
-import { refreshes } from '../range'
+import { RECENT_RANGE, refreshes } from '../range'
 import { link, route } from '../route'
 import { AnomaliesTab } from './anomalies'
 import { loadAnomalies, loadSet, loadStats, type SavedSet } from './api'
@@ -72,7 +72,10 @@ function PoliciesTab(): VNode {
           {isSampling(saved) && (
             <p class="muted">
               Dropped traces are held for a few minutes:{' '}
-              <a href={link('search', { q: withUnsampled('', true), from: '5m' })}>search before sampling</a>.
+              <a href={link('search', { q: withUnsampled('', true), from: RECENT_RANGE })}>
+                search before sampling
+              </a>
+              .
             </p>
           )}
         </>

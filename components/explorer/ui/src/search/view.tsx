@@ -20,7 +20,7 @@ import {
   withUnsampled,
   writeConditions,
 } from '../query'
-import { currentRange, rangeText, refreshes, type Range } from '../range'
+import { currentRange, rangeText, RECENT_RANGE, refreshes, type Range } from '../range'
 import { change, route } from '../route'
 import { cutoffSeconds } from '../server'
 import { sampled } from '../tenants'
@@ -46,7 +46,7 @@ function Empty({ query, range }: { query: string; range: Range }): VNode {
         {sampled.value && !isUnsampled(query) && (
           <button
             type="button"
-            onClick={() => change({ q: withUnsampled(query, true), from: '5m', to: undefined })}
+            onClick={() => change({ q: withUnsampled(query, true), from: RECENT_RANGE, to: undefined })}
           >
             Search dropped traces too
           </button>
