@@ -1,6 +1,6 @@
 //! Searches.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use vivace_columns::{Bitmap, Chunk, Column};
@@ -86,8 +86,8 @@ pub(super) struct Search<'j> {
     /// Traces that may have spans elsewhere.
     apart: Option<&'j TraceSet>,
     traces: Vec<TraceResult>,
-    /// Of `traces`.
-    ids: HashSet<TraceId>,
+    /// Positions in `traces`.
+    ids: HashMap<TraceId, usize>,
     parts: Vec<Part>,
     /// Of `traces` and `parts`.
     memory: FoundMemory,
@@ -100,7 +100,7 @@ impl<'j> Search<'j> {
             plan,
             apart,
             traces: Vec::new(),
-            ids: HashSet::new(),
+            ids: HashMap::new(),
             parts: Vec::new(),
             memory: FoundMemory::default(),
             probes: Probes::new(&plan.needed),
@@ -116,9 +116,10 @@ impl<'j> Search<'j> {
         }
         if self.traces.len() > limit {
             self.traces.sort_unstable_by_key(|trace| trace.place(order));
-            for trace in self.traces.drain(limit..) {
-                self.ids.remove(&trace.trace_id);
-            }
+            self.traces.truncate(limit);
+            self.ids.clear();
+            let ids = self.traces.iter().map(|trace| trace.trace_id);
+            self.ids.extend(ids.zip(0..));
             let traces = self.traces.iter().map(TraceResult::memory_bytes);
             let parts = size_of_val(&self.parts[..]);
             self.memory.is_now(traces.sum::<usize>() + parts)?;
@@ -128,11 +129,22 @@ impl<'j> Search<'j> {
 
     /// Adds what one chunk has, and says whether that is enough.
     fn add(&mut self, traces: Vec<TraceResult>) -> Result<ControlFlow<()>, Error> {
-        // A trace may have parts in several chunks; one stands for it until it is completed.
+        // A trace may have parts in several chunks; one stands for it until it is completed. In an order that is the one that ranks
+        // first: otherwise the job's last place could lie beyond parts that a chunk has left out.
+        let order = self.plan.options.order;
         for trace in traces {
-            if self.ids.insert(trace.trace_id) {
-                self.memory.grows(trace.memory_bytes())?;
-                self.traces.push(trace);
+            let at = *self.ids.entry(trace.trace_id).or_insert(self.traces.len());
+            match self.traces.get_mut(at) {
+                None => {
+                    self.memory.grows(trace.memory_bytes())?;
+                    self.traces.push(trace);
+                }
+                Some(known) if order != Order::Any && trace.place(order) < known.place(order) => {
+                    let more = trace.memory_bytes().saturating_sub(known.memory_bytes());
+                    self.memory.grows(more)?;
+                    *known = trace;
+                }
+                Some(_) => {}
             }
         }
         self.until()?;

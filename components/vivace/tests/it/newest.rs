@@ -222,6 +222,57 @@ fn parameters_may_come_as_a_posted_form() -> Result {
     Ok(())
 }
 
+/// Most roots come in the last request, where they rank before the traces that are in fact the newest.
+#[test]
+fn the_newest_of_traces_that_are_scattered_over_many_requests_come_first() -> Result {
+    let server = Server::start_with(Options {
+        extra_yaml: "memory: {limit: 256MiB}\ningest_log: {embedded: {partitions: 1}}\n".into(),
+        ..Options::default()
+    })?;
+    let base = (unix_nanos() / SECOND - 100) * SECOND;
+    let mut requests = vec![Vec::new(); 40];
+    let mut starts = std::collections::BTreeMap::new();
+    for (trace, span) in (1..=900_u64).flat_map(|trace| (1..=8).map(move |span| (trace, span))) {
+        let random = (trace * 8 + span).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
+        let request = match span {
+            _ if trace % 20 == 0 => trace / 20 % 40,
+            1 if trace % 4 != 0 => 39,
+            _ => trace % 34 + random % 6,
+        };
+        let (id, start) = (
+            format!("a{trace:031x}"),
+            base + request * 2 * SECOND + random % SECOND,
+        );
+        let first = starts.entry(id.clone()).or_insert(start);
+        *first = start.min(*first);
+        requests[request as usize].push(serde_json::json!({
+            "traceId": id, "spanId": format!("{span:016x}"), "name": "n",
+            "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
+            "attributes": [{"key": "padding", "value": {"stringValue": format!("{random:02000}")}}],
+        }));
+    }
+    for spans in requests {
+        server.post_json(
+            &serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}),
+        )?;
+    }
+    let mut newest: Vec<_> = starts.iter().collect();
+    newest.sort_by_key(|(_, start)| std::cmp::Reverse(**start));
+    for limit in [1, 25] {
+        let params = [
+            ("q", "{}"),
+            ("order", "newest"),
+            ("limit", &limit.to_string()),
+        ];
+        let found = ask(&server, SEARCH, &params)?;
+        let found = list(&found["traces"]).iter();
+        let found: Vec<_> = found.map(|trace| trace["traceID"].as_str()).collect();
+        let expected = newest[..limit].iter().map(|(id, _)| Some(id.as_str()));
+        assert_eq!(found, expected.collect::<Vec<_>>());
+    }
+    Ok(())
+}
+
 const QUICK_BLOCKS: &str = "live_store:\n  flush_check_period: 100ms\n  max_trace_idle: 300ms\n  max_trace_live: 1s\n  max_block_duration: 300ms\n";
 
 /// Decoded parts of blocks stay in memory: the second query reads little, and looks at the same.
