@@ -70,9 +70,15 @@ async fn read(
     let mut memory = charge(0, Kind::Query);
     while let Some(part) = reader.next().await? {
         let (mut spans, mut anomalous) = (HashMap::<TraceId, u64>::default(), HashSet::default());
+        let mut seen = HashSet::default();
         for batch in &part.batches {
             let view = batch.view();
-            let own = view.trace_runs().filter(|(id, _)| part.traces.contains(id));
+            let (ids, kinds) = (view.span_ids(), view.kinds());
+            // A client's retry repeats all spans that a request has of a trace.
+            let own = view.trace_runs().filter(|(id, rows)| {
+                let first = (ids.get(rows.start), kinds.get(rows.start));
+                part.traces.contains(id) && seen.insert((*id, first, rows.len()))
+            });
             let own = own.inspect(|(id, rows)| *spans.entry(*id).or_default() += rows.len() as u64);
             let rows: Vec<_> = (own.filter(|(id, _)| sample.contains(*id)))
                 .map(|(_, rows)| rows)
