@@ -129,6 +129,8 @@ fn a_preview_and_the_stats_agree_with_what_is_stored() -> Result {
         (0, &json!(0.0))
     );
     send_traffic(server.otlp_http, "a")?;
+    // The client retries.
+    send_traffic(server.otlp_http, "a")?;
     check_sampled(&server, "a")?;
     wait_for_stored(&server, "a", 180)?;
     assert_eq!(exact(&preview(&server, "b", "{}")?["input"]["traces"]), 0);
