@@ -35,6 +35,8 @@ pub struct Detection {
     pub episodes: usize,
     /// Those that no fault explains. Episodes of chronic errors are among them.
     pub false_episodes: Vec<Episode>,
+    /// Not false either: latency of an operation that waits for a much slower one in fewer than 1 % of its spans.
+    pub in_rare_callers: usize,
     /// The minutes of operations in which a fault would explain an episode.
     pub excused: Share,
 }
@@ -65,6 +67,15 @@ fn explains(fault: &Fault, episode: &Episode) -> bool {
     is_possible && is_affected && is_during(fault, episode.listed)
 }
 
+fn is_in_rare_caller(workload: &Workload, fault: &Fault, episode: &Episode) -> bool {
+    let is_severe = matches!(fault.kind, Kind::Latency(5.0..) | Kind::SlowDependency);
+    let is_caller = |at| workload.topology.rare_callers[fault.operation].contains(&at);
+    is_severe
+        && episode.signal == Signal::Latency
+        && is_during(fault, episode.listed)
+        && episode.operation.is_some_and(is_caller)
+}
+
 fn detects(fault: &Fault, episode: &Episode) -> bool {
     // An edge may be reported for either end.
     let is_named = fault.kind == Kind::NewEdge || episode.operation == Some(fault.operation);
@@ -88,6 +99,12 @@ impl Detection {
         };
         let scored = || episodes.iter().filter(|one| measured.contains(&one.listed));
         let is_false = |episode: &&Episode| !faults.iter().any(|fault| explains(fault, episode));
+        let (in_rare_callers, false_episodes): (Vec<_>, _) =
+            scored().filter(is_false).cloned().partition(|episode| {
+                faults
+                    .iter()
+                    .any(|fault| is_in_rare_caller(workload, fault, episode))
+            });
         let excused = measured
             .clone()
             .step_by(MINUTE as usize)
@@ -101,7 +118,8 @@ impl Detection {
         Self {
             outcomes: faults.iter().zip(&truth.changed).map(outcome).collect(),
             episodes: scored().count(),
-            false_episodes: scored().filter(is_false).cloned().collect(),
+            false_episodes,
+            in_rare_callers: in_rare_callers.len(),
             excused: excused.collect(),
         }
     }

@@ -206,8 +206,9 @@ impl Display for Results {
         }
         writeln!(
             out,
-            "\n{} episodes in all. A fault would explain one in {} % of the minutes of operations.\n",
+            "\n{} episodes in all, {} of them in rare callers. A fault would explain one in {} % of the minutes of operations.\n",
             first.detection.episodes,
+            first.detection.in_rare_callers,
             percent(first.detection.excused),
         )?;
         self.head(out, "traces kept of a fault, median")?;

@@ -7,7 +7,7 @@ use crate::Result;
 use crate::workload::{Generator, Workload};
 
 /// Without `volumetric` nothing steers the total. This floor leaves it near 5 %.
-const FLOOR_PERCENTAGE: f64 = 1.0;
+const FLOOR_PERCENTAGE: f64 = 1.25;
 /// The traces from which the collector's policies are set up.
 const PILOT_TRACES: f64 = 200_000.0;
 
@@ -17,7 +17,6 @@ pub enum Variant {
     Adaptive,
     NoDiversity,
     NoAnomaly,
-    NoErrors,
     /// A fixed floor instead
     NoVolumetric,
     /// Errors, slow traces and a floor that fills the keep rate
@@ -80,7 +79,6 @@ impl Variant {
             Self::Adaptive => json!({"keep": format!("{percentage}%")}),
             Self::NoDiversity => json!({"policies": without("diversity")}),
             Self::NoAnomaly => json!({"policies": without("anomaly")}),
-            Self::NoErrors => json!({"policies": without("status_code")}),
             Self::NoVolumetric => {
                 let mut policies = without("volumetric");
                 policies.push(floor(FLOOR_PERCENTAGE));

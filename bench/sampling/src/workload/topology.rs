@@ -74,6 +74,8 @@ pub struct Topology {
     pub calls: Vec<f64>,
     /// By operation: those that wait for it in at least 1 % of their spans.
     pub callers: Vec<Vec<usize>>,
+    /// The same for 0.1 % to 1 %.
+    pub rare_callers: Vec<Vec<usize>>,
     /// Pairs of calling and called service.
     edges: BTreeSet<(usize, usize)>,
 }
@@ -112,6 +114,7 @@ impl Topology {
             cumulative: Vec::new(),
             calls: vec![0.0; OPERATIONS],
             callers: vec![Vec::new(); OPERATIONS],
+            rare_callers: vec![Vec::new(); OPERATIONS],
             edges: BTreeSet::new(),
         };
         for number in 0..OPERATIONS {
@@ -179,8 +182,10 @@ impl Topology {
             self.cumulative.push(so_far);
         }
         for ((caller, callee), share) in waits {
-            if share >= 0.01 * self.calls[caller] {
-                self.callers[callee].push(caller);
+            match share / self.calls[caller] {
+                0.01.. => self.callers[callee].push(caller),
+                0.001.. => self.rare_callers[callee].push(caller),
+                _ => {}
             }
         }
     }
