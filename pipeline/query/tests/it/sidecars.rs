@@ -236,6 +236,8 @@ fn absence_and_damage_are_cached_but_a_store_error_is_not() {
                 let answer = server.ask(&[Caller::unrestricted("t")], &target).await;
                 assert!(answer.2.contains("tagValues\":[{"), "{answer:?}");
                 reads.push(server.store.reads.take().contains(&key));
+                // The backoff after an error.
+                vivace_shards::time::sleep(std::time::Duration::from_secs(61)).await;
             }
             assert_eq!(reads, [true, case == "unavailable"], "{case}");
             Ok(())

@@ -129,10 +129,12 @@ fn a_preview_and_the_stats_agree_with_what_is_stored() -> Result {
         (0, &json!(0.0))
     );
     send_traffic(server.otlp_http, "a")?;
-    // The client retries.
-    send_traffic(server.otlp_http, "a")?;
     check_sampled(&server, "a")?;
     wait_for_stored(&server, "a", 180)?;
+    // The client retries.
+    send_traffic(server.otlp_http, "a")?;
+    let again = preview(&server, "a", "{}")?;
+    assert_eq!(exact(&again["input"]["spans"]), 3 * TRACES);
     assert_eq!(exact(&preview(&server, "b", "{}")?["input"]["traces"]), 0);
     assert_eq!(read(&server, "b", "/stats")?["total"]["input"]["spans"], 0);
     let is_past = || Ok(exact(&preview(&server, "a", "lookback: 1s")?["input"]["traces"]) == 0);

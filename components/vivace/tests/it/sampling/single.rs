@@ -131,11 +131,11 @@ fn a_late_error_brings_its_trace_back_after_the_policies_have_changed() -> Resul
 }
 
 #[test]
-fn the_first_example_of_the_manual_works() -> Result {
+fn the_manuals_example_of_static_policies_works() -> Result {
     let page = include_str!("../../../../../docs/sampling.md");
     let example = page
         .split("```yaml\n")
-        .nth(1)
+        .nth(2)
         .and_then(|rest| rest.split("```").next());
     let server = start(&format!(
         "{}  decision: {{wait: 100ms}}",
