@@ -230,6 +230,11 @@ impl Change {
             .map_err(Refusal::invalid)?
             .set;
         let before = current.set.as_ref().map_or(&[][..], |set| &set.policies);
+        // A client may write back what `GET /policies` listed. Stored, an episode's policy would lose its cap.
+        set.policies.retain(|policy| {
+            let is_temporary = |id: &String| id.starts_with(anomaly::TEMPORARY_PREFIX);
+            !policy.id.as_ref().is_some_and(is_temporary)
+        });
         let claimed: Vec<_> = set
             .policies
             .iter()

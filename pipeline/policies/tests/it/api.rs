@@ -259,6 +259,23 @@ fn a_refused_request_changes_nothing() {
 }
 
 #[test]
+fn temporary_policies_that_are_written_back_are_not_stored() {
+    simulate(3, async |_| {
+        let server = Frontend::start("");
+        let empty = server.get("/policy-set").await;
+        let set = json!({"policies": [
+            {"name": "floor", "type": "probabilistic", "body": {"sampling_percentage": 5}},
+            {"id": "anomaly-5d1c0e6a9b3f7742", "name": "episode", "type": "traceql_condition", "body": {"query": "{}"}},
+        ]});
+        let put = server
+            .call_if("PUT", "/policy-set", empty.etag(), set)
+            .await;
+        assert_eq!(put.status, 200, "{}", put.body);
+        assert_eq!(put.body["policies"].as_array().map(Vec::len), Some(1));
+    });
+}
+
+#[test]
 fn a_whole_set_is_replaced_by_yaml_or_by_what_was_read() {
     simulate(3, async |_| {
         let server = Frontend::start("");
