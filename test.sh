@@ -306,6 +306,7 @@ run_soak() {
   nextest "${sim[@]}" --run-ignored only --no-capture month::
   nextest --release -p vivace-storage --lib --run-ignored only --no-capture
   nextest -p vivace-kafka -p vivace-ring --run-ignored only --no-capture
+  nextest --release -p vivace-anomaly --lib --run-ignored only --no-capture
 
   step "chart, image, packages" 45
   test_deploy soak

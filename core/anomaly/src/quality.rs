@@ -280,7 +280,7 @@ fn a_recurring_job_stops_firing_until_it_gets_worse() {
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "a measurement, for ./test.sh soak"]
 fn print_recall_and_false_episodes() {
     for (name, traffic, fault) in FAULTS {
         println!("{name:22} {:5.1} %", 100.0 * recall(traffic, fault, 100));
