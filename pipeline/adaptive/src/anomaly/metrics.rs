@@ -1,4 +1,4 @@
-//! The metrics of anomaly detection. They change once a minute.
+//! The metrics of anomaly detection. They change once a minute, and when an episode is closed.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -128,7 +128,7 @@ impl Series {
         self.set_open(episodes);
     }
 
-    fn set_open(&mut self, episodes: &[Episode]) {
+    pub fn set_open(&mut self, episodes: &[Episode]) {
         let mut open = BTreeMap::new();
         for episode in episodes.iter().filter(|episode| episode.ended.is_none()) {
             *open

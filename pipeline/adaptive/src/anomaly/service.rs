@@ -294,6 +294,9 @@ impl AnomalyService {
         }
         if has_changed {
             self.with(tenant, |own| own.saved = 0);
+            let detector = Arc::clone(&detector);
+            let episodes = side::blocking(move || detector.episodes()).await?;
+            self.with(tenant, |own| own.series.set_open(&episodes));
         }
         let is_due = self.with(tenant, |own| {
             own.active > own.saved && now >= own.saved + interval

@@ -122,6 +122,8 @@ fn an_episode_is_restored_keeps_traces_and_stays_closed() -> Result {
         (404, 404)
     );
     assert_eq!(close(&server, id)?.json()?["state"], "closed");
+    // Sooner than the next evaluation, which may be a minute away.
+    eventually(PATIENCE / 6, || Ok(server.metric(OPEN)?.is_none()))?;
     send(server.otlp_http, "", &[Span::error(3, 1)])?;
     wait_for_decision(&server, "", 3, "drop")?;
     server.stop(PATIENCE)?;
