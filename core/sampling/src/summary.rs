@@ -30,6 +30,11 @@ impl Summary {
         self.bytes
     }
 
+    /// For a trace that was measured in other batches than those that were observed.
+    pub fn set_bytes(&mut self, bytes: u32) {
+        self.bytes = bytes;
+    }
+
     /// From the first start to the last end.
     pub fn duration_nanos(&self) -> u64 {
         self.last_end.saturating_sub(self.first_start)

@@ -64,6 +64,8 @@ pub struct Arrival {
     pub partition: u32,
     /// Anomaly detection has selected it.
     pub is_anomalous: bool,
+    /// Its size as OTLP, with a resource and a scope for each request that had them. None: its size in the batches.
+    pub bytes: Option<u32>,
 }
 
 /// Each partition has its part of a rate limit, and each sampler process its own quotas.
@@ -84,6 +86,21 @@ struct Trace {
 }
 
 impl Trace {
+    /// Batches that merge requests have each resource only once, so they are smaller than what a sampler counts and limits.
+    fn use_received_size(&mut self) {
+        let Some(bytes) = self.arrival.bytes else {
+            return;
+        };
+        self.size[2] = f64::from(bytes);
+        for summary in self
+            .seen
+            .iter_mut()
+            .filter_map(|seen| seen.summary.as_mut())
+        {
+            summary.set_bytes(bytes);
+        }
+    }
+
     fn bytes(&self) -> u64 {
         let outlines = self.seen.iter().map(|seen| seen.outline.bytes());
         Preview::TRACE_BYTES + outlines.sum::<u64>() - 2 * size_of::<Outline>() as u64
@@ -191,7 +208,8 @@ impl Preview {
         for (number, side) in self.sides.iter().enumerate() {
             side.complete(number, batches, &mut new, pause).await;
         }
-        for trace in new.into_iter().filter(|trace| trace.size[1] > 0.0) {
+        for mut trace in new.into_iter().filter(|trace| trace.size[1] > 0.0) {
+            trace.use_received_size();
             self.count += 1;
             self.bytes += trace.bytes();
             let key = (trace.arrival.second, trace.arrival.partition);

@@ -60,6 +60,7 @@ impl Recent {
             second: START / SECOND + spans[0].at / 1000,
             partition: Partitions::new(partitions).of_trace(TENANT, spans[0].trace),
             is_anomalous: false,
+            bytes: None,
         };
         let sizes = || traces().map(|spans| spans.len() as f64);
         let records = Log::of(spans).records.into_iter();

@@ -50,6 +50,7 @@ fn shop(traces: u64) -> (SpanBatch, Vec<Arrival>) {
             second: NOW + number / 100,
             partition: 0,
             is_anomalous: false,
+            bytes: None,
         });
     }
     (builder.finish().unwrap(), arrivals)

@@ -1,7 +1,7 @@
 //! A sampler's part of a preview: it lists its recent records, and copies a sample of their traces. It runs as a query.
 
 use foldhash::{HashMap, HashSet};
-use vivace_model::{SpanBatchBuilder, TraceId};
+use vivace_model::{Sizes, SpanBatchBuilder, TraceId};
 use vivace_query::RecentRange;
 use vivace_sampler::Sample;
 use vivace_shards::memory::{Kind, charge};
@@ -70,7 +70,7 @@ async fn read(
     let mut memory = charge(0, Kind::Query);
     while let Some(part) = reader.next().await? {
         let (mut spans, mut anomalous) = (HashMap::<TraceId, u64>::default(), HashSet::default());
-        let mut seen = HashSet::default();
+        let (mut seen, mut received) = (HashSet::default(), HashMap::<TraceId, u64>::default());
         for batch in &part.batches {
             let view = batch.view();
             let (ids, kinds) = (view.span_ids(), view.kinds());
@@ -80,10 +80,13 @@ async fn read(
                 part.traces.contains(id) && seen.insert((*id, first, rows.len()))
             });
             let own = own.inspect(|(id, rows)| *spans.entry(*id).or_default() += rows.len() as u64);
-            let rows: Vec<_> = (own.filter(|(id, _)| sample.contains(*id)))
-                .map(|(_, rows)| rows)
-                .collect();
-            if !rows.is_empty() {
+            let runs: Vec<_> = own.filter(|(id, _)| sample.contains(*id)).collect();
+            if !runs.is_empty() {
+                let mut sizes = Sizes::new(&view);
+                for (id, rows) in &runs {
+                    *received.entry(*id).or_default() += sizes.of(rows.clone());
+                }
+                let rows: Vec<_> = runs.into_iter().map(|(_, rows)| rows).collect();
                 builder.append_row_ranges(&view, rows)?;
                 if let Some(detector) = &detector {
                     detector.selected(&view, |run| _ = anomalous.insert(view.trace_run(run).0));
@@ -111,6 +114,9 @@ async fn read(
                     low: number as u64,
                     second: (recent.arrivals.zones.borrow()).second_of(last.unwrap_or(0)),
                     is_anomalous: anomalous.contains(&id),
+                    bytes: received
+                        .get(&id)
+                        .map(|bytes| u32::try_from(*bytes).unwrap_or(u32::MAX)),
                 });
             }
             breathe().await;

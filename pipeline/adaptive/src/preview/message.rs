@@ -54,6 +54,9 @@ pub struct Trace {
     /// Anomaly detection has selected it.
     #[prost(bool, tag = 4)]
     pub is_anomalous: bool,
+    /// As OTLP, summed over its records. Earlier releases do not send it.
+    #[prost(uint32, optional, tag = 5)]
+    pub bytes: Option<u32>,
 }
 
 #[cfg(test)]

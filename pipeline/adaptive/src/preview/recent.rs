@@ -119,6 +119,7 @@ impl Run<'_> {
             second: trace.second,
             partition,
             is_anomalous: trace.is_anomalous,
+            bytes: trace.bytes,
         });
         self.start = self.start.max(drawn.complete_since.min(self.end));
         self.first = self.first.into_iter().chain(drawn.first).min();

@@ -76,6 +76,7 @@ impl Run<'_> {
                 second: second.max(self.start),
                 partition: partitions.of_trace(self.tenant, id),
                 is_anomalous: false,
+                bytes: None,
             });
             if builder.estimated_bytes() >= DRAWN_BATCH_BYTES {
                 let batch = builder.finish();

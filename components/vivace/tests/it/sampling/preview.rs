@@ -105,6 +105,11 @@ fn check_sampled(server: &Server, tenant: &str) -> Result {
     );
     assert_eq!(total["input"]["traces"], TRACES);
     assert_eq!(total["kept"], total["policies"]["errors"]);
+    // Both count a trace's resource once for each of its requests.
+    assert_eq!(
+        total["kept"]["bytes"],
+        exact(&found["current"]["kept"]["bytes"])
+    );
     assert_eq!(
         [&total["kept"]["traces"], &total["kept"]["spans"]],
         [60, 180]
