@@ -55,6 +55,19 @@ pub struct Edited {
     pub warnings: Vec<Problem>,
 }
 
+impl Edited {
+    fn unchanged(current: &Current) -> Result<Self, Refusal> {
+        Ok(Self {
+            after: Current {
+                set: Ok(current.usable()?.clone()),
+                ..*current
+            },
+            policy: None,
+            warnings: Vec::new(),
+        })
+    }
+}
+
 /// RFC 3339.
 pub fn timestamp(unix_seconds: u64) -> String {
     let time = DateTime::from_timestamp(unix_seconds.cast_signed(), 0);
@@ -76,6 +89,10 @@ impl Change {
             Edit::Create(policy) => self.put_policy(current.usable()?, None, policy, now)?,
             Edit::Update { id, policy } => {
                 self.put_policy(current.usable()?, Some(current.policy(id)?.0), policy, now)?
+            }
+            // As in Grafana's API: its Terraform provider takes 404 for a wrong URL, and fails.
+            Edit::Delete { id } if current.policy(id).is_err() => {
+                return Edited::unchanged(current);
             }
             Edit::Delete { id } => {
                 let mut set = current.usable()?.clone();
@@ -103,14 +120,7 @@ impl Change {
                 None,
             ),
             Edit::Recommended(item) if item.is_part_of(current.usable()?) => {
-                return Ok(Edited {
-                    after: Current {
-                        set: Ok(current.usable()?.clone()),
-                        ..*current
-                    },
-                    policy: None,
-                    warnings: Vec::new(),
-                });
+                return Edited::unchanged(current);
             }
             Edit::Recommended(item) => (self.recommended(current.usable()?, item, now)?, None),
             Edit::Reset => {

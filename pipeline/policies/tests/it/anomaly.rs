@@ -84,7 +84,7 @@ fn episodes_are_listed_and_deleted_but_not_stored() {
                 call("DELETE", path, "noisy").await.status,
                 count("noisy").await
             ),
-            (404, 1)
+            (204, 1)
         );
     });
 }

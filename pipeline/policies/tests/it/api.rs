@@ -32,6 +32,23 @@ fn drop_probes() -> Value {
     ]}})
 }
 
+/// Terraform reports a difference if a body comes back with its defaults.
+#[test]
+fn learned_policies_in_grafanas_form_come_back_unchanged() {
+    simulate(1, async |_| {
+        let server = Frontend::start("");
+        for (kind, body) in [
+            ("diversity", json!({})),
+            ("volumetric", json!({"sampling_percentage": 7})),
+        ] {
+            let policy = json!({"name": format!("A {kind} policy"), "type": kind, "body": body});
+            let created = server.post("a", policy).await;
+            assert_eq!(created.status, 201, "{}", created.body);
+            assert_eq!(server.get(&created.policy_path()).await.body["body"], body);
+        }
+    });
+}
+
 #[test]
 fn policies_are_created_read_updated_and_deleted_in_grafanas_form() {
     simulate(1, async |_| {
@@ -118,7 +135,10 @@ fn policies_are_created_read_updated_and_deleted_in_grafanas_form() {
         );
 
         assert_eq!(server.delete(&path).await.status, 204);
-        assert_eq!(server.delete(&path).await.outcome(), (404, "not_found"));
+        let before = server.get("/policy-set").await;
+        assert_eq!(server.delete(&path).await.status, 204);
+        assert_eq!(server.get("/policy-set").await.body, before.body);
+        assert_eq!(server.get(&path).await.outcome(), (404, "not_found"));
         assert_eq!(server.delete(&other.policy_path()).await.status, 204);
         assert!(server.policies.of("a").is_none() && !server.policies.any());
         assert!(server.policies.has_or_had("a") && !server.policies.has_or_had("b"));
