@@ -4,7 +4,7 @@ use chrono::{DateTime, SecondsFormat};
 use http::StatusCode;
 use serde_json::{Value, json};
 use uuid::Uuid;
-use vivace_sampling::{Code, Policy, PolicySet, Problem};
+use vivace_sampling::{Code, Policy, PolicySet, Problem, Randomness};
 
 use crate::anomaly;
 use crate::configured::{merge, with_defaults};
@@ -219,6 +219,11 @@ impl Change {
             return Err(recommendations::stale());
         }
         let mut set = before.clone();
+        // A first set is that of `keep`, which must work with trace IDs that are not random.
+        if set.policies.is_empty() && set.randomness == Randomness::Auto && set.hash_salt.is_none()
+        {
+            set.randomness = Randomness::Hash;
+        }
         for action in &item.actions {
             let index = action.target(&set);
             let mut document = match index {

@@ -85,6 +85,7 @@ fn a_first_recommendation_is_one_write_however_often_it_is_applied() {
         }
         let set = one.get("/policy-set").await.body;
         assert_eq!(set["version"], 1);
+        assert_eq!(set["randomness"], "hash");
         assert_eq!(set["policies"][0]["limit"], errors()["limit"]);
         assert_eq!(set["policies"][1]["version_recommendation_id"], item["id"]);
         assert_eq!(set["policies"][1]["labels"]["type"], "recommendation");
