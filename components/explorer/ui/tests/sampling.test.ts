@@ -163,6 +163,7 @@ test('a tenant without policies previews the defaults, and nothing changes until
   await page.getByText('Saving turns sampling on').waitFor()
   expect(await policiesOf('fresh')).toEqual([])
   await save(page)
+  expect(JSON.parse(await api('fresh', 'GET', 'policy-set')).randomness).toBe('hash')
   expect((await policiesOf('fresh')).at(-1)).toMatchObject({
     type: 'volumetric',
     body: { sampling_percentage: 10 },
@@ -231,6 +232,35 @@ test("a version conflict loses nobody's changes", async () => {
     decision: { wait: '3s' },
     policies: [{ body: { threshold_ms: 500 } }, FLOOR, { name: 'id' }, ERRORS],
   })
+})
+
+test('a rollback is reviewed first, and does not overwrite an unseen version', async () => {
+  await sampleTraffic('history', ERRORS, FLOOR)
+  await putSet('history', ERRORS)
+  const page = await open('history', 'sampling')
+  const version = (number: number): Locator =>
+    region(page, 'History')
+      .getByRole('listitem')
+      .filter({ hasText: new RegExp(`^Version ${number} `) })
+  await button(page, 'Earlier versions').click()
+  await button(version(1), 'Review rollback').click()
+  await page.getByText('Restores floor: 25 % at random').waitFor()
+  await texts(rows(page, 'Preview totals').first()).toEqual(['Traces 200 20 60 30 % 40 0'])
+  await expectAccessible(page)
+
+  await putSet('history', ERRORS, SLOW)
+  await button(page, 'Roll back to version 1').click()
+  await page.getByText('nothing was rolled back').waitFor()
+  await page.getByText('Deletes slow').waitFor()
+  expect(await policiesOf('history')).toMatchObject([ERRORS, SLOW])
+  await button(page, 'Roll back to version 1').click()
+  await page.getByText('Rolled back.', { exact: true }).waitFor()
+  expect(await policiesOf('history')).toMatchObject([ERRORS, FLOOR])
+
+  await button(version(0), 'Review rollback').click()
+  await page.getByText('Rolling back turns sampling off').waitFor()
+  await button(page, 'Roll back to version 0').click()
+  await page.getByRole('heading', { name: 'Sampling is off: every trace is stored' }).waitFor()
 })
 
 test('recommendations are previewed, applied and dismissed', async () => {

@@ -183,6 +183,25 @@ export const saveSet = async (set: PolicySet, version: number): Promise<SavedSet
 export const checkSet = async (set: PolicySet): Promise<SavedSet> =>
   readSet(await call('PUT', 'policy-set?dry_run=true', { body: writeSet(set) }))
 
+export interface Version {
+  version: number
+  created_at?: string
+  /** null: the stored set was deleted. */
+  policy_set: Json | null
+}
+
+/** Newest first, beginning with the current one. */
+export const loadVersions = (signal: AbortSignal): Promise<Version[]> =>
+  call('GET', 'policy-set/versions', { signal })
+
+/** The set that a rollback would put in force. */
+export const checkRollback = async (to: number, signal: AbortSignal): Promise<SavedSet> =>
+  readSet(await call('POST', 'policy-set/rollback?dry_run=true', { signal, body: { version: to } }))
+
+/** Fails with 412 unless `version` is still the newest. */
+export const rollBack = async (to: number, version: number): Promise<SavedSet> =>
+  readSet(await call('POST', 'policy-set/rollback', { body: { version: to }, version }))
+
 export const loadPreview = (set: PolicySet, signal: AbortSignal): Promise<Preview> =>
   call('POST', 'preview', { signal, body: { policy_set: writeSet(set) } })
 

@@ -82,6 +82,10 @@ export function rebase({ base, set }: Draft, latest: SavedSet): { draft: Draft; 
   return { draft: { base: latest, set: { settings, policies } }, conflicts }
 }
 
+/** The settings that go with the default policies, as on the server: trace IDs need not be random. */
+export const firstSettings = (settings: Json): Json =>
+  settings['randomness'] === 'auto' && !settings['hash_salt'] ? { ...settings, randomness: 'hash' } : settings
+
 /** The set as it would be after the recommendation is applied. */
 export function withRecommendation(
   { settings, policies }: PolicySet,
@@ -92,7 +96,10 @@ export function withRecommendation(
     return seed ? { ...policy, ...content(seed) } : policy
   })
   const created = actions.filter((action) => !action.policy_id).map(({ seed }) => content(seed))
-  return { settings, policies: [...updated, ...created] }
+  return {
+    settings: policies.length > 0 ? settings : firstSettings(settings),
+    policies: [...updated, ...created],
+  }
 }
 
 /** The position of the policy that a problem of a set is about; null if it is about the whole set. */

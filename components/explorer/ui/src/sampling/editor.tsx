@@ -20,6 +20,7 @@ import {
   changes,
   content,
   deleted,
+  firstSettings,
   isSampling,
   policyIndex,
   problemsOfPolicy,
@@ -106,7 +107,7 @@ function Defaults({ set, accept }: { set: PolicySet; accept: (set: PolicySet) =>
     event.preventDefault()
     action.run(async () => {
       const { policies } = await checkSet({ settings: { keep: `${keep.value}%` }, policies: [] })
-      accept({ ...set, policies: policies.map(content) })
+      accept({ settings: firstSettings(set.settings), policies: policies.map(content) })
     })
   }
   return (

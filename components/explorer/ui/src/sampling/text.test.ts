@@ -14,6 +14,7 @@ test('rules are told with their children, in either form of settings', () => {
   expect(ruleText({ type: 'drop', body: { drop_sub_policy: children } })).toBe(
     'drop if (not (tier is a or b)) and (not (duration > 1.5 s)) and (code ≥ 500)',
   )
+  expect(ruleText({ type: 'not', body: { sub_policy: children[2] } })).toBe('not (code ≥ 500)')
   expect(ruleText({ type: 'newer', body: { a: 1 } })).toBe('{"a":1}')
 })
 

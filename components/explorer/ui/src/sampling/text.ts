@@ -36,7 +36,10 @@ export function ruleText(policy: unknown): string {
   const type = String(policy['type'])
   const settings = policy[type] ?? policy['body']
   const body: Json = isObject(settings) ? settings : {}
-  const children = (joint: string): string => list(body[`${type}_sub_policy`]).map(ruleText).join(joint)
+  const children = (joint: string): string =>
+    list(body[`${type}_sub_policy`] ?? body['sub_policy'])
+      .map(ruleText)
+      .join(joint)
   const attribute = (condition: string): string =>
     String(body['invert_match']) === 'true'
       ? `not (${body['key']} ${condition})`

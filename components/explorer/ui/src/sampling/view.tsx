@@ -13,6 +13,7 @@ import { loadAnomalies, loadSet, loadStats, type SavedSet } from './api'
 import { isSampling } from './draft'
 import { Editor } from './editor'
 import { problemText } from './fields'
+import { History } from './history'
 import { mayView, READ, useReload } from './parts'
 import { Recommendations } from './recommendations'
 import { chosenView, Traffic } from './traffic'
@@ -69,6 +70,7 @@ function PoliciesTab(): VNode {
           {isSampling(saved) ? <Traffic loaded={stats} /> : <NotSampling saved={saved} />}
           <Editor saved={saved} total={stats.data?.total} unit={unit} onSaved={onSaved} />
           {saved.errors.length === 0 && <Recommendations saved={saved} />}
+          {saved.version > 0 && <History saved={saved} onSaved={onSaved} />}
           {isSampling(saved) && (
             <p class="muted">
               Dropped traces are held for a few minutes:{' '}
