@@ -241,7 +241,6 @@ fn checked(text: &str, max_bytes: usize) -> Result<Query, BadMetrics> {
         return Err(bad("not a metrics query").into());
     }
     validate(&query).map_err(|error| bad(format!("compiling query: {error}")))?;
-    super::search::check_unsampled(&query).map_err(BadParameter)?;
     Ok(query)
 }
 

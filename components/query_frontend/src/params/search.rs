@@ -2,7 +2,7 @@
 
 use vivace_engine::{AnswerOptions, Order, Place};
 use vivace_protocol::internal::SearchQuestion;
-use vivace_traceql::{Body, Hint, MetricsExpr, Query, Static, parse, validate};
+use vivace_traceql::{Body, MetricsExpr, Query, parse, validate};
 
 use super::cursor::{self, Cursor};
 use super::numbers::{go_duration, uint_param};
@@ -221,18 +221,7 @@ pub fn plan_search(
 fn checked(text: &str) -> Result<Query, String> {
     let query = parse(text).map_err(|error| error.to_string())?;
     validate(&query).map_err(|error| error.to_string())?;
-    check_unsampled(&query)?;
     Ok(query)
-}
-
-/// Tempo's hints are ignored if their value has the wrong type. To ignore this one would answer from other data.
-pub(super) fn check_unsampled(query: &Query) -> Result<(), String> {
-    let is_invalid =
-        |hint: &Hint| &*hint.name == "unsampled" && !matches!(hint.value, Static::Bool(_));
-    if query.hints.iter().any(is_invalid) {
-        return Err("the hint unsampled must be true or false".to_owned());
-    }
-    Ok(())
 }
 
 /// Whether nothing can match, so that nothing has to be read (traceql.md §6.5).

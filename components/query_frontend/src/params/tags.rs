@@ -194,11 +194,6 @@ fn filter(raw: &RawTags, max_groups: u32, doubled: bool) -> Result<Option<Arc<st
     if raw.query.trim().is_empty() {
         return Ok(None);
     }
-    if raw.query.contains("unsampled")
-        && let Ok(query) = parse(&raw.query)
-    {
-        super::search::check_unsampled(&query).map_err(BadParameter)?;
-    }
     let limit = max_groups as usize;
     let allowed = if doubled { limit / 2 } else { limit };
     match tag_filter(&raw.query, allowed) {

@@ -249,21 +249,6 @@ fn a_range_that_is_older_than_the_recent_store_is_partial() -> Result {
 }
 
 #[test]
-fn a_hint_that_is_not_a_boolean_is_refused() -> Result {
-    let server = start("")?;
-    for (path, query) in [
-        ("/api/search", "{} with(unsampled=1)"),
-        ("/api/metrics/query_range", "{} | rate() with(unsampled=1)"),
-        ("/api/v2/search/tags", r#"{} with(unsampled="true")"#),
-    ] {
-        let answer = get(&server, "", &with_params(path, &[("q", query)]))?;
-        assert_eq!(answer.status, 400, "{path}");
-        assert!(answer.text().contains("must be true or false"), "{path}");
-    }
-    Ok(())
-}
-
-#[test]
 fn a_redacted_trace_is_in_no_unsampled_answer() -> Result {
     // Only a tenant with blocks can be redacted.
     let server = start("live_store: {flush_check_period: 50ms, max_block_duration: 200ms}")?;
