@@ -138,9 +138,14 @@ impl Coin {
             Source::TraceId => u128::from_be_bytes(id.0) as u64 & VALUE,
             // The collector keeps low hashes, a threshold high randomness.
             Source::SaltedHash => !fnv1a(self.salted, &id.0) >> 8,
-            Source::Hash => xxh64(&id.0, HASH_SEED) >> 8,
+            Source::Hash => hashed_randomness(id),
         }
     }
+}
+
+/// The 56 bits of a trace under `randomness: hash`.
+pub fn hashed_randomness(id: TraceId) -> u64 {
+    xxh64(&id.0, HASH_SEED) >> 8
 }
 
 fn fnv1a(hash: u64, bytes: &[u8]) -> u64 {

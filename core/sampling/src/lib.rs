@@ -26,6 +26,7 @@ mod summary;
 mod threshold;
 mod trace_state;
 
+pub use coin::hashed_randomness;
 pub use decide::{Candidate, NO_POLICY, Verdict};
 pub use document::default_policies;
 pub use explain::{Explanation, PolicyVote};

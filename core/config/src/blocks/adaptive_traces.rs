@@ -85,7 +85,7 @@ block! {
         head: Head;
         budget: Budget;
         late: Late;
-        /// Source of a trace's randomness. `hash` suits trace IDs that are not random. Unset means `auto`.
+        /// Source of a trace's randomness. `hash` suits trace IDs that are not random. Unset means `auto`, or `hash` with `keep`.
         randomness: Explicit<String>;
         /// Spans that get the attribute `at.policy`. Unset means `root`; `none` turns it off.
         annotate: Explicit<String>;

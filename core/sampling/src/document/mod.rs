@@ -19,7 +19,7 @@ use crate::limits::MAX_POLICIES;
 use crate::policy::Policy;
 use crate::problem::{Code, Problem};
 use crate::program::Program;
-use crate::set::{Checked, PolicySet};
+use crate::set::{Checked, PolicySet, Randomness};
 
 pub(crate) fn read_set(value: &Value) -> Result<Checked, Vec<Problem>> {
     read(value).map(|(checked, _)| checked)
@@ -56,6 +56,11 @@ fn read(value: &Value) -> Result<(Checked, Program), Vec<Problem>> {
         keep.error(Code::TooMany, message);
     }
     let program = whole::check(&root, &set, &policies);
+    // The collector's hash barely mixes the last bytes of an ID, so `keep` uses it only in a set that asks for it.
+    let is_chosen = root.get("randomness").is_set() || root.get("tail_sampling").is_set();
+    if keep.is_set() && !is_chosen && program.salt.is_none() {
+        set.randomness = Randomness::Hash;
+    }
     set.policies = policies.into_iter().map(|read| read.policy).collect();
     let warnings = reader.finish()?;
     Ok((Checked { set, warnings }, program))

@@ -34,6 +34,21 @@ fn keep_adds_the_policies_whose_names_are_free() {
 }
 
 #[test]
+fn keep_hashes_trace_ids_unless_the_set_chooses_its_randomness() {
+    let block = json!({"policies": [{"name": "all", "type": "always_sample"}]});
+    for (key, value, expected) in [
+        ("enabled", json!(true), "hash"),
+        ("randomness", json!("auto"), "auto"),
+        ("randomness", json!("trace_id"), "trace_id"),
+        ("hash_salt", json!("pepper"), "auto"),
+        ("tail_sampling", block, "auto"),
+    ] {
+        let checked = PolicySet::from_value(&json!({"keep": "5%", key: value})).unwrap();
+        assert_eq!(checked.set.to_value()["randomness"], expected, "{key}");
+    }
+}
+
+#[test]
 fn each_error_has_its_code_and_path() {
     let of = |kind, body| set_of(&[policy(kind, body)]);
     let anomaly = |word| named(word, policy("anomaly", json!({"sensitivity": word})));

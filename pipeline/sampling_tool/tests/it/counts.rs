@@ -150,13 +150,7 @@ fn keep_has_its_policies_and_diversity_keeps_one_trace_of_each_shape() {
     let spans = (0..3000).map(|number| span(number + 1, number as u64 / 100, name(number), false));
     let file = request(spans).to_string();
     // The trace IDs are counters.
-    let report = run(
-        "keep: 5%\nrandomness: hash",
-        &[file.as_bytes()],
-        &["--json"],
-        b"",
-    )
-    .json();
+    let report = run("keep: 5%", &[file.as_bytes()], &["--json"], b"").json();
     let diversity = &report["policies"][2];
     assert_eq!(
         (&diversity["name"], count(&diversity["won"])),
