@@ -99,7 +99,7 @@ impl Outline {
     pub fn reason(&self, position: usize) -> &'static str {
         let standing = self.standings.get(position).copied().unwrap_or_default();
         match standing.status {
-            Status::NotAsked => "has not voted on this trace",
+            Status::NotAsked => "was not asked about this trace; the vote shown is its default",
             Status::Weighted => "the sample rate of its root operation at the time",
             Status::Fragment => {
                 "it arrived long after it ended: probably a fragment of an older trace"
