@@ -67,12 +67,14 @@ pub struct Quality {
     pub by_policy: Vec<(String, u64)>,
 }
 
+/// Trace, operation and weight of the span by which a trace enters a service.
+pub type Entry = (u32, u16, f32);
+
 #[derive(Default)]
 pub struct Kept {
     /// Forwarded spans by trace number.
     spans: HashMap<u32, u32>,
-    /// Trace, operation and weight of each entry span.
-    entries: Vec<(u32, u16, f32)>,
+    pub entries: Vec<Entry>,
     durations: Histograms,
     by_policy: HashMap<String, u64>,
 }

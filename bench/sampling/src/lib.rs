@@ -2,6 +2,7 @@
 
 mod cardinality;
 mod cluster;
+mod control;
 mod episodes;
 mod kept;
 mod report;

@@ -11,7 +11,7 @@ use crate::workload::{Kind, OPERATIONS, PER_DAY, service_name};
 
 type Measure = (&'static str, fn(&Scored) -> String);
 
-const MEASURES: [Measure; 19] = [
+const MEASURES: [Measure; 20] = [
     ("traces kept, %", |one| percent(one.quality.traces)),
     ("in the fullest hour, %", |one| {
         format!("{:.2}", 100.0 * one.quality.worst_hour)
@@ -50,6 +50,12 @@ const MEASURES: [Measure; 19] = [
             100.0 * counts.bias,
             100.0 * counts.standard_error
         )
+    }),
+    ("the same against the control run, %", |one| {
+        one.controlled_bias.map_or_else(String::new, |bias| {
+            let (mean, error) = (100.0 * bias.mean, 100.0 * bias.standard_error);
+            format!("{mean:+.3} ± {error:.3}")
+        })
     }),
     ("weighted counts: RMS error, %", |one| {
         format!("{:.1}", 100.0 * one.quality.counts.spread)

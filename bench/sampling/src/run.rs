@@ -8,6 +8,7 @@ use vivace_model::TraceId;
 
 use crate::Result;
 use crate::cluster::Cluster;
+use crate::control::{Bias, Control};
 use crate::episodes::{Detection, Episode};
 use crate::kept::{Kept, Quality};
 use crate::variants::{Pilot, Variant};
@@ -27,6 +28,9 @@ pub struct Arguments {
     /// Only these policy sets
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<Variant>,
+    /// Also measures the bias of `adaptive` against a control run, which removes most of the sampling noise
+    #[arg(long)]
+    pub control: bool,
     /// Lists each missed fault and each false episode
     #[arg(long)]
     pub details: bool,
@@ -36,6 +40,7 @@ pub struct Scored {
     pub variant: Variant,
     pub quality: Quality,
     pub detection: Detection,
+    pub controlled_bias: Option<Bias>,
     /// For each span of the measured hours: observing, deciding, copying kept spans, and the work of each minute.
     pub cpu_nanos: f64,
 }
@@ -124,11 +129,16 @@ pub fn run(arguments: &Arguments) -> Result<Results> {
         [] => clap::ValueEnum::value_variants(),
         only => only,
     };
-    let contender = |&variant: &Variant| {
+    let cluster = |variant: Variant| -> Result<Cluster> {
         let set = variant.policies(arguments.keep, pilot)?;
+        Ok(Cluster::new(set, arguments.processes, options.partitions))
+    };
+    let control = arguments.control.then(|| cluster(Variant::Adaptive));
+    let mut control = control.transpose()?.map(|one| Control::new(&workload, one));
+    let contender = |&variant: &Variant| {
         Ok(Contender {
             variant,
-            cluster: Cluster::new(set, arguments.processes, options.partitions),
+            cluster: cluster(variant)?,
             kept: Kept::default(),
             credited: HashSet::default(),
             listed: HashSet::default(),
@@ -137,7 +147,7 @@ pub fn run(arguments: &Arguments) -> Result<Results> {
         })
     };
     let mut contenders = variants.iter().map(contender).collect::<Result<Vec<_>>>()?;
-    let (mut generator, mut log) = (Generator::new(&workload, 1.0), Log::new(&workload));
+    let (mut generator, mut log) = (Generator::new(&workload, 1.0), Log::new(&workload, ""));
     let mut spans = 0;
     for second in 1..=options.measured().end + DRAIN {
         let delivered = generator.next_second();
@@ -145,6 +155,9 @@ pub fn run(arguments: &Arguments) -> Result<Results> {
             spans += delivered.len();
         }
         log.append(second, &delivered)?;
+        if let Some(control) = &mut control {
+            control.append(second, &delivered, &generator.truth)?;
+        }
         if second.is_multiple_of(MINUTE) {
             for contender in &mut contenders {
                 contender.minute(second, &log, &workload, &generator.truth)?;
@@ -164,6 +177,9 @@ pub fn run(arguments: &Arguments) -> Result<Results> {
             .kept
             .quality(&truth, options, pilot.slow_millis, &services),
         detection: Detection::new(&workload, &truth, &one.kept, &one.episodes),
+        controlled_bias: (control.as_ref())
+            .filter(|_| one.variant == Variant::Adaptive)
+            .map(|control| control.bias(&one.kept.entries, &truth)),
         cpu_nanos: one.cpu.as_nanos() as f64 / spans as f64,
     });
     Ok(Results {

@@ -77,12 +77,12 @@ impl Variant {
         };
         checked(&match self {
             Self::Adaptive => json!({"keep": format!("{percentage}%")}),
-            Self::NoDiversity => json!({"policies": without("diversity")}),
-            Self::NoAnomaly => json!({"policies": without("anomaly")}),
+            Self::NoDiversity => json!({"policies": without("diversity"), "randomness": "hash"}),
+            Self::NoAnomaly => json!({"policies": without("anomaly"), "randomness": "hash"}),
             Self::NoVolumetric => {
                 let mut policies = without("volumetric");
                 policies.push(floor(FLOOR_PERCENTAGE));
-                json!({"policies": policies})
+                json!({"policies": policies, "randomness": "hash"})
             }
             Self::Collector => {
                 let rest = (percentage - 100.0 * pilot.matched).max(0.1) / (1.0 - pilot.matched);
@@ -94,7 +94,7 @@ impl Variant {
                     floor(rest),
                 ]}})
             }
-            Self::Uniform => json!({"policies": [floor(percentage)]}),
+            Self::Uniform => json!({"policies": [floor(percentage)], "randomness": "hash"}),
         })
     }
 }

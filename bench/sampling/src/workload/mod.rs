@@ -20,7 +20,7 @@ pub use partition::{Partition, TENANT};
 pub use records::{Log, service_name};
 use topology::Role;
 pub use topology::{OPERATIONS, SERVICES, Topology, word};
-pub use traces::{Generator, Label};
+pub use traces::{Generator, Label, Span};
 pub use truth::{Histograms, Trace, Truth};
 
 pub const MINUTE: u32 = 60;

@@ -20,13 +20,15 @@ pub struct Log<'w> {
     workload: &'w Workload,
     pub partitions: Vec<Partition>,
     builder: SpanBatchBuilder,
+    /// Of every span.
+    trace_state: &'static str,
     services: Vec<String>,
     /// By operation: the span name, and the value of its identifying attribute.
     names: Vec<(String, String)>,
 }
 
 impl<'w> Log<'w> {
-    pub fn new(workload: &'w Workload) -> Self {
+    pub fn new(workload: &'w Workload, trace_state: &'static str) -> Self {
         let names = workload.topology.operations.iter().map(|operation| {
             let word = &operation.word;
             match operation.role {
@@ -42,6 +44,7 @@ impl<'w> Log<'w> {
             workload,
             partitions: partitions.map(|_| Partition::default()).collect(),
             builder: SpanBatchBuilder::new(),
+            trace_state,
             services: (0..SERVICES).map(service_name).collect(),
             names: names.collect(),
         }
@@ -74,6 +77,7 @@ impl<'w> Log<'w> {
     fn add_spans<'s>(&mut self, spans: impl Iterator<Item = &'s Span>) -> Result<(), BatchFull> {
         let builder = &mut self.builder;
         let scope = builder.scope(StringId(0), StringId(0), 0, StringId(0))?;
+        let trace_state = builder.intern(self.trace_state);
         let (mut resources, mut with_id) = ([None; SERVICES], String::new());
         for span in spans {
             let operation = &self.workload.topology.operations[usize::from(span.operation)];
@@ -135,7 +139,7 @@ impl<'w> Log<'w> {
                 end_unix_nano: START * NANOS + span.end,
                 status_code: if span.has_failed { 2 } else { 0 },
                 status_message: StringId(0),
-                trace_state: StringId(0),
+                trace_state,
                 flags: 0,
                 dropped_attributes_count: 0,
                 dropped_events_count: 0,

@@ -32,7 +32,7 @@ fn keeping_everything_scores_no_error() {
 #[test]
 fn the_default_policies_find_faults_and_keep_rare_shapes() {
     let results = results(
-        "--seed 3 --rate 40 --warm-up 1 --hours 1 --partitions 2 --processes 2 --keep 15 --only adaptive",
+        "--seed 3 --rate 40 --warm-up 1 --hours 1 --partitions 2 --processes 2 --keep 15 --only adaptive --control",
     );
     let (quality, detection) = (&results.variants[0].quality, &results.variants[0].detection);
     let report = format!("{results}\n{}", results.details().join("\n"));
@@ -47,6 +47,11 @@ fn the_default_policies_find_faults_and_keep_rare_shapes() {
     assert!(quality.errors.ratio() >= 0.999, "{report}");
     assert!(quality.shapes.ratio() >= 0.99, "{report}");
     assert!(quality.complete.ratio() >= 0.995, "{report}");
+    let bias = results.variants[0].controlled_bias.unwrap();
+    assert!(
+        bias.mean.abs() + 2.0 * bias.standard_error < 0.005,
+        "{report}"
+    );
     assert!(
         quality.counts.bias.abs() <= 4.0 * quality.counts.standard_error,
         "{report}"
