@@ -18,7 +18,7 @@ use crate::scenario::Error;
 const SESSION: &str = include_str!("../../../clickhouse/session.py");
 /// No query reads events, links or the other attributes of resources, so they are left out.
 const TABLE: &str = "CREATE TABLE shop.spans (service LowCardinality(String), name LowCardinality(String), \
-    start UInt64 CODEC(Delta, ZSTD(1)), duration UInt64, trace_id FixedString(16), span_id UInt64, parent_id UInt64, kind UInt8, \
+    start UInt64, duration UInt64, trace_id FixedString(16), span_id UInt64, parent_id UInt64, kind UInt8, \
     status UInt8, attributes Map(LowCardinality(String), String)) ENGINE = MergeTree ORDER BY (service, name, start) \
     SETTINGS old_parts_lifetime = 0";
 const INSERT_CHUNKS: u64 = 500;
@@ -26,27 +26,28 @@ const INSERT_CHUNKS: u64 = 500;
 /// The end of a span's step, in milliseconds.
 const STEP_END: &str =
     "intDiv(start + STEP * 1000000000 - 1, STEP * 1000000000) * STEP * 1000 AS t";
-const RATE: &str = "SELECT service, TIME, count() / STEP FROM SPANS GROUP BY service, t";
+const RATE: &str = "SELECT service, TIME, count() / STEP FROM shop.spans GROUP BY service, t";
 const P99: &str =
-    "SELECT name, 0.99, TIME, quantile(0.99)(duration) / 1e9 FROM SPANS GROUP BY name, t";
+    "SELECT name, 0.99, TIME, quantile(0.99)(duration) / 1e9 FROM shop.spans GROUP BY name, t";
 
-/// SQL for some of the queries, by their names. `SPANS` is the table within the time range.
+/// SQL for some of the queries, by their names. The time range covers the whole table, so they have no condition on time:
+/// it would make each read the `start` column, where a table that is partitioned by time need not.
 #[rustfmt::skip]
 pub const QUERIES: [(&str, &str); 14] = [
-    ("service, 20 traces", "SELECT DISTINCT hex(trace_id) FROM SPANS AND service = 'payment' LIMIT 20"),
-    ("service values", "SELECT DISTINCT service FROM SPANS"),
+    ("service, 20 traces", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE service = 'payment' LIMIT 20"),
+    ("service values", "SELECT DISTINCT service FROM shop.spans"),
     ("rate, 60 s", RATE),
     ("p99, 60 s", P99),
-    ("sum, 60 s", "SELECT attributes['db.system'] AS db, TIME, sum(toUInt64OrZero(attributes['db.rows'])) FROM SPANS AND mapContains(attributes, 'db.rows') GROUP BY db, t"),
+    ("sum, 60 s", "SELECT attributes['db.system'] AS db, TIME, sum(toUInt64OrZero(attributes['db.rows'])) FROM shop.spans WHERE mapContains(attributes, 'db.rows') GROUP BY db, t"),
     ("rate, 15 s", RATE),
     ("p99, 15 s", P99),
-    ("errors, 60 s", "SELECT name, TIME, count() FROM SPANS AND status = 2 GROUP BY name, t"),
-    ("generic values", "SELECT DISTINCT attributes['db.sql.table'] FROM SPANS AND mapContains(attributes, 'db.sql.table')"),
-    ("generic string", "SELECT DISTINCT hex(trace_id) FROM SPANS AND attributes['db.sql.table'] = 'stock' LIMIT 50"),
-    ("duration", "SELECT DISTINCT hex(trace_id) FROM SPANS AND duration > 900000000 LIMIT 50"),
-    ("regex", "SELECT DISTINCT hex(trace_id) FROM SPANS AND match(attributes['db.statement'], 'id = 4711') LIMIT 50"),
-    ("newest", "SELECT hex(trace_id) FROM SPANS AND parent_id = 0 ORDER BY start DESC LIMIT 20"),
-    ("string needle", "SELECT DISTINCT hex(trace_id) FROM SPANS AND attributes['order.id'] = 'ORDER_ID' LIMIT 20"),
+    ("errors, 60 s", "SELECT name, TIME, count() FROM shop.spans WHERE status = 2 GROUP BY name, t"),
+    ("generic values", "SELECT DISTINCT attributes['db.sql.table'] FROM shop.spans WHERE mapContains(attributes, 'db.sql.table')"),
+    ("generic string", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE attributes['db.sql.table'] = 'stock' LIMIT 50"),
+    ("duration", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE duration > 900000000 LIMIT 50"),
+    ("regex", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE match(attributes['db.statement'], 'id = 4711') LIMIT 50"),
+    ("newest", "SELECT hex(trace_id) FROM shop.spans WHERE parent_id = 0 ORDER BY start DESC LIMIT 20"),
+    ("string needle", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE attributes['order.id'] = 'ORDER_ID' LIMIT 20"),
 ];
 
 /// Stopped when dropped.
@@ -140,9 +141,7 @@ impl Target for ClickHouse {
 
     fn run(&mut self, query: &Query, dataset: &Dataset) -> Result<(Cost, Answer), Error> {
         let sql = sql(query).ok_or_else(|| Error::Failed("the query has no SQL".into()))?;
-        let (start, end) = (dataset.start, dataset.end);
-        let spans = format!("shop.spans WHERE start BETWEEN {start}000000000 AND {end}000000000");
-        let mut sql = with_orders(sql, dataset).replace("SPANS", &spans);
+        let mut sql = with_orders(sql, dataset);
         if let Kind::Metrics(step) = query.kind {
             sql = sql.replace("TIME", &STEP_END.replace("STEP", &step.to_string()));
             sql = sql.replace("STEP", &step.to_string());
