@@ -6,6 +6,9 @@ pub const FILTERS_AT_ONCE: usize = 64;
 /// Blocks whose sidecars a query reads at once.
 pub const SIDECARS_AT_ONCE: usize = 64;
 
+/// For one read of a sidecar. The store's own retries outlast a job's default timeout, which would leave no time to scan the block.
+pub const SIDECAR_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
 /// How long a block is scanned after a read of its sidecar has failed, and for how many blocks a shard remembers that.
 pub const SIDECAR_BACKOFF: std::time::Duration = std::time::Duration::from_secs(60);
 pub const FAILED_SIDECARS: usize = 256;

@@ -13,11 +13,11 @@ use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Kind, try_charge};
-use vivace_shards::time::Instant;
+use vivace_shards::time::{Instant, timeout};
 use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
 
 use crate::cache::{KeptPart, PartOf};
-use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECARS_AT_ONCE};
+use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECAR_TIMEOUT, SIDECARS_AT_ONCE};
 use crate::lookup::Querier;
 use crate::source::{Part, StoreError};
 
@@ -246,7 +246,13 @@ impl Reader<'_> {
         }
         let object = BlockObject::Sidecar(object);
         let key = keys::block_object(self.tenant, self.meta.block_id, object);
-        let read = self.querier.blocks().read(&key, part).await;
+        let read = timeout(SIDECAR_TIMEOUT, self.querier.blocks().read(&key, part)).await;
+        let read = read.unwrap_or_else(|_| {
+            Err(StoreError::Other {
+                text: format!("reading {key} timed out after {SIDECAR_TIMEOUT:?}"),
+                retryable: true,
+            })
+        });
         let length = read.as_ref().map_or(0, |bytes| bytes.len() as u64);
         let (reads, bytes) = self.cost.get();
         self.cost.set((reads + 1, bytes + length));

@@ -203,6 +203,7 @@ struct Store {
     /// The keys of all reads.
     reads: RefCell<Vec<String>>,
     fails_sidecars: Cell<bool>,
+    stalls_sidecars: Cell<bool>,
 }
 
 impl Store {
@@ -276,6 +277,9 @@ impl Blocks for Store {
         part: Part,
     ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
         self.reads.borrow_mut().push(key.into());
+        if self.stalls_sidecars.get() && key.contains("sidecar") {
+            return std::future::pending().boxed_local();
+        }
         if self.fails_sidecars.get() && key.contains("sidecar") {
             let (text, retryable) = ("HTTP 503".into(), true);
             return std::future::ready(Err(StoreError::Other { text, retryable })).boxed_local();
@@ -406,6 +410,23 @@ fn a_failing_sidecar_is_tried_again_only_after_a_backoff() {
         assert_eq!(sidecar_reads().await?, 0);
         vivace_shards::time::sleep(std::time::Duration::from_secs(61)).await;
         assert!(sidecar_reads().await? >= BLOCKS as usize);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_block_is_scanned_when_its_sidecar_stalls() {
+    simulate(|| async {
+        let store = Rc::new(Store::new().await?);
+        store.stalls_sidecars.set(true);
+        let querier = querier(&store);
+        let query = format!("{{ {} }}", needles(7)[0]);
+        // Only the first query waits, and for all blocks at once.
+        for limit in [15, 1].map(std::time::Duration::from_secs) {
+            let outcome = ask(&querier, &store, search(&query));
+            let outcome = vivace_shards::time::timeout(limit, outcome).await??;
+            assert_eq!(outcome.traces, [TraceId(trace_id(7).to_be_bytes())]);
+        }
         Ok(())
     });
 }
