@@ -191,7 +191,11 @@ impl Cells {
 
     /// Owners whose bits are `first` or one of the `more` numbers after it, with a sign or without.
     pub fn between(&self, first: u64, more: u64) -> Bitmap {
-        let cells = Bitmap::between(&self.bits, first, more);
+        self.owners_of(Bitmap::between(&self.bits, first, more))
+    }
+
+    /// The owners of some stored cells.
+    pub(crate) fn owners_of(&self, cells: Bitmap) -> Bitmap {
         if self.at.is_none() && cells.len() == self.owners {
             return cells;
         }

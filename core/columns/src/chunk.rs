@@ -29,6 +29,9 @@ pub struct ServiceStats {
 pub trait Chunk {
     type Error: std::error::Error + 'static;
 
+    /// Whether `load` reads all traces from the first of `keep` to the last, so that the gaps need not be computed.
+    const LOADS_RANGES: bool = false;
+
     fn shape(&self) -> &Shape;
 
     /// Loads columns that are not there yet. Only traces in `keep` will be looked at (None: all of them); cells of others may be
@@ -42,6 +45,26 @@ pub trait Chunk {
         traces: &Bitmap,
     ) -> Result<(), Self::Error> {
         self.load(columns, Some(traces)).await
+    }
+
+    /// Like `load`, where only some spans of `keep` will be looked at, in ascending order: any column may be sparse afterwards.
+    async fn load_selected(
+        &mut self,
+        columns: &[Column],
+        keep: Option<&Bitmap>,
+        _spans: &Bitmap,
+    ) -> Result<(), Self::Error> {
+        self.load(columns, keep).await
+    }
+
+    /// `Cells::between` without loading the column, if the chunk can do that. `range` gets the column without its bits and the number
+    /// of its cells, and returns the arguments of `between`, if there are any.
+    fn filter_cached(
+        &mut self,
+        _column: &Column,
+        _range: impl FnOnce(&Cells, usize) -> Option<(u64, u64)>,
+    ) -> Option<Bitmap> {
+        None
     }
 
     /// A hint that trace IDs and service statistics will be asked for: the next read may bring them along.

@@ -1,6 +1,6 @@
 //! Traces that can still matter.
 
-use vivace_columns::{Bitmap, Shape};
+use vivace_columns::{Bitmap, Chunk, Shape};
 
 /// Columns are loaded for these traces only. The set never grows while a chunk is worked on, as columns are loaded once.
 #[derive(Clone, Debug, Default)]
@@ -30,21 +30,34 @@ impl Keep {
     }
 
     /// Only traces of these spans from now on, if that is allowed.
-    pub fn narrow(&mut self, shape: &Shape, spans: &Bitmap) {
+    pub fn narrow(&mut self, chunk: &impl Chunk, spans: &Bitmap) {
         if self.may_narrow {
-            self.set(shape, spans);
+            self.set(chunk, spans);
         }
     }
 
     /// Only traces of these spans from now on.
-    pub fn set(&mut self, shape: &Shape, spans: &Bitmap) {
-        self.traces = (!spans.is_full()).then(|| traces_of(shape, spans));
+    pub fn set<C: Chunk>(&mut self, chunk: &C, spans: &Bitmap) {
+        self.traces = (!spans.is_full()).then(|| match C::LOADS_RANGES {
+            true => trace_range(chunk.shape(), spans),
+            false => traces_of(chunk.shape(), spans),
+        });
     }
 
     /// From now on terms may narrow it.
     pub fn allow_narrowing(&mut self) {
         self.may_narrow = true;
     }
+}
+
+/// From the first trace with any of the spans to the last.
+fn trace_range(shape: &Shape, spans: &Bitmap) -> Bitmap {
+    let mut traces = Bitmap::empty(shape.traces());
+    if let Some((first, last)) = spans.bounds() {
+        let after = |span: u32| shape.trace_starts.partition_point(|start| *start <= span) as u32;
+        traces.insert_range(after(first).saturating_sub(1)..after(last));
+    }
+    traces
 }
 
 /// Traces with any of the spans.

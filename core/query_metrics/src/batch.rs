@@ -21,11 +21,16 @@ pub(crate) struct Batch {
     keep: Vec<bool>,
 }
 
-/// The ranges of spans that make one batch each: whole words of the bitmap.
+/// The ranges of spans that make one batch each: whole words of the bitmap, with at most `BATCH_SPANS` selected.
 pub(crate) fn batches(spans: &Bitmap) -> impl Iterator<Item = Range<u32>> + '_ {
     let from = |start: u32| {
-        let first = spans.next_from(start)? / 64 * 64;
-        Some(first..first.saturating_add(BATCH_SPANS).min(spans.len()))
+        let (first, mut selected) = (spans.next_from(start)? / 64, 0);
+        let fitting = spans.words()[first as usize..].iter().take_while(|word| {
+            selected += word.count_ones();
+            selected <= BATCH_SPANS
+        });
+        let end = first + fitting.count() as u32;
+        Some(first * 64..end.saturating_mul(64).min(spans.len()))
     };
     const { assert!(BATCH_SPANS.is_multiple_of(64)) };
     std::iter::successors(from(0), move |last| from(last.end))

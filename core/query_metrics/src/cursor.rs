@@ -215,6 +215,18 @@ impl<'c> ColumnCursor<'c> {
             return self.present();
         }
         let width = (high - low) as usize + 1;
+        let is_run = width == owners.len() && owners.is_sorted_by(|a, b| a < b);
+        if is_run || at == owners {
+            // Every one of these cells belongs to a row.
+            self.found.extend(first as u32..(first + at.len()) as u32);
+            self.rows.clear();
+            match is_run {
+                true => self.rows.extend(at.iter().map(|owner| owner - low)),
+                false => self.rows.extend(0..at.len() as u32),
+            }
+            let (rows, cells) = (&self.rows[..], &self.found[..]);
+            return Located { rows, cells };
+        }
         if width > owners.len() * OWNERS_PER_SEARCH {
             let cell = |owner| (at.binary_search(owner)).map_or(NO_CELL, |at| (first + at) as u32);
             self.found.extend(owners.iter().map(cell));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use vivace_columns::{Column, Level};
+use vivace_columns::Column;
 use vivace_traceql::{
     Aggregate, Element, Expr, Field, Intrinsic, MetricsFunction, MetricsQuery, Pipeline,
     ScalarExpr, ScalarFilter, SpansetExpr,
@@ -112,24 +112,9 @@ impl MetricsLeaf {
         columns
     }
 
-    /// `observe` needs `Chunk::load_events` before.
-    pub fn needs_events(&self) -> bool {
-        self.needs(Level::Event)
-    }
-
-    /// `observe` needs `Chunk::load_links` before.
-    pub fn needs_links(&self) -> bool {
-        self.needs(Level::Link)
-    }
-
     /// `observe` needs `Chunk::load_trace_ids` before, for exemplars.
     pub fn needs_trace_ids(&self) -> bool {
         self.has_exemplars
-    }
-
-    fn needs(&self, level: Level) -> bool {
-        let columns = self.columns();
-        columns.iter().any(|column| column.level() == level)
     }
 
     fn read_fields(&self) -> impl Iterator<Item = &Field> {

@@ -44,7 +44,7 @@ impl MetricsPlan {
     /// Adds the selected spans of a chunk to the partial results of a leaf: those that start in the request's range.
     ///
     /// `factor`: spans that each stands for (1 unless the caller samples and knows the share; see `Partials::multiply` for those that
-    /// know it later). Needs what `MetricsLeaf::columns`, `needs_events`, `needs_links` and `needs_trace_ids` tell.
+    /// know it later). Needs `MetricsLeaf::columns`, the events or links that any of them belong to, and trace IDs if `needs_trace_ids`.
     pub async fn observe<C: Chunk>(
         &self,
         leaf_index: usize,

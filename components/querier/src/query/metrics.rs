@@ -83,13 +83,20 @@ fn columns_of(leaf: &MetricsLeaf) -> Vec<Column> {
 
 /// Exemplars show the fields of a query that are loaded. Which ones a filter loads depends on dictionaries, so on where a span is stored,
 /// and on the values of hidden spans.
-async fn load_labels<C: Chunk>(
-    leaf: &MetricsLeaf,
-    chunk: &mut C,
-    keep: Option<&Bitmap>,
-) -> Result<(), C::Error> {
-    let columns = columns_of(leaf);
-    chunk.load(&columns, keep).await?;
+fn columns_with_labels(leaf: &MetricsLeaf) -> Vec<Column> {
+    let mut columns = leaf.columns();
+    if leaf.needs_trace_ids() {
+        for column in columns_of(leaf) {
+            if !columns.contains(&column) {
+                columns.push(column);
+            }
+        }
+    }
+    columns
+}
+
+/// Loads which events and links the spans have, if any of the columns are theirs.
+async fn load_members<C: Chunk>(chunk: &mut C, columns: &[Column]) -> Result<(), C::Error> {
     let has = |level| columns.iter().any(|column| column.level() == level);
     if has(Level::Event) {
         chunk.load_events().await?;
@@ -245,7 +252,9 @@ impl Counting<'_> {
         let (leaf, load) = (&metrics.leaves()[number], VisitError::load);
         if let Some(filter) = &self.plan.compared[number] {
             if leaf.needs_trace_ids() {
-                load_labels(leaf, chunk, None).await.map_err(load)?;
+                let labels = columns_of(leaf);
+                chunk.load(&labels, None).await.map_err(load)?;
+                load_members(chunk, &labels).await.map_err(load)?;
             }
             // Columns that the filter needs and nobody has loaded yet are loaded for all traces: another leaf may need them.
             let mut keep = Keep::all();
@@ -264,23 +273,17 @@ impl Counting<'_> {
                 error => internal(&error),
             });
         }
-        let mut keep = Keep::all();
+        let columns = columns_with_labels(leaf);
         if metrics.leaves().len() == 1 {
-            keep.set(chunk.shape(), &selection.spans);
+            let mut keep = Keep::all();
+            keep.set(chunk, &selection.spans);
+            let loaded = chunk.load_selected(&columns, keep.traces(), &selection.spans);
+            loaded.await.map_err(load)?;
+        } else {
+            chunk.load(&columns, None).await.map_err(load)?;
         }
-        chunk
-            .load(&leaf.columns(), keep.traces())
-            .await
-            .map_err(load)?;
-        if leaf.needs_events() {
-            chunk.load_events().await.map_err(load)?;
-        }
-        if leaf.needs_links() {
-            chunk.load_links().await.map_err(load)?;
-        }
+        load_members(chunk, &columns).await.map_err(load)?;
         if leaf.needs_trace_ids() {
-            let labels = load_labels(leaf, chunk, keep.traces());
-            labels.await.map_err(load)?;
             chunk.load_trace_ids().await.map_err(load)?;
         }
         let counted = metrics.observe(number, partials, &*chunk, selection, 1.0, pause);

@@ -22,5 +22,8 @@ pub(super) const SHARED_DICTIONARY_BYTES: usize = 256 << 10;
 pub(super) const PICKED_TRACES: usize = 512;
 pub(super) const PICKED_SPANS: usize = 16_384;
 
+/// With at least so many spans for each selected one, taking its cells from a packed column costs less than widening all.
+pub(super) const SPANS_PER_SELECTED: u32 = 8;
+
 /// Columns of larger chunks are packed for the cache from so many cells on.
 pub(super) const PACKED_CELLS: usize = 8192;

@@ -1,6 +1,7 @@
 //! Columns as they are cached: frame-of-reference encoded in 8, 16 or 32 bits.
 
-use crate::cells::Cells;
+use crate::bitmap::Bitmap;
+use crate::cells::{Cells, Kinds};
 
 /// One value in so many may lie beyond 32 bits, as a few long durations do.
 const VALUES_PER_OUTLIER: usize = 64;
@@ -46,6 +47,16 @@ fn mapped<T: Copy, U>(values: &[T], map: impl Fn(T) -> U) -> Vec<U> {
     out
 }
 
+/// Cuts a range that wraps at 2^64 to the numbers up to `most`, where it wraps then. None: it has none of them.
+fn narrowed(first: u64, more: u64, most: u64) -> Option<(u64, u64)> {
+    let (last, wraps) = first.overflowing_add(more);
+    match (first <= most, wraps) {
+        (true, _) => Some((first, last.min(most).wrapping_sub(first) & most)),
+        (false, true) => Some((0, last.min(most))),
+        (false, false) => None,
+    }
+}
+
 impl Packed {
     /// None: the values are too far apart.
     pub fn new(cells: &Cells) -> Option<Self> {
@@ -77,7 +88,7 @@ impl Packed {
         })
     }
 
-    fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match &self.offsets {
             Offsets::U8(offsets) => offsets.len(),
             Offsets::U16(offsets) => offsets.len(),
@@ -98,7 +109,48 @@ impl Packed {
         with_bits(&self.rest, bits)
     }
 
+    /// `Cells::between`, on the offsets.
+    pub fn between(&self, first: u64, more: u64) -> Bitmap {
+        let start = first.wrapping_sub(self.base);
+        macro_rules! flags {
+            ($offsets:expr, $type:ty) => {
+                narrowed(start, more, <$type>::MAX.into()).map(|(first, more)| {
+                    let (first, more) = (first as $type, more as $type);
+                    mapped($offsets, move |one| {
+                        u8::from(one.wrapping_sub(first) <= more)
+                    })
+                })
+            };
+        }
+        let flags = match &self.offsets {
+            Offsets::U8(offsets) => flags!(offsets, u8),
+            Offsets::U16(offsets) => flags!(offsets, u16),
+            Offsets::U32(offsets) => flags!(offsets, u32),
+        };
+        let mut flags = flags.unwrap_or_else(|| vec![0; self.len()]);
+        for &(cell, bits) in &self.outliers {
+            flags[cell as usize] = u8::from(bits.wrapping_sub(first) <= more);
+        }
+        self.rest.owners_of(Bitmap::equal(&flags, 1))
+    }
+
+    /// A sparse column of some owners, ascending. None unless every owner has a cell, all of one kind.
+    pub fn select(&self, owners: &[u32]) -> Option<Cells> {
+        let (None, Kinds::All(_)) = (&self.rest.at, &self.rest.kinds) else {
+            return None;
+        };
+        let mut bits = Vec::with_capacity(owners.len());
+        for &owner in owners {
+            bits.push(self.bits(owner as usize)?);
+        }
+        Some(Cells {
+            at: Some(owners.to_vec()),
+            ..with_bits(&self.rest, bits)
+        })
+    }
+
     /// The bits of one cell.
+    #[inline]
     pub fn bits(&self, cell: usize) -> Option<u64> {
         let offset: u32 = match &self.offsets {
             Offsets::U8(offsets) => (*offsets.get(cell)?).into(),
@@ -150,7 +202,10 @@ mod tests {
     use crate::column::Level;
 
     fn cells(bits: Vec<u64>) -> Cells {
-        with_bits(&Cells::nil(Level::Span, 0), bits)
+        Cells {
+            at: None,
+            ..with_bits(&Cells::nil(Level::Span, bits.len() as u32), bits)
+        }
     }
 
     #[test]
@@ -166,7 +221,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn unpacking_gives_the_same_bits(
+        fn a_packed_column_reads_and_filters_like_the_original(
             base in prop_oneof![Just(0), Just(u64::MAX - 3), Just((1 << 63) - 3), any::<u64>()],
             range in prop::sample::select(vec![0_u64, 0xff, 0x100, 0xffff, 0x1_0000, 0xffff_fffe, 0xffff_ffff, 1 << 40]),
             offsets in prop::collection::vec(0..200_u64, 0..300),
@@ -176,6 +231,13 @@ mod tests {
             if let Some(packed) = Packed::new(&cells(bits.clone())) {
                 let single: Vec<u64> = (0..).map_while(|cell| packed.bits(cell)).collect();
                 prop_assert_eq!(&single, &bits);
+                let ends = [0, 1, 100, 0xff, 0x100, 0xffff, 0xffff_ffff, range, range + 1, 1 << 63, u64::MAX];
+                for (first, last) in ends.iter().flat_map(|first| ends.map(|last| (*first, last))) {
+                    let (first, more) = (base.wrapping_add(first), last.wrapping_sub(first));
+                    prop_assert_eq!(packed.between(first, more), Bitmap::between(&bits, first, more));
+                }
+                let last = bits.len() - 1;
+                prop_assert_eq!(packed.select(&[0, last as u32]).unwrap().bits, [bits[0], bits[last]]);
                 prop_assert_eq!(packed.unpack().bits, bits);
             }
         }

@@ -245,19 +245,40 @@ impl Test {
     }
 
     /// The number of the one string that passes, where there are few for many cells.
-    fn only_string(&self, cells: &Cells) -> Option<u64> {
-        let strings = Some(&cells.strings)
-            .filter(|strings| strings.len() * CELLS_PER_STRING <= cells.len())?;
+    fn only_string(&self, cells: &Cells, len: usize) -> Option<u64> {
+        let strings =
+            Some(&cells.strings).filter(|strings| strings.len() * CELLS_PER_STRING <= len)?;
         let mut passing =
             (0..strings.len() as u64).filter(|number| self.accepts_text(strings.get(*number)));
         passing.next().filter(|_| passing.next().is_none())
+    }
+
+    /// The bits that pass in a column of `len` cells, as `Cells::between` takes them, if they are one range. Reads no cell.
+    pub(super) fn range(&self, cells: &Cells, len: usize) -> Option<(u64, u64)> {
+        let Kinds::All(kind) = cells.kinds else {
+            return None;
+        };
+        match (kind, &self.literal) {
+            (CellKind::Int | CellKind::Duration, Literal::Numbers(numbers)) => numbers.of_ints(),
+            (CellKind::String, Literal::Text(_)) if self.op == Compare::Equal => {
+                Some((self.only_string(cells, len)?, 0))
+            }
+            (CellKind::Status | CellKind::Kind | CellKind::Bool, _) => {
+                // Codes that nobody knows count as 0, or as true: as the last of the few does.
+                let accepts = |bits: &u64| self.accepts_scalar(Val::of_cell(cells, kind, *bits));
+                let mut passing = (0..FEW as u64).filter(accepts);
+                let only = passing.next()?;
+                passing.next().is_none().then_some((only, 0))
+            }
+            _ => None,
+        }
     }
 
     fn passing(&self, cells: &Cells) -> Bitmap {
         match (&cells.kinds, &self.literal) {
             (Kinds::All(CellKind::Nil), _) => Bitmap::empty(cells.owners),
             (Kinds::All(CellKind::String), _) => {
-                if let Some(only) = self.only_string(cells) {
+                if let Some(only) = self.only_string(cells, cells.len()) {
                     return cells.between(only, 0);
                 }
                 let mut texts = Texts::new(self, cells);
@@ -273,13 +294,11 @@ impl Test {
                 scan(cells, |bits| numbers.has_float(f64::from_bits(bits)))
             }
             (Kinds::All(kind @ (CellKind::Status | CellKind::Kind | CellKind::Bool)), _) => {
+                if let Some((first, more)) = self.range(cells, cells.len()) {
+                    return cells.between(first, more);
+                }
                 let accepts = |bits| self.accepts_scalar(Val::of_cell(cells, *kind, bits));
                 let known: [bool; FEW] = std::array::from_fn(|bits| accepts(bits as u64));
-                // Codes that nobody knows count as 0, or as true: as the last of the few does.
-                let mut passing = (0..).zip(known).filter(|(_, passes)| *passes);
-                if let (Some((only, _)), None) = (passing.next(), passing.next()) {
-                    return cells.between(only, 0);
-                }
                 scan(cells, |bits| match known.get(bits as usize) {
                     Some(passes) => *passes,
                     None => accepts(bits),

@@ -80,7 +80,7 @@ pub async fn passing<C: Chunk>(
         let domain = Domain::spans(chunk.shape());
         let truth = evaluate(term, chunk, &domain, &left, keep, false, pause).await?;
         left.and(&truth.yes);
-        keep.narrow(chunk.shape(), &left);
+        keep.narrow(chunk, &left);
         pause().await;
     }
     if of_members.is_empty() || left.is_empty() {
@@ -230,6 +230,13 @@ async fn compare<C: Chunk>(
 ) -> Result<Truth, EngineError<C::Error>> {
     let columns = Column::of_field(field);
     if !want_no {
+        if let [column] = &columns[..]
+            && let level @ (Level::Span | Level::Resource) = column.level()
+            && let Some(owners) = chunk.filter_cached(column, |cells, len| test.range(cells, len))
+        {
+            let yes = domain.broadcast(chunk.shape(), level, &owners);
+            return Ok(Truth { yes, no: None });
+        }
         let mut maybe = false;
         for column in &columns {
             maybe = maybe || may_pass(test, chunk, column).await?;

@@ -92,6 +92,17 @@ impl General {
         }
     }
 
+    /// Nanoseconds by span, if it is a field of which every span has a duration.
+    #[inline]
+    pub fn durations<'c>(&self, rows: &Rows<'c>) -> Option<&'c [u64]> {
+        let (Node::Field(_), [(columns, _)]) = (&self.root, &rows.fields[..]) else {
+            return None;
+        };
+        let cells = *columns.first()?;
+        let is_dense = cells.level == Level::Span && cells.len() == rows.shape.spans() as usize;
+        (is_dense && matches!(cells.kinds, Kinds::All(CellKind::Duration))).then_some(&cells.bits)
+    }
+
     /// A side of a comparison. A dedicated column that is missing reads as a text there (traceql.md §5.3 R7).
     fn operand<'c>(
         &'c self,

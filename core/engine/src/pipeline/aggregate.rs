@@ -14,6 +14,9 @@ pub(super) fn fold<'c>(
     rows: &[Rows<'c>],
     spans: &[u32],
 ) -> Result<Option<Val<'c>>, QueryError> {
+    if let Some(nanos) = fold_durations(folding, exprs, rows, spans) {
+        return Ok(Some(Val::Duration(nanos)));
+    }
     let values = |number: usize| {
         let (expr, rows) = (&exprs[number], &rows[number]);
         // Of an attribute that stands several times each value counts.
@@ -43,6 +46,26 @@ pub(super) fn fold<'c>(
             })
         }
     })
+}
+
+/// The usual aggregate, straight from the column. None: it is another one, or there are no spans.
+fn fold_durations(
+    folding: Folding,
+    exprs: &[General],
+    rows: &[Rows<'_>],
+    spans: &[u32],
+) -> Option<i64> {
+    let nanos = |expr: usize| {
+        let all = exprs[expr].durations(&rows[expr])?;
+        Some(spans.iter().map(|&span| all[span as usize].cast_signed()))
+    };
+    match folding {
+        Folding::Count => None,
+        Folding::Max(expr) => nanos(expr)?.max(),
+        Folding::Min(expr) => nanos(expr)?.min(),
+        Folding::Sum(expr) => nanos(expr)?.reduce(i64::wrapping_add),
+        Folding::Avg(expr) => Some(nanos(expr)?.reduce(i64::wrapping_add)? / spans.len() as i64),
+    }
 }
 
 fn extreme<'c>(

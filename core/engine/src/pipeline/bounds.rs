@@ -32,7 +32,7 @@ impl SpanBound {
             _ => return Ok(Self { codes: None }),
         };
         let mut keep = Keep::all();
-        keep.set(chunk.shape(), candidates);
+        keep.set(chunk, candidates);
         let columns: Vec<_> = expr.columns().collect();
         let loaded = chunk.load(&columns, keep.traces()).await;
         loaded.map_err(EngineError::Load)?;

@@ -93,7 +93,7 @@ pub async fn find<C: Chunk>(
         });
     }
     let mut keep = Keep::narrowing();
-    keep.narrow(chunk.shape(), &among);
+    keep.narrow(chunk, &among);
     let mut selection = Selection::of(among);
     for filter in &plan.filters {
         let next = select(filter, chunk, &selection.spans, &mut keep, pause).await?;
@@ -198,7 +198,7 @@ async fn first_candidates<C: Chunk>(
     pause: &impl AsyncFn(),
 ) -> Result<First, EngineError<C::Error>> {
     let mut keep = Keep::all();
-    keep.set(chunk.shape(), &among);
+    keep.set(chunk, &among);
     let mut selections: Vec<Option<Selection>> = vec![None; plan.filters.len()];
     let mut candidates = Bitmap::empty(among.len());
     let mut everything = Vec::new();
@@ -271,7 +271,7 @@ async fn complex<C: Chunk>(
     pause: &impl AsyncFn(),
 ) -> Result<Matches, EngineError<C::Error>> {
     let mut keep = Keep::all();
-    keep.set(chunk.shape(), &candidates);
+    keep.set(chunk, &candidates);
     let mut selection = Selection::of(Bitmap::empty(candidates.len()));
     let mut passing = Vec::with_capacity(plan.filters.len());
     for (filter, known) in plan.filters.iter().zip(first.selections) {

@@ -146,6 +146,11 @@ impl Traffic {
 
     /// Two blocks. Trace `n` is in the first unless `n` is a multiple of 3; some spans of every fifth are in both.
     pub async fn store(&self, random: &mut Rng) -> Result<Store, BoxError> {
+        self.store_with(random, [30_000, 1 << 30]).await
+    }
+
+    /// The row groups of each block have one of two sizes.
+    pub async fn store_with(&self, random: &mut Rng, sizes: [u64; 2]) -> Result<Store, BoxError> {
         let mut blocks = [Vec::new(), Vec::new()];
         for trace in 0..self.traces {
             let begin = START + random.u64(..self.seconds * SECOND);
@@ -163,7 +168,7 @@ impl Traffic {
             .into_iter()
             .zip([Format::VParquet5, Format::VParquet4])
         {
-            let row_group_bytes = [30_000, 1 << 30][random.usize(..2)];
+            let row_group_bytes = sizes[random.usize(..2)];
             store.add(spans, format, row_group_bytes).await?;
         }
         Ok(store)

@@ -1,6 +1,7 @@
 //! Metrics queries with the rollups of sidecars and without them: the same series and exemplars, for fewer spans read.
 
 mod blocks;
+mod cached;
 
 use std::rc::Rc;
 use std::sync::Arc;

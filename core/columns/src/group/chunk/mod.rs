@@ -1,5 +1,6 @@
 //! `Chunk` over rows of a row group.
 
+mod narrow;
 mod picked;
 mod plan;
 mod texts;
@@ -166,10 +167,14 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         Ok(true)
     }
 
-    /// A whole column as it is cached. Those of small chunks are not packed: searches that end early would spend their time unpacking.
+    /// Columns of small chunks are not packed: searches that end early would spend their time unpacking.
+    fn packs(&self) -> bool {
+        self.layout.shape.spans() > PAGE_SPANS && self.parts.is_kept()
+    }
+
+    /// A whole column as it is cached.
     fn to_share(&self, cells: &Arc<Cells>) -> Shared {
-        let is_large = self.layout.shape.spans() > PAGE_SPANS && cells.len() >= PACKED_CELLS;
-        let packed = (is_large && self.parts.is_kept()).then(|| Packed::new(cells));
+        let packed = (self.packs() && cells.len() >= PACKED_CELLS).then(|| Packed::new(cells));
         match packed.flatten() {
             Some(packed) => Shared::Packed(Arc::new(packed)),
             None => Shared::Cells(cells.clone()),
@@ -303,6 +308,8 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
 impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
     type Error = LoadError<R::Error>;
 
+    const LOADS_RANGES: bool = true;
+
     fn shape(&self) -> &Shape {
         &self.layout.shape
     }
@@ -365,6 +372,24 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
             Some(few) => self.pick(columns, few).await,
             None => self.load(columns, Some(traces)).await,
         }
+    }
+
+    async fn load_selected(
+        &mut self,
+        columns: &[Column],
+        keep: Option<&Bitmap>,
+        spans: &Bitmap,
+    ) -> Result<(), Self::Error> {
+        let others = self.select_packed(columns, spans)?;
+        self.load(&others, keep).await
+    }
+
+    fn filter_cached(
+        &mut self,
+        column: &Column,
+        range: impl FnOnce(&Cells, usize) -> Option<(u64, u64)>,
+    ) -> Option<Bitmap> {
+        self.filter_packed(column, range)
     }
 
     fn expect_summaries(&mut self) {

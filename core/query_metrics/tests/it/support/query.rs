@@ -1,6 +1,6 @@
 //! Trees of queries, requests, and running them.
 
-use vivace_columns::Chunk as _;
+use vivace_columns::{Chunk as _, Level};
 use vivace_query_metrics::wire::{ArchivedPartialsForm, PartialsForm};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, Partials};
 use vivace_traceql::{
@@ -114,7 +114,7 @@ pub fn job_over(plan: &MetricsPlan, mut chunk: TestChunk) -> Partials {
                 return done.await.map_err(|error| error.to_string());
             }
             chunk.load(&leaf.columns(), None).await.unwrap();
-            if leaf.needs_events() {
+            if leaf.columns().iter().any(|one| one.level() == Level::Event) {
                 chunk.load_events().await.unwrap();
             }
             if leaf.needs_trace_ids() {
