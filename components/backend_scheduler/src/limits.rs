@@ -16,7 +16,7 @@ pub const WIDE_BLOCKS: usize = 32;
 pub const NARROW_BLOCKS: usize = 4;
 
 /// One row group of each input of a wide merge, together: the worker holds their dictionaries. [`NARROW_BLOCKS`] inputs may have more.
-pub const WIDE_ROW_GROUP_BYTES: u64 = 144 << 20;
+pub const WIDE_ROW_GROUP_BYTES: u64 = 256 << 20;
 
 /// New blocks are merged when the oldest ended so long ago, or the newest so long ago: ingest has paused then.
 pub const NEW_BLOCKS_WAIT: Duration = Duration::from_secs(10 * 60);

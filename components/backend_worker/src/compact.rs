@@ -14,11 +14,10 @@ use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::{Built, Sink};
 use vivace_compactor::{Input, merge, output_id, output_options};
 use vivace_model::TraceId;
-use vivace_shards::memory::{self, Charge, Kind};
-use vivace_shards::time::{Instant, sleep};
+use vivace_shards::time::Instant;
 
+use crate::admission::{input_bytes, merge_bytes, room};
 use crate::error::Error;
-use crate::limits::{FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY};
 use crate::needs::{BoxError, Bucket, UploadStream};
 use crate::worker::Worker;
 
@@ -57,7 +56,8 @@ impl Worker {
         // An earlier attempt may have had traces that this one leaves out.
         let deleted = bucket.delete_sidecar(tenant, block).await;
         deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
-        let room = room_for(&metas).await;
+        let slot = self.deps.merge_slots.acquire(input_bytes(&metas)).await;
+        let room = room(merge_bytes(&metas)).await;
         let started = Instant::now();
         let Some(built) = self.merge(tenant, block, &metas, without).await? else {
             return Ok(None);
@@ -67,6 +67,7 @@ impl Worker {
         if self.deps.tenants.options(tenant).sidecar {
             self.write_sidecar(&meta).await;
         }
+        drop(slot);
         meta.replaces = Some(Arc::new(Replaces {
             blocks: inputs.to_vec(),
             kept: metas.iter().any(|meta| !meta.expires_by_default()),
@@ -142,27 +143,6 @@ impl Worker {
         let written = bucket.put(&index, built.index.clone()).await;
         written.map_err(Error::store("write the index"))?;
         Ok(Some(built))
-    }
-}
-
-/// Waits for memory, but not for ever: ever more blocks would need more of it.
-async fn room_for(metas: &[BlockMeta]) -> Charge {
-    let bytes: u64 = metas.iter().map(|meta| meta.size).sum();
-    let fetched = bytes.min(FETCHED_BYTES);
-    let most = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
-    room(fetched + bytes.saturating_mul(MEMORY_FACTOR).min(most)).await
-}
-
-pub(crate) async fn room(wanted: u64) -> Charge {
-    let started = Instant::now();
-    loop {
-        match memory::try_charge(wanted, Kind::Background) {
-            Ok(charge) => return charge,
-            Err(_) if started.elapsed() >= MEMORY_PATIENCE => {
-                return memory::charge(wanted, Kind::Background);
-            }
-            Err(_) => sleep(MEMORY_RETRY).await,
-        }
     }
 }
 

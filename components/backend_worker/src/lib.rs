@@ -1,5 +1,6 @@
 //! Does jobs on blocks; see README.md.
 
+mod admission;
 mod compact;
 mod due;
 mod error;
@@ -17,6 +18,7 @@ mod sidecar;
 mod survey;
 mod worker;
 
+pub use admission::MergeSlots;
 pub use error::Error;
 pub use needs::{
     BoxError, Bucket, Deps, Jobs, Keep, MarkedBlock, Redacted, Search, TenantBlocks, Tenants,

@@ -25,6 +25,16 @@ pub const ORPHAN_AGE: Duration = Duration::from_secs(24 * 3600);
 pub const FETCHED_BYTES: u64 = 32 << 20;
 pub const MEMORY_FACTOR: u64 = 6;
 
+/// Memory of a merge without what its inputs add, and with it at most.
+pub const MERGE_BYTES: u64 = 80 << 20;
+pub const MERGE_MOST_BYTES: u64 = 336 << 20;
+
+/// Merges with at most so many bytes of inputs need no slot.
+pub const SMALL_MERGE_BYTES: u64 = 8 << 20;
+
+/// After this wait a merge runs without a slot, so that a very long merge does not stop all other jobs.
+pub const SLOT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// How long a job waits for memory before it takes it all the same, and the pause between two tries.
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);
 pub const MEMORY_RETRY: Duration = Duration::from_millis(500);

@@ -9,7 +9,7 @@ use vivace_block::BlockMeta;
 use vivace_compactor::output_id;
 use vivace_model::TraceId;
 
-use crate::compact::room;
+use crate::admission::room;
 use crate::error::Error;
 use crate::limits::TRACE_BYTES;
 use crate::needs::BoxError;

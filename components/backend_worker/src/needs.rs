@@ -236,4 +236,5 @@ pub struct Deps {
     /// What is being removed.
     pub redacted: RedactedOf,
     pub traces: Rc<dyn Traces>,
+    pub merge_slots: crate::MergeSlots,
 }

@@ -55,6 +55,7 @@ impl World {
                 search: world.clone(),
                 redacted: Rc::new(|_| None),
                 traces: world.clone(),
+                merge_slots: MergeSlots::new(1, false),
             };
             let config = Config {
                 settle: SETTLE,

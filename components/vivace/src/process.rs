@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use vivace_adaptive::Topics;
 use vivace_backend::Desk;
+use vivace_backend_worker::MergeSlots;
 use vivace_config::{Config, tenant};
 use vivace_gateway::Gateway;
 use vivace_ingest::Inboxes;
@@ -88,6 +89,7 @@ pub struct Process {
     pub redactions: Arc<Redactions>,
     /// The way to the backend-scheduler.
     pub desk: Arc<Desk>,
+    pub merge_slots: MergeSlots,
     /// The way to the readers of the metrics generator.
     pub generator: vivace_metrics_generator::service::Shared,
     /// Whether somebody has said for how long blocks are kept.
@@ -189,6 +191,7 @@ impl Process {
             storage: OnceLock::new(),
             redactions,
             desk: Arc::default(),
+            merge_slots: MergeSlots::new(shards, !target.is_part()),
             generator: vivace_metrics_generator::service::Shared::new(shards),
             has_retention: given.has_retention,
             overrides: match target {

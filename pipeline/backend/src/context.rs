@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_backend_worker::MergeSlots;
 use vivace_config::Config;
 use vivace_redaction::Redactions;
 use vivace_storage::{Blocklist, Storage};
@@ -17,6 +18,7 @@ pub struct Context {
     /// What queries see. A cluster's scheduler has fresh blocks only here: workers get no jobs on them until they are published.
     pub query_blocklist: Arc<Blocklist>,
     pub redactions: Arc<Redactions>,
+    pub merge_slots: MergeSlots,
     /// Whether the configuration sets `block_retention` explicitly.
     pub has_retention: bool,
     /// The revision that new blocks name as their writer.

@@ -24,6 +24,7 @@ pub fn context(process: &Process, limits: &Rc<ShardLimits>) -> Result<Context, B
         blocklist: Arc::clone(&process.blocklist),
         query_blocklist: Arc::clone(&process.query_blocklist),
         redactions: Arc::clone(&process.redactions),
+        merge_slots: process.merge_slots.clone(),
         has_retention: process.has_retention,
         build: version::REVISION,
     })

@@ -96,6 +96,7 @@ async fn command(work: Work, dry_run: bool, compaction: &str) -> Result<String, 
         storage,
         blocklist,
         redactions: Arc::default(),
+        merge_slots: vivace_backend_worker::MergeSlots::new(1, false),
         has_retention: false,
         build: "test",
     };

@@ -74,6 +74,7 @@ fn deps(
     let redactions = Arc::clone(&context.redactions);
     Deps {
         jobs,
+        merge_slots: context.merge_slots.clone(),
         bucket: Rc::new(WorkBucket::new(context)),
         tenants: Rc::new(Overrides {
             context: context.clone(),

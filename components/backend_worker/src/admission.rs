@@ -1,0 +1,111 @@
+//! When a job may begin: it waits for a merge slot of the process, and for memory of its shard. Neither wait is endless, since a
+//! growing backlog would need more of both.
+
+use std::sync::Arc;
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+use vivace_block::BlockMeta;
+use vivace_shards::memory::{self, Charge, Kind};
+use vivace_shards::time::{Instant, sleep, timeout};
+
+use crate::limits::{
+    FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, MERGE_BYTES, MERGE_MOST_BYTES,
+    SLOT_TIMEOUT, SMALL_MERGE_BYTES,
+};
+
+/// Limits how many large merges a process runs at once. Clones share the slots.
+#[derive(Clone, Debug)]
+pub struct MergeSlots(Arc<Semaphore>);
+
+impl MergeSlots {
+    /// A process that also ingests merges on half of its shards: compaction takes less CPU than ingestion.
+    pub fn new(shards: usize, ingests: bool) -> Self {
+        let slots = if ingests { shards.div_ceil(2) } else { shards };
+        Self(Arc::new(Semaphore::new(slots)))
+    }
+
+    /// For inputs of so many bytes. None: the merge runs without a slot.
+    pub(crate) async fn acquire(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        if bytes <= SMALL_MERGE_BYTES {
+            return None;
+        }
+        timeout(SLOT_TIMEOUT, self.0.acquire()).await.ok()?.ok()
+    }
+}
+
+pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
+    let sizes = metas.iter().map(|meta| meta.size);
+    sizes.fold(0, u64::saturating_add)
+}
+
+/// An estimate of a merge's memory. Each input adds the dictionaries and current pages of one row group.
+pub(crate) fn merge_bytes(metas: &[BlockMeta]) -> u64 {
+    let row_group = |meta: &BlockMeta| meta.size / u64::from(meta.total_records).max(1);
+    let held = (metas.iter().map(row_group)).fold(MERGE_BYTES, u64::saturating_add);
+    let batches = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
+    let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
+    bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most)
+}
+
+pub(crate) async fn room(wanted: u64) -> Charge {
+    let started = Instant::now();
+    loop {
+        match memory::try_charge(wanted, Kind::Background) {
+            Ok(charge) => return charge,
+            Err(_) if started.elapsed() >= MEMORY_PATIENCE => {
+                return memory::charge(wanted, Kind::Background);
+            }
+            Err(_) => sleep(MEMORY_RETRY).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures_util::future::join_all;
+    use vivace_shards::sim::{Ended, Sim};
+
+    use super::*;
+
+    const LARGE: u64 = SMALL_MERGE_BYTES + 1;
+
+    /// The second in which each of four merges begins.
+    async fn starts(slots: MergeSlots, bytes: u64, seconds: u64) -> Vec<u64> {
+        let began = Instant::now();
+        let merge = async |_| {
+            let _slot = slots.acquire(bytes).await;
+            let start = began.elapsed().as_secs();
+            sleep(Duration::from_secs(seconds)).await;
+            start
+        };
+        join_all((0..4).map(merge)).await
+    }
+
+    #[test]
+    fn large_merges_beside_ingestion_wait_for_a_slot_until_the_timeout() {
+        let ended = Sim::new(1).run(|| async {
+            let slots = |ingests| MergeSlots::new(4, ingests);
+            assert_eq!(starts(slots(true), LARGE, 10).await, [0, 0, 10, 10]);
+            assert_eq!(starts(slots(true), LARGE, 999).await, [0, 0, 60, 60]);
+            assert_eq!(starts(slots(true), LARGE - 1, 10).await, [0; 4]);
+            assert_eq!(starts(slots(false), LARGE, 10).await, [0; 4]);
+            Ok(())
+        });
+        assert_eq!(ended.unwrap(), Ended::Finished);
+    }
+
+    #[test]
+    fn the_estimate_grows_with_the_inputs_and_not_with_their_size() {
+        let mib = |inputs: usize, row_groups: u64| {
+            let (id, size) = (uuid::Uuid::nil(), row_groups * (7 << 20));
+            let json = format!(
+                r#"{{"format":"vParquet5","blockID":"{id}","tenantID":"t","size":{size},"totalRecords":{row_groups}}}"#
+            );
+            let meta = BlockMeta::from_json(json.as_bytes()).unwrap();
+            merge_bytes(&vec![meta; inputs]) >> 20
+        };
+        assert_eq!([mib(4, 1), mib(4, 1000), mib(21, 1)], [172, 176, 259]);
+    }
+}
