@@ -39,12 +39,16 @@ pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
 }
 
 /// An estimate of a merge's memory. Each input adds the dictionaries and current pages of one row group.
-pub(crate) fn merge_bytes(metas: &[BlockMeta]) -> u64 {
+///
+/// It is at most half of the shard's `budget`: more would never be admitted, and would then make the shard refuse spans. The process
+/// takes what is resident but not charged out of all budgets.
+pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     let row_group = |meta: &BlockMeta| meta.size / u64::from(meta.total_records).max(1);
     let held = (metas.iter().map(row_group)).fold(MERGE_BYTES, u64::saturating_add);
     let batches = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
     let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
-    bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most)
+    let estimate = bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most);
+    estimate.min(budget / 2)
 }
 
 pub(crate) async fn room(wanted: u64) -> Charge {
@@ -97,15 +101,16 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_grows_with_the_inputs_and_not_with_their_size() {
-        let mib = |inputs: usize, row_groups: u64| {
+    fn the_estimate_grows_with_the_inputs_up_to_half_of_the_budget() {
+        let mib = |inputs: usize, row_groups: u64, budget: u64| {
             let (id, size) = (uuid::Uuid::nil(), row_groups * (7 << 20));
             let json = format!(
                 r#"{{"format":"vParquet5","blockID":"{id}","tenantID":"t","size":{size},"totalRecords":{row_groups}}}"#
             );
             let meta = BlockMeta::from_json(json.as_bytes()).unwrap();
-            merge_bytes(&vec![meta; inputs]) >> 20
+            merge_bytes(&vec![meta; inputs], budget << 20) >> 20
         };
-        assert_eq!([mib(4, 1), mib(4, 1000), mib(21, 1)], [172, 176, 259]);
+        assert_eq!([mib(4, 1, 1024), mib(4, 1000, 1024)], [172, 176]);
+        assert_eq!([mib(21, 1, 1024), mib(21, 1, 256)], [259, 128]);
     }
 }

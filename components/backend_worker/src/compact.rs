@@ -14,6 +14,7 @@ use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::{Built, Sink};
 use vivace_compactor::{Input, merge, output_id, output_options};
 use vivace_model::TraceId;
+use vivace_shards::memory;
 use vivace_shards::time::Instant;
 
 use crate::admission::{input_bytes, merge_bytes, room};
@@ -57,7 +58,7 @@ impl Worker {
         let deleted = bucket.delete_sidecar(tenant, block).await;
         deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
         let slot = self.deps.merge_slots.acquire(input_bytes(&metas)).await;
-        let room = room(merge_bytes(&metas)).await;
+        let room = room(merge_bytes(&metas, memory::limit())).await;
         let started = Instant::now();
         let Some(built) = self.merge(tenant, block, &metas, without).await? else {
             return Ok(None);
