@@ -5,22 +5,22 @@ pub const OTLP_BYTES: f64 = 563.0;
 /// "From OTLP to blocks": that span in the ingest log, or in Kafka before compression.
 pub const LOG_BYTES: f64 = 310.0;
 /// "Storage": a span in the bucket, if values rarely repeat.
-pub const BUCKET_BYTES: f64 = 80.3;
+pub const BUCKET_BYTES: f64 = 85.8;
 
 /// "Everyday load": one process, by the spans of a request, with the slower protocol where both were run.
-pub const SINGLE_CPU: [(f64, f64); 3] = [(500.0, 8.58), (100.0, 18.1), (10.0, 41.4)];
+pub const SINGLE_CPU: [(f64, f64); 3] = [(500.0, 7.6), (100.0, 12.5), (10.0, 52.5)];
 
-/// "Cluster". That of live stores is for both zones.
-pub const DISTRIBUTOR_CPU: f64 = 3.44;
-pub const LIVE_STORES_CPU: f64 = 5.53;
-pub const BLOCK_BUILDER_CPU: f64 = 4.76;
-pub const KAFKA_CPU: f64 = 12.7;
+/// "Cluster". That of live stores is for both zones. Its spans arrive at a sampler gateway without policies, which does a distributor's work.
+pub const DISTRIBUTOR_CPU: f64 = 3.98;
+pub const LIVE_STORES_CPU: f64 = 6.62;
+pub const BLOCK_BUILDER_CPU: f64 = 4.32;
+pub const KAFKA_CPU: f64 = 16.8;
 
 /// "Sampling": one process that receives, decides and stores.
-pub const SAMPLING_CPU: f64 = 7.96;
+pub const SAMPLING_CPU: f64 = 7.22;
 
-/// "Queries": 83 of them take 1,602 ms over 630,000 spans. For each query and span in its range.
-pub const QUERY_CPU: f64 = 1602e3 / 83.0 / 630e3;
+/// "Queries": 83 of them take 1,764 ms over 630,000 spans. For each query and span in its range.
+pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
 
 // The others are those of docs/sizing.md and docs/sampling.md.
 
@@ -69,7 +69,7 @@ mod tests {
             ("500 spans, HTTP: server CPU, us/span", SINGLE_CPU[0].1),
             ("100 spans, gRPC: server CPU, us/span", SINGLE_CPU[1].1),
             ("10 spans, gRPC: server CPU, us/span", SINGLE_CPU[2].1),
-            ("CPU of distributor, us/span", DISTRIBUTOR_CPU),
+            ("CPU of sampler-gateway, us/span", DISTRIBUTOR_CPU),
             ("CPU of live-store, us/span", LIVE_STORES_CPU),
             ("CPU of block-builder, us/span", BLOCK_BUILDER_CPU),
             ("CPU of kafka, us/span", KAFKA_CPU),

@@ -233,6 +233,8 @@ pub const FAMILIES: &[Family] = &[
             "ack p99, ms",
             "send to found p50, ms",
             "send to found p99, ms",
+            "CPU of sampler-gateway, us/span",
+            "CPU of sampler, us/span",
             "CPU of distributor, us/span",
             "CPU of live-store, us/span",
             "CPU of block-builder, us/span",

@@ -36,11 +36,11 @@ fn a_million_spans_are_sized_as_in_the_manual() {
             &kafka["bytes_per_second"],
             &kafka["cpus"]
         ],
-        [32, 310_000_000, 13]
+        [32, 310_000_000, 17]
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
-        97
+        103
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));
@@ -55,7 +55,7 @@ fn a_million_spans_are_sized_as_in_the_manual() {
 #[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
     // Each has 9.6 for compaction beside its measured cost.
-    for (spans, expected) in [(2000, 19), (500, 19), (100, 28), (10, 51)] {
+    for (spans, expected) in [(2000, 18), (500, 18), (100, 23), (10, 63)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
