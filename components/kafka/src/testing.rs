@@ -65,6 +65,8 @@ impl Cluster {
         let Some(program) = installed(Tool::Kafka) else {
             return Ok(None);
         };
+        // For tests that make clients without `settings::common`.
+        openssl_sys::init();
         let mut places = Vec::new();
         for _ in 0..setup.nodes {
             let controller = free_port()?;

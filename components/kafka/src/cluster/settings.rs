@@ -255,6 +255,8 @@ fn buffered_bytes(kafka: &Kafka) -> u64 {
 
 /// What every client needs to reach the brokers.
 pub fn common(kafka: &Kafka) -> Result<(ClientConfig, Option<Source>), Error> {
+    // Before any other use of OpenSSL, this disables its exit handler, which would free state under librdkafka's running threads.
+    openssl_sys::init();
     let mut config = ClientConfig::new();
     // Troubles come as errors too, which say more.
     config.set_log_level(RDKafkaLogLevel::Critical);

@@ -2,6 +2,7 @@
 
 mod access;
 mod cost;
+mod exit;
 mod real;
 mod rotation;
 mod simulated;

@@ -98,7 +98,8 @@ fn case_17_parts_of_a_trace_meet_at_one_sampler_which_may_be_killed() -> Result 
     cluster.wait_for_blocks()?;
     assert_eq!(stored(&cluster.face, "")?, 160.0);
     for name in samplers {
-        assert!(cluster.stop(name)?.success(), "{}", cluster.log(name));
+        let status = cluster.stop(name)?;
+        assert!(status.success(), "{status}: {}", cluster.log(name));
     }
     Ok(())
 }
