@@ -121,6 +121,8 @@ fn every_command_takes_a_token_a_tenant_and_certificates() -> Result {
         .expect(0, &[])
         .out;
     server.launch()?;
+    // Logged once the process is ready. `wait_ready` has no client certificate.
+    eventually(PATIENCE, || Ok(server.log().contains("Tempo started")))?;
     let [api, http, grpc] = [server.http, server.otlp_http, server.otlp_grpc]
         .map(|port| format!("https://127.0.0.1:{port}"));
     let file = request("shop", [span(1, 1, 0, "GET /cart", unix_nanos() - SECOND)]).to_string();
@@ -132,8 +134,7 @@ fn every_command_takes_a_token_a_tenant_and_certificates() -> Result {
     let policy = format!(
         "gateway --server {api} policy create all --tenant a --tenant b --scope traces:read,traces:write,operator"
     );
-    eventually(PATIENCE, || Ok(with(&admin, &policy)?.code == 0))
-        .map_err(|error| format!("{error}\n{}", server.log()))?;
+    with(&admin, &policy)?.expect(0, &[]);
     let token = with(
         &admin,
         &format!("gateway --server {api} token create all --policy all"),
