@@ -43,8 +43,8 @@ pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
 /// It is at most half of the shard's `budget`: more would never be admitted, and would then make the shard refuse spans. The process
 /// takes what is resident but not charged out of all budgets.
 pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
-    let row_group = |meta: &BlockMeta| meta.size / u64::from(meta.total_records).max(1);
-    let held = (metas.iter().map(row_group)).fold(MERGE_BYTES, u64::saturating_add);
+    let held =
+        (metas.iter().map(BlockMeta::row_group_bytes)).fold(MERGE_BYTES, u64::saturating_add);
     let batches = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
     let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
     let estimate = bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most);
@@ -112,5 +112,7 @@ mod tests {
         };
         assert_eq!([mib(4, 1, 1024), mib(4, 1000, 1024)], [172, 176]);
         assert_eq!([mib(21, 1, 1024), mib(21, 1, 256)], [259, 128]);
+        // The first of two row groups may hold nearly the whole block.
+        assert_eq!(mib(14, 2, 1024), 32 + 80 + 14 * 14);
     }
 }

@@ -90,6 +90,11 @@ impl BlockMeta {
         }
     }
 
+    /// An estimate of the bytes of a full row group. The last one does not count, since it may be nearly empty.
+    pub fn row_group_bytes(&self) -> u64 {
+        self.size / u64::from(self.total_records.saturating_sub(1).max(1))
+    }
+
     /// The time from which retention counts: the block's end, but not a time in the future of when its spans were received.
     pub fn retention_start(&self) -> DateTime<Utc> {
         let received = self.received_by.unwrap_or(self.end_time);

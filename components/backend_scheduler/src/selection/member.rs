@@ -75,9 +75,8 @@ pub(super) struct Member<'a> {
 }
 
 impl<'a> Member<'a> {
-    /// Of its average row group.
     pub(super) fn row_group_bytes(&self) -> u64 {
-        self.meta.size / u64::from(self.meta.total_records.max(1))
+        self.meta.row_group_bytes()
     }
 
     pub(super) fn new(meta: &'a BlockMeta, class: u32) -> Self {

@@ -263,10 +263,12 @@ fn wide_merges_keep_partitions_together() {
 #[test]
 fn large_row_groups_make_narrower_jobs() {
     let of = |row_group: u64| {
-        let large = |meta: &mut BlockMeta| (meta.size, meta.total_records) = (row_group * 3, 3);
+        // Two full row groups, and a nearly empty one.
+        let large = |meta: &mut BlockMeta| (meta.size, meta.total_records) = (row_group * 2, 3);
         sizes((0..16).map(|n| with(n, 0, large)), &wide(100))
     };
     assert_eq!(of(WIDE_ROW_GROUP_BYTES / 16), [16]);
+    assert_eq!(of(WIDE_ROW_GROUP_BYTES / 15), [8, 8]);
     assert_eq!(of(WIDE_ROW_GROUP_BYTES / 10), [8, 8]);
     assert_eq!(of(WIDE_ROW_GROUP_BYTES), [NARROW_BLOCKS; 4]);
 }
