@@ -57,8 +57,10 @@ impl Worker {
         // An earlier attempt may have had traces that this one leaves out.
         let deleted = bucket.delete_sidecar(tenant, block).await;
         deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
+        let queued = Instant::now();
         let slot = self.deps.merge_slots.acquire(input_bytes(&metas)).await;
         let room = room(merge_bytes(&metas, memory::limit())).await;
+        (self.metrics.queue_seconds).observe(queued.elapsed().as_secs_f64());
         let started = Instant::now();
         let Some(built) = self.merge(tenant, block, &metas, without).await? else {
             return Ok(None);

@@ -16,6 +16,9 @@ const SIZE_BUCKETS: &[f64] = &[
     68719476736.0,
 ];
 
+/// Up to the timeouts for a merge slot and for memory together.
+const QUEUE_BUCKETS: &[f64] = &[0.1, 1.0, 10.0, 30.0, 60.0, 120.0];
+
 pub(crate) struct Metrics {
     /// The shard's part of jobs.
     pub busy: Busy,
@@ -28,6 +31,7 @@ pub(crate) struct Metrics {
     combined: IntCounterVec,
     deduped: IntCounterVec,
     output_bytes: Histogram,
+    pub queue_seconds: Histogram,
     pub compaction_errors: IntCounter,
     pub retention_seconds: Histogram,
     pub retention_errors: IntCounter,
@@ -82,6 +86,11 @@ impl Metrics {
                 "tempodb_compaction_output_block_size_bytes",
                 "Size of compacted blocks.",
                 SIZE_BUCKETS,
+            ),
+            queue_seconds: histogram(
+                "vivace_compaction_queue_duration_seconds",
+                "Time that a merge waited for the concurrency limit and for memory.",
+                QUEUE_BUCKETS,
             ),
             compaction_errors: counter("tempodb_compaction_errors_total", "Failed compactions."),
             retention_seconds: histogram(

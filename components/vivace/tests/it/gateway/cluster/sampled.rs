@@ -223,6 +223,8 @@ fn soak_a_rolling_restart_of_every_component_under_load_loses_nothing() -> Resul
         }
         let compacted = || sampled.total("backend-worker", "tempodb_compaction_blocks_total");
         sampled.wait("a compaction", || Ok(compacted()? > 0.0))?;
+        let queued = "vivace_compaction_queue_duration_seconds_count";
+        assert!(sampled.total("backend-worker", queued)? > 0.0);
         drop(stopping);
         let ended = loads.into_iter().map(|load| load.join().expect("the load"));
         Ok(ended.collect::<std::result::Result<_, _>>()?)
