@@ -59,6 +59,26 @@ pub struct Limit {
     pub is_configured: bool,
 }
 
+impl Limit {
+    /// By how much the budgets shrink while `spare` bytes are resident and not charged.
+    fn uncounted(&self, spare: u64) -> u64 {
+        // Part of what was set aside stays free for what comes until the next look.
+        let free = (self.bytes / FREE_PART).min(self.set_aside);
+        spare.saturating_sub(self.set_aside - free)
+    }
+
+    /// Whether to release unused pages in the background. The allocator only does so itself while it is in use, so work that waits
+    /// for a shrunken budget would otherwise wait until its timeout.
+    fn should_tidy(&self, looks: u32, spare: u64, garbage: u64) -> bool {
+        let most = match looks {
+            0 => SPARE_AT_LAST,
+            _ => SPARE_WITHOUT_LIMIT,
+        };
+        looks.is_multiple_of(LOOKS_WITHOUT_LIMIT)
+            && (self.uncounted(spare) > 0 || (!self.is_configured && garbage > most))
+    }
+}
+
 /// Watches for the whole process. `reserved` tells how many bytes are charged, but not taken yet.
 pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
     let Ok(file) = File::open("/proc/self/statm") else {
@@ -79,9 +99,7 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
             continue;
         };
         let spare = resident.saturating_sub(memory::process_used());
-        // Part of what was set aside stays free for what comes until the next look.
-        let free = (limit.bytes / FREE_PART).min(limit.set_aside);
-        memory::set_uncounted(spare.saturating_sub(limit.set_aside - free));
+        memory::set_uncounted(limit.uncounted(spare));
         looks = (looks + step) % LOOKS_AT_LAST;
         step = match resident + PLENTY < limit.bytes / 100 * COLLECT_PERCENT {
             true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
@@ -90,18 +108,11 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         let garbage = resident.saturating_sub(memory::process_used().saturating_sub(reserved()));
         let is_short = resident > limit.bytes / 100 * COLLECT_PERCENT
             && garbage > limit.bytes / COLLECT_SPARE_PART;
-        let spare_most = if looks == 0 {
-            SPARE_AT_LAST
-        } else {
-            SPARE_WITHOUT_LIMIT
-        };
-        let is_time = looks % LOOKS_WITHOUT_LIMIT == 0;
         let is_idle = tidying.as_ref().is_none_or(Task::is_finished);
-        let is_untidy = !limit.is_configured && is_time && garbage > spare_most && is_idle;
         if is_short {
             COLLECTIONS.fetch_add(1, Ordering::Relaxed);
             WANTED.notify_waiters();
-        } else if is_untidy {
+        } else if is_idle && limit.should_tidy(looks, spare, garbage) {
             tidying = Some(spawn(Class::Ingest, tidy()));
         }
     }
@@ -173,6 +184,24 @@ mod tests {
         let default = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
         // No other option begins with 1,000: after an upgrade that moves options this fails.
         assert_eq!(default, 1000);
+    }
+
+    #[test]
+    fn pages_that_shrink_the_budgets_are_released_far_below_the_limit() {
+        let tidies = |is_configured, looks, mib: u64| {
+            let limit = Limit {
+                bytes: 512 << 20,
+                set_aside: 128 << 20,
+                is_configured,
+            };
+            limit.should_tidy(looks, mib << 20, mib << 20)
+        };
+        assert!(tidies(true, LOOKS_WITHOUT_LIMIT, 200));
+        assert!(!tidies(true, LOOKS_WITHOUT_LIMIT + 1, 200));
+        assert!(!tidies(true, 0, 80));
+        assert!(tidies(false, LOOKS_WITHOUT_LIMIT, 80));
+        assert!(!tidies(false, LOOKS_WITHOUT_LIMIT, 20));
+        assert!(tidies(false, 0, 20));
     }
 
     #[test]
