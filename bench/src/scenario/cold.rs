@@ -137,7 +137,10 @@ pub fn wanted(text: &str) -> Result<Vec<Wanted>, Error> {
 /// Reads the trace and makes sure that it is whole.
 pub fn look_up(server: &Server, wanted: &Wanted) -> Result<Lookup, Error> {
     let started = Instant::now();
-    let body = http::get(&server.at().query, &format!("/api/v2/traces/{}", wanted.id))?;
+    let body = http::get(
+        &server.at().query,
+        &format!("/api/v2/traces/{}?stats=all", wanted.id),
+    )?;
     let took = started.elapsed();
     let lookup = read_answer(&body, took)
         .ok_or_else(|| Error::Failed(format!("{}: the answer cannot be read", wanted.id)))?;

@@ -96,6 +96,15 @@ impl<'a> Lines<'a> {
 
 type Answered = Result<(Response, Progress), QueryError>;
 
+/// The statistics of a response: without the reads of the bucket, unless the request asks for them.
+fn reported(question: &Question, progress: &Progress) -> Progress {
+    let mut progress = progress.clone();
+    if !question.wants_all_stats() {
+        (progress.cost.reads, progress.cost.read_bytes) = (0, 0);
+    }
+    progress
+}
+
 impl Api {
     pub(crate) async fn answer_search(&self, question: &Question, callers: &[Caller]) -> Response {
         let Question { request, pairs } = question;
@@ -129,7 +138,7 @@ impl Api {
                 status,
                 message,
                 traces: self.traces(callers, &traces, plan.legacy).await,
-                metrics: Some(convert::search_metrics(&progress)),
+                metrics: Some(convert::search_metrics(&reported(question, &progress))),
                 next_cursor: next.map_or_else(String::new, |next| next.to_string()),
             };
             drop(traces);
@@ -214,11 +223,11 @@ impl Api {
             let (outcome, charge) = run.outcome().await?;
             drop(run);
             let text = if instant {
-                let message = convert::instant(&outcome, &progress);
+                let message = convert::instant(&outcome, &reported(question, &progress));
                 drop(outcome);
                 json::query_instant(&message, breathe).await
             } else {
-                let message = convert::range(&outcome, &progress).await;
+                let message = convert::range(&outcome, &reported(question, &progress)).await;
                 drop(outcome);
                 json::query_range(&message, breathe).await
             };
@@ -259,7 +268,7 @@ impl Api {
             let progress = run.progress();
             let found = known(&plan, run.answer());
             drop(run);
-            let response = tags(&plan, of, &found, &progress, form).await;
+            let response = tags(&plan, of, &found, &reported(question, &progress), form).await;
             let objective = self.queries()?.config.search.metadata_objective;
             running.complete(progress.cost.inspected_bytes, objective);
             Ok((response, progress))

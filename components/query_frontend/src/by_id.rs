@@ -13,7 +13,7 @@ use vivace_shards::http::response;
 use vivace_shards::memory::{self, Kind};
 use vivace_shards::time::Instant;
 
-use crate::accept::{self, Form};
+use crate::accept;
 use crate::answer;
 use crate::api::Api;
 use crate::error::QueryError;
@@ -55,11 +55,10 @@ impl Api {
             Ok(params) => params,
             Err(error) => return response::text(StatusCode::BAD_REQUEST, error.to_string()),
         };
-        let form = accept::form(request.header("accept"));
         let joined = tenant_label(callers);
         tracing::info!(msg = "trace id request", tenant = %joined, traceID = %params.trace_id);
         let started = Instant::now();
-        let work = self.find_and_answer(callers, &params, pruning, v2, form, &joined);
+        let work = self.find_and_answer(question, callers, &params, pruning, v2, &joined);
         let response = match self.in_time(work).await {
             Ok(response) => response,
             Err(error) => {
@@ -107,27 +106,27 @@ impl Api {
 
     async fn find_and_answer(
         &self,
+        question: &Question,
         callers: &[Caller],
         params: &TraceByIdParams,
         pruning: Option<Pruning>,
         v2: bool,
-        form: Form,
         joined: &str,
     ) -> Result<Response, QueryError> {
+        let form = accept::form(question.request.header("accept"));
         self.queue.admit(joined)?;
         let running = self.metrics.begin(joined, Op::Traces);
         let found = self.find(callers, params, v2).await?;
         let answer = if v2 {
             // Counters would tell a hidden trace from an absent one, and a cut that a trace has more spans.
-            let metrics = match is_restricted(callers) {
-                true => TraceByIdMetrics::default(),
-                false => TraceByIdMetrics {
-                    inspected_bytes: found.inspected_bytes,
-                    backend_reads: found.reads,
-                    backend_bytes: found.read_bytes,
-                    ..TraceByIdMetrics::default()
-                },
-            };
+            let mut metrics = TraceByIdMetrics::default();
+            if !is_restricted(callers) {
+                metrics.inspected_bytes = found.inspected_bytes;
+                if question.wants_all_stats() {
+                    metrics.backend_reads = found.reads;
+                    metrics.backend_bytes = found.read_bytes;
+                }
+            }
             let is_cut = !found.combined.is_empty() && self.is_cut(callers, params.trace_id);
             let mut whole = found.combined.into_response(metrics);
             if is_cut {

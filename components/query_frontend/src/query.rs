@@ -13,6 +13,13 @@ pub struct Question {
     pub pairs: Vec<(String, String)>,
 }
 
+impl Question {
+    /// Whether the response includes `backendReads` and `backendBytes`. They are opt-in, because Grafana rejects unknown members.
+    pub fn wants_all_stats(&self) -> bool {
+        first(&self.pairs, "stats") == "all"
+    }
+}
+
 /// The target of a request, with the fields of a form in its body behind those of the URL: that is how `curl --data-urlencode` sends
 /// parameters unless it is told otherwise, whatever the method. Any other body is ignored.
 pub async fn target(request: &mut RequestContext) -> Result<String, BodyError> {

@@ -56,20 +56,20 @@ pub fn path(query: &Query, about: &About) -> String {
         .collect();
     let text = query.text.replace("ORDER", &order).replace("TRACE", &trace);
     let text = text.as_str();
-    let (start, end) = (about.start, about.end);
+    let range = format!("start={}&end={}&stats=all", about.start, about.end);
     let q = escape(text);
     match query.kind {
-        Kind::Search => format!("/api/search?q={q}&start={start}&end={end}&limit=20&spss=3"),
-        Kind::Wide => format!("/api/search?q={q}&start={start}&end={end}&limit=200&spss=20"),
-        Kind::Range => format!("/api/metrics/query_range?q={q}&start={start}&end={end}"),
-        Kind::Instant => format!("/api/metrics/query?q={q}&start={start}&end={end}"),
+        Kind::Search => format!("/api/search?q={q}&{range}&limit=20&spss=3"),
+        Kind::Wide => format!("/api/search?q={q}&{range}&limit=200&spss=20"),
+        Kind::Range => format!("/api/metrics/query_range?q={q}&{range}"),
+        Kind::Instant => format!("/api/metrics/query?q={q}&{range}"),
         Kind::Tags => {
-            format!("/api/v2/search/tags?scope={q}&start={start}&end={end}&limit=5000")
+            format!("/api/v2/search/tags?scope={q}&{range}&limit=5000")
         }
         Kind::Values => {
             let (tag, filter) = text.split_once(' ').unwrap_or((text, ""));
             let (tag, filter) = (escape(tag), escape(filter));
-            format!("/api/v2/search/tag/{tag}/values?q={filter}&start={start}&end={end}&limit=5000")
+            format!("/api/v2/search/tag/{tag}/values?q={filter}&{range}&limit=5000")
         }
     }
 }
@@ -190,7 +190,7 @@ mod tests {
         };
         assert_eq!(
             of(Kind::Search, "{}"),
-            "/api/search?q=%7B%7D&start=100&end=200&limit=20&spss=3"
+            "/api/search?q=%7B%7D&start=100&end=200&stats=all&limit=20&spss=3"
         );
         assert!(of(Kind::Search, "ORDER").contains(&order_id(7, 3, 0)));
         let trace = of(Kind::Search, "TRACE");
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(id.map(str::len), Some(32));
         assert_eq!(
             of(Kind::Values, "span.a { status = error }"),
-            "/api/v2/search/tag/span.a/values?q=%7B%20status%20%3D%20error%20%7D&start=100&end=200&limit=5000"
+            "/api/v2/search/tag/span.a/values?q=%7B%20status%20%3D%20error%20%7D&start=100&end=200&stats=all&limit=5000"
         );
         assert!(of(Kind::Values, "name").contains("/tag/name/values?q=&"));
     }

@@ -145,7 +145,7 @@ impl Query {
     /// Over the whole dataset.
     pub fn path(&self, dataset: &Dataset) -> String {
         let q = escape(&with_orders(self.text, dataset));
-        let range = format!("start={}&end={}", dataset.start, dataset.end);
+        let range = format!("start={}&end={}&stats=all", dataset.start, dataset.end);
         match self.kind {
             Kind::Search(limit) => format!("/api/search?q={q}&limit={limit}&{range}"),
             Kind::Newest => format!("/api/search?q={q}&limit=20&order=newest&{range}"),

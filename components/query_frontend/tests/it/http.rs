@@ -27,12 +27,16 @@ fn a_search_is_answered_in_every_form() {
         let answer = world.get("a", search).await;
         let set = format!(r#"{{"spans":[{SPAN}],"matched":1}}"#);
         let want = format!(
-            r#"{{"traces":[{{"traceID":"1f","rootServiceName":"shop","rootTraceName":"trace 31, whole","startTimeUnixNano":"800","durationMs":5,"spanSet":{set},"spanSets":[{set}],"serviceStats":{{"shop":{{"spanCount":2,"errorCount":1}}}}}}],"metrics":{{"inspectedBytes":"100","totalBlocks":1,"completedJobs":1,"totalJobs":1,"totalBlockBytes":"1000","inspectedSpans":"7","backendReads":"1","backendBytes":"50"}}}}"#
+            r#"{{"traces":[{{"traceID":"1f","rootServiceName":"shop","rootTraceName":"trace 31, whole","startTimeUnixNano":"800","durationMs":5,"spanSet":{set},"spanSets":[{set}],"serviceStats":{{"shop":{{"spanCount":2,"errorCount":1}}}}}}],"metrics":{{"inspectedBytes":"100","totalBlocks":1,"completedJobs":1,"totalJobs":1,"totalBlockBytes":"1000","inspectedSpans":"7"}}}}"#
         );
         assert_eq!(answer.text(), want);
         assert_eq!(answer.kind, "application/json");
         let specs = world.script.0.specs.borrow().clone();
         assert_eq!(specs, ["{} 100..200 spans 7 limit 5"]);
+
+        let answer = world.get("a", &format!("{search}&stats=all")).await;
+        let reads = r#""7","backendReads":"1","backendBytes":"50"}"#;
+        assert_eq!(answer.text(), want.replace(r#""7"}"#, reads));
 
         let answer = world.get_with("a", search, "application/protobuf").await;
         assert_eq!(answer.kind, "application/protobuf");

@@ -15,6 +15,7 @@ use vivace_protocol::tempopb::{
     TraceByIdResponse, TraceSearchMetadata,
 };
 use vivace_test_data::conformance;
+use vivace_testkit::PATIENCE;
 
 use crate::common::{Answer, Options, Result, Server, list, with_params};
 use crate::support::streams::{LARGEST_MESSAGE, Sized, stream};
@@ -38,11 +39,15 @@ struct Shop {
 
 impl Shop {
     fn open() -> Result<Self> {
+        Self::open_with("")
+    }
+
+    fn open_with(more_settings: &str) -> Result<Self> {
         let folder = conformance().join("otlp");
         let dataset: Value = serde_json::from_slice(&fs::read(folder.join("dataset.json"))?)?;
         let base = dataset["base_ns"].as_u64().ok_or("no base_ns")? / SECOND;
         let server = Server::start_with(Options {
-            extra_yaml: SETTINGS.to_owned(),
+            extra_yaml: format!("{SETTINGS}{more_settings}"),
             ..Options::default()
         })?;
         for number in 0..28 {
@@ -138,7 +143,8 @@ fn assert_keys(object: &Value, known: &[&str]) {
     }
 }
 
-const COST_KEYS: [&str; 10] = [
+/// The members of `metrics` that Grafana's data source knows. Any other fails a search or an instant query.
+const COST_KEYS: [&str; 7] = [
     "inspectedTraces",
     "inspectedBytes",
     "totalBlocks",
@@ -146,9 +152,6 @@ const COST_KEYS: [&str; 10] = [
     "totalJobs",
     "totalBlockBytes",
     "inspectedSpans",
-    "backendReads",
-    "backendBytes",
-    "additionalMetrics",
 ];
 
 #[test]
@@ -180,6 +183,37 @@ fn data_source_health_and_traces() -> Result {
     assert_eq!(spans_in(&unknown), 0);
     let v1 = shop.server.get("/api/traces/abcdef0123456789")?;
     assert_eq!(v1.status, 404);
+    Ok(())
+}
+
+#[test]
+fn reads_of_the_bucket_are_reported_only_on_request() -> Result {
+    let mut shop = Shop::open_with(
+        "live_store: {flush_check_period: 100ms, max_trace_idle: 300ms, max_trace_live: 1s, max_block_duration: 300ms}\n",
+    )?;
+    shop.server.wait_for_blocks()?;
+    let any = shop.json("/api/search", &[("q", "{}")])?;
+    let id = any["traces"][0]["traceID"].as_str().ok_or("no trace")?;
+    let count = "{} | count_over_time() by (span.http.status_code)";
+    for (path, query) in [
+        ("/api/search", "{ status = error }"),
+        ("/api/metrics/query", count),
+        ("/api/metrics/query_range", count),
+        ("/api/v2/search/tag/name/values", "{ status = error }"),
+        (&format!("/api/v2/traces/{id}"), ""),
+    ] {
+        // Reads that a cache serves are not counted.
+        let mut cold = |params: &[(&str, &str)]| {
+            shop.server.stop(PATIENCE)?;
+            shop.server.restart()?;
+            shop.json(path, params)
+        };
+        assert_keys(&cold(&[("q", query)])?["metrics"], &COST_KEYS);
+        let all = cold(&[("q", query), ("stats", "all")])?;
+        for member in ["backendReads", "backendBytes"] {
+            assert!(number(&all["metrics"][member])? > 0, "{path}: {all}");
+        }
+    }
     Ok(())
 }
 
