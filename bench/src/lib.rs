@@ -3,5 +3,5 @@
 pub mod data;
 #[cfg(feature = "load")]
 pub mod load;
-#[cfg(feature = "load")]
+#[cfg(feature = "scenarios")]
 pub mod scenario;

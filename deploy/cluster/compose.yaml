@@ -1,7 +1,8 @@
 # The cluster of cluster.sh in containers: `cargo build --release`, then `docker compose up` here. Spans go to ports 4317 and 4318, queries to 3200.
 # compose.gateway.yaml puts a gateway in front.
 x-vivace: &vivace
-  image: debian:12-slim
+  # Debian 12 with OpenSSL 3, which the binary links.
+  image: buildpack-deps:bookworm-curl
   entrypoint: ["/vivace", "-config.file=/etc/vivace.yaml", "-config.expand-env=true"]
   volumes: ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
   depends_on: [kafka]

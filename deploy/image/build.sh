@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image vivace:VERSION for this machine's architecture, without pulling anything. Runs on Debian and Ubuntu.
 #   deploy/image/build.sh [OPTION...]
-#   --binaries DIR    use vivace and vivace-load from DIR instead of running cargo build --release
+#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile
 #   --engine NAME     docker or podman (default: docker if its daemon answers, otherwise podman)
 #   --tag NAME        the image's name (default: vivace:VERSION)
 #   --sbom FILE       also write the image's SBOM to FILE

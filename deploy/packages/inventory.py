@@ -72,7 +72,7 @@ def licence_texts(folder: Path) -> list[str]:
 
 
 def linked_crates(packages: list[dict[str, Any]], binary: Path) -> list[dict[str, Any]]:
-    roots = ["-p", "vivace", "-p", "vivace-bench"]
+    roots = ["-p", "vivace", "-p", "vivace-bench", "--no-default-features", "--features=vivace-bench/load"]
     tree = output("cargo", "tree", "--locked", *roots, "--edges=normal,no-proc-macro", "--prefix=none")
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))
     # openssl-src is a build dependency, whose code is in the binary unless it links the system's OpenSSL.
@@ -193,7 +193,8 @@ def main() -> None:
     arguments = parser.parse_args()
 
     host = re.findall(r"^host: (.+)$", output("rustc", "-vV"), re.MULTILINE)[0]
-    packages = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}"))["packages"]
+    selection = ["--features=vivace/vendored-openssl", f"--filter-platform={host}"]
+    packages = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", *selection))["packages"]
     version = next(package["version"] for package in packages if package["name"] == "vivace")
     linked = linked_crates(packages, arguments.binary.resolve())
     components = [

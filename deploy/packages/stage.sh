@@ -23,12 +23,13 @@ stage_binaries() {
   need strip binutils
   need python3 python3
   if [ -z "$from" ]; then
-    (cd "$repo" && cargo build --release --locked -p vivace -p vivace-bench --bin vivace --bin vivace-load)
-    from="$(cd "$repo" && cd "${CARGO_TARGET_DIR:-target}" && pwd)/release"
+    (cd "$repo" && cargo build --profile dist --locked -p vivace -p vivace-bench --bin vivace --bin vivace-load \
+      --no-default-features --features vivace/vendored-openssl,vivace-bench/load)
+    from="$(cd "$repo" && cd "${CARGO_TARGET_DIR:-target}" && pwd)/dist"
   fi
   mkdir -p "$to"
   for name in vivace vivace-load; do
-    [ -x "$from/$name" ] || fail "$from/$name is missing; build it with: cargo build --release -p vivace -p vivace-bench"
+    [ -x "$from/$name" ] || fail "$from/$name is missing; leave out --binaries to have it built"
     strip -o "$to/$name" "$from/$name"
     chmod 755 "$to/$name"
   done

@@ -12,6 +12,7 @@ use async_task::Runnable;
 use crate::exec::{Class, Inbox, Lulls, Meta, Place, Queues, Registry, Shares};
 use crate::rand::Rng;
 use crate::runtime::{Pulse, Run};
+#[cfg(feature = "sim")]
 use crate::sim::Process;
 use crate::stats::Stats;
 use crate::time::{Clock, Timers};
@@ -21,14 +22,20 @@ use crate::time::{Clock, Timers};
 pub(crate) enum DriverKind {
     Uring,
     Epoll,
+    #[cfg(feature = "sim")]
     Sim,
 }
 
 impl DriverKind {
+    pub(crate) fn is_sim(self) -> bool {
+        !matches!(self, DriverKind::Uring | DriverKind::Epoll)
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             DriverKind::Uring => "io_uring",
             DriverKind::Epoll => "epoll",
+            #[cfg(feature = "sim")]
             DriverKind::Sim => "sim",
         }
     }
@@ -49,6 +56,7 @@ pub(crate) struct Shard {
     /// What all shards of this run share.
     pub(crate) run: Arc<Run>,
     /// The simulated process this shard belongs to, if any.
+    #[cfg(feature = "sim")]
     pub(crate) sim: Option<Rc<Process>>,
     /// The waker of the driver's root future, while the shard waits in the driver.
     root: RefCell<Option<Waker>>,
@@ -73,6 +81,7 @@ pub(crate) struct Parts {
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
     pub(crate) run: Arc<Run>,
+    #[cfg(feature = "sim")]
     pub(crate) sim: Option<Rc<Process>>,
 }
 
@@ -90,6 +99,7 @@ impl Shard {
             rng: parts.rng,
             stats: Stats::new(parts.id, parts.driver),
             run: parts.run,
+            #[cfg(feature = "sim")]
             sim: parts.sim,
             root: RefCell::new(None),
             in_turn: Cell::new(false),
@@ -103,7 +113,7 @@ impl Shard {
 
     /// Whether this shard is simulated.
     pub(crate) fn is_sim(&self) -> bool {
-        self.driver == DriverKind::Sim
+        self.driver.is_sim()
     }
 
     /// State of type `T` that belongs to this shard, made at its first use.
@@ -226,6 +236,11 @@ pub(crate) fn try_current() -> Option<Rc<Shard>> {
         .try_with(|current| current.borrow().clone())
         .ok()
         .flatten()
+}
+
+/// Whether this code runs on a simulated shard.
+pub(crate) fn in_sim() -> bool {
+    cfg!(feature = "sim") && try_current().is_some_and(|shard| shard.is_sim())
 }
 
 /// The current shard.

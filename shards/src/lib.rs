@@ -19,6 +19,7 @@ pub mod rand;
 pub mod runtime;
 pub mod shutdown;
 pub mod side;
+#[cfg(feature = "sim")]
 pub mod sim;
 pub mod testing;
 pub mod time;

@@ -15,6 +15,7 @@ impl Rng {
         Rng(Rc::new(RefCell::new(fastrand::Rng::new())))
     }
 
+    #[cfg(feature = "sim")]
     pub(crate) fn from_seed(seed: u64) -> Self {
         Rng(Rc::new(RefCell::new(fastrand::Rng::with_seed(seed))))
     }
@@ -33,6 +34,7 @@ impl Rng {
     }
 
     /// True `per_million` times in a million.
+    #[cfg(feature = "sim")]
     pub(crate) fn chance(&self, per_million: u32) -> bool {
         self.below(1_000_000) < u64::from(per_million)
     }

@@ -3,15 +3,19 @@
 //! The whole operation is spawned there and awaited from the shard. In the simulator there is no
 //! other thread: the future runs as a background task, a blocking call runs in place.
 
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::OnceLock;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
+use vivace_boxed::boxed;
 
-use crate::context;
+use crate::context::in_sim;
 use crate::exec::Class;
 use crate::limits::{SIDE_BLOCKING_THREADS, SIDE_KEEP_ALIVE, SIDE_WORKERS};
 use crate::runtime::affinity;
@@ -41,11 +45,7 @@ impl Error {
 pub async fn spawn<T: Send + 'static>(
     fut: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, Error> {
-    if in_sim() {
-        let task = crate::exec::spawn(Class::Background, fut);
-        return task.fallible().await.ok_or_else(panicked_in_sim);
-    }
-    Joined(handle()?.spawn(fut)).await
+    spawn_erased(Box::pin(fut.map(erase))).await.map(restore)
 }
 
 /// Runs a blocking call on a thread of the side runtime. A call that has begun runs to its end
@@ -53,9 +53,33 @@ pub async fn spawn<T: Send + 'static>(
 pub async fn blocking<T: Send + 'static>(
     f: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
+    blocking_erased(Box::new(|| erase(f()))).await.map(restore)
+}
+
+/// The output of any operation. With one type of output, tokio's task machinery is compiled once.
+type Erased = Box<dyn Any + Send>;
+
+fn erase<T: Send + 'static>(output: T) -> Erased {
+    Box::new(output)
+}
+
+fn restore<T: 'static>(output: Erased) -> T {
+    *output.downcast().expect("the type that was erased")
+}
+
+#[boxed(Send)]
+async fn spawn_erased(fut: BoxFuture<'static, Erased>) -> Result<Erased, Error> {
     if in_sim() {
-        let task = crate::exec::spawn(Class::Background, async move { f() });
+        let task = crate::exec::spawn(Class::Background, fut);
         return task.fallible().await.ok_or_else(panicked_in_sim);
+    }
+    Joined(handle()?.spawn(fut)).await
+}
+
+#[boxed(Send)]
+async fn blocking_erased(f: Box<dyn FnOnce() -> Erased + Send>) -> Result<Erased, Error> {
+    if in_sim() {
+        return spawn_erased(Box::pin(async move { f() })).await;
     }
     Joined(handle()?.spawn_blocking(f)).await
 }
@@ -81,10 +105,6 @@ pub fn handle() -> Result<Handle, Error> {
         Ok(runtime) => Ok(runtime.handle().clone()),
         Err(e) => Err(e.clone()),
     }
-}
-
-fn in_sim() -> bool {
-    context::try_current().is_some_and(|shard| shard.is_sim())
 }
 
 fn panicked_in_sim() -> Error {

@@ -36,7 +36,7 @@ struct Meters {
 
 impl Stats {
     pub(crate) fn new(shard: usize, driver: DriverKind) -> Self {
-        let meters = (driver != DriverKind::Sim).then(|| Meters::new(shard, driver));
+        let meters = (!driver.is_sim()).then(|| Meters::new(shard, driver));
         Stats {
             shard,
             meters,

@@ -2,12 +2,13 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_bench::data::varied::{Window, chunk};
@@ -15,6 +16,7 @@ use vivace_block::Format;
 use vivace_block_reader::{KeptPage, KeptPages, OpenBlock, Ranges};
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 
 use crate::limits::CHUNKS;
@@ -94,24 +96,22 @@ impl KeptPages for Pages {
     }
 }
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.written.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File {
-    type Error = Infallible;
-
     fn kept_pages(&self) -> Option<&dyn KeptPages> {
         Some(self.pages.as_ref()?)
     }
 
     /// The reader asks for nothing that its own footer does not name.
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.bytes.slice(range.start as usize..range.end as usize))
     }
 }
@@ -128,7 +128,7 @@ pub fn options() -> Options {
 
 pub fn block() -> Result<Block, Failure> {
     let mut file = File::default();
-    let built = now(write_block(&batches()?, &options(), &mut file, async || {}))?;
+    let built = now(write_block(&batches()?, &options(), &mut file, never))?;
     file.bytes = file.written.split().freeze();
     let open = Arc::new(now(OpenBlock::open(&built.meta, &file))?);
     Ok(Block { open, file })

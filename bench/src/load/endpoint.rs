@@ -99,8 +99,7 @@ impl Endpoint {
         }
         let mut first = None;
         for address in self.addresses().await? {
-            // Boxed: handshakes make large futures, and this one is part of many others.
-            match Box::pin(Client::connect_with(address, options.clone())).await {
+            match Client::connect_with(address, options.clone()).await {
                 Ok(client) => return Ok(client),
                 Err(error) => first = first.or(Some(error)),
             }

@@ -6,6 +6,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use reqwest::{Certificate, Client, ClientBuilder, Identity, RequestBuilder, Response, StatusCode};
+use vivace_boxed::boxed;
 use vivace_shards::tls;
 
 pub use credentials::{Credentials, read_token};
@@ -50,10 +51,12 @@ fn build(
 }
 
 /// Sends a request, and reads a response of at most `limit` bytes.
+#[boxed(Send)]
 pub async fn send(request: RequestBuilder, limit: usize) -> Result<(StatusCode, Vec<u8>), String> {
     read(request.send().await.map_err(describe)?, limit).await
 }
 
+#[boxed(Send)]
 pub async fn read(mut response: Response, limit: usize) -> Result<(StatusCode, Vec<u8>), String> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(describe)? {

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::Instant;
 
@@ -46,6 +47,7 @@ impl Scheduler {
     }
 
     /// A compactor stops before its job is done. Another gets the job at once, and no failure is counted.
+    #[boxed]
     pub async fn hand_back(&self, worker: &str, job: &str) -> Result<(), Refused> {
         let inner = &*self.inner;
         if inner.stage_with(worker, job)? != Stage::Running {

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::{Either, select};
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 use vivace_shards::metrics::BoundedLabel;
@@ -63,6 +64,7 @@ impl Scheduler {
     }
 
     /// A job for this worker: the one that it has not finished, or the next. None: there was none within `job_timeout`.
+    #[boxed]
     pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, Refused> {
         let asking = Asking {
             worker,
@@ -120,6 +122,7 @@ impl Scheduler {
     }
 
     /// Notes how a job has ended. May be told again when the answer was lost.
+    #[boxed]
     pub async fn update(&self, job: &str, outcome: Outcome) -> Result<(), Refused> {
         let inner = &*self.inner;
         if is_unrecorded(job) {

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::Criteria;
 use vivace_shards::breathe;
 
@@ -25,6 +26,7 @@ pub struct Submitted {
 
 impl Scheduler {
     /// Removes traces from all blocks of a tenant, or only counts them. It is durable when this resolves, and done some time later.
+    #[boxed]
     pub async fn redact(
         &self,
         tenant: &str,

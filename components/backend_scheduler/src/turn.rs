@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat, Utc};
 use thiserror::Error;
+use vivace_boxed::boxed;
 use vivace_shards::rand;
 use vivace_shards::time::{Instant, sleep};
 
@@ -38,6 +39,7 @@ pub struct Turn<'s> {
 }
 
 /// Who gives out jobs at this moment, as far as clocks agree.
+#[boxed]
 pub async fn check_free(store: &dyn Store) -> Result<(), NotNow> {
     free_lease(store).await.map(drop)
 }
@@ -68,6 +70,7 @@ async fn free_lease(store: &dyn Store) -> Result<(LeaseJson, Option<Version>), N
 
 impl<'s> Turn<'s> {
     /// `holder`: for those who meet the lease.
+    #[boxed]
     pub async fn take(store: &'s dyn Store, holder: String) -> Result<Self, NotNow> {
         let (mut lease, mut version) = free_lease(store).await?;
         if lease.on_request {
@@ -100,6 +103,7 @@ impl<'s> Turn<'s> {
     }
 
     /// Keeps the lease until it is lost; says why.
+    #[boxed]
     pub async fn keep(&mut self) -> NotNow {
         let mut written = Instant::now();
         loop {
@@ -114,6 +118,7 @@ impl<'s> Turn<'s> {
     }
 
     /// Lets others have it at once.
+    #[boxed]
     pub async fn end(mut self) -> Result<(), NotNow> {
         (self.lease.holder, self.lease.run) = (String::new(), String::new());
         self.write(Duration::ZERO).await

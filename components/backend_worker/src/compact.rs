@@ -1,10 +1,11 @@
 //! Compaction: some blocks become one that takes their place.
 
 use std::collections::HashSet;
-use std::fmt;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use uuid::Uuid;
@@ -19,7 +20,7 @@ use vivace_shards::time::Instant;
 
 use crate::admission::{input_bytes, merge_bytes, room};
 use crate::error::Error;
-use crate::needs::{BoxError, Bucket, UploadStream};
+use crate::needs::{Bucket, UploadStream};
 use crate::worker::Worker;
 
 impl Worker {
@@ -152,11 +153,10 @@ impl Worker {
 /// `data.parquet` on its way.
 struct Data(Box<dyn UploadStream>);
 
+#[async_trait(?Send)]
 impl Sink for Data {
-    type Error = Failed;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Failed> {
-        self.0.write(bytes).await.map_err(Failed::of)
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
+        self.0.write(bytes).await.map_err(io::Error::other)
     }
 }
 
@@ -175,28 +175,12 @@ impl<'a> File<'a> {
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File<'_> {
-    type Error = Failed;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Failed> {
-        self.bucket.read(&self.key, range).await.map_err(Failed::of)
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        self.bucket
+            .read(&self.key, range)
+            .await
+            .map_err(io::Error::other)
     }
 }
-
-/// What the store has said.
-#[derive(Debug)]
-pub(crate) struct Failed(String);
-
-impl Failed {
-    fn of(error: BoxError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl fmt::Display for Failed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Failed {}

@@ -1,8 +1,10 @@
 //! Builds the sidecar of a block that has just been uploaded.
 
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{BlockObject, block_object};
@@ -11,7 +13,7 @@ use vivace_shards::memory::{self, Charge, Kind};
 use vivace_sidecar::ObjectSink;
 
 use crate::compact::File;
-use crate::needs::{BoxError, Bucket};
+use crate::needs::Bucket;
 use crate::worker::Worker;
 
 impl Worker {
@@ -20,7 +22,7 @@ impl Worker {
         let bucket = &*self.deps.bucket;
         let (data, mut sink) = (File::new(bucket, meta), Objects { bucket, meta });
         let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Background))));
-        match vivace_sidecar::build(meta, &data, &mut sink, room, &vivace_shards::breathe).await {
+        match vivace_sidecar::build(meta, &data, &mut sink, room, vivace_shards::breathe).await {
             Ok(built) => {
                 self.metrics.sidecars.inc();
                 self.metrics.sidecar_bytes.inc_by(built.bytes);
@@ -39,13 +41,12 @@ struct Objects<'a> {
     meta: &'a BlockMeta,
 }
 
+#[async_trait(?Send)]
 impl ObjectSink for Objects<'_> {
-    type Error = BoxError;
-
-    async fn put(&mut self, number: u32, bytes: Bytes) -> Result<(), BoxError> {
+    async fn put(&mut self, number: u32, bytes: Bytes) -> io::Result<()> {
         let object = BlockObject::Sidecar(number);
         let key = block_object(&self.meta.tenant_id, self.meta.block_id, object);
-        self.bucket.put(&key, bytes).await
+        self.bucket.put(&key, bytes).await.map_err(io::Error::other)
     }
 }
 

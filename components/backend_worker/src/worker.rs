@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
 use vivace_shards::time::{sleep, timeout};
 
@@ -43,6 +44,7 @@ impl Worker {
     }
 
     /// Does one job, here and now. For a worker whose blocks need not settle.
+    #[boxed]
     pub async fn carry_out(&self, job: &Assigned) -> Result<Outcome, Error> {
         self.done(job).await
     }

@@ -1,7 +1,9 @@
 //! One tenant's part of a section, made into a block in a local file.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block_writer::{Built, Options, Sink, WriteError, write_block};
@@ -113,10 +115,9 @@ impl Local<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Sink for Local<'_> {
-    type Error = std::io::Error;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Self::Error> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.waiting_bytes += bytes.len();
         self.waiting.push(bytes);
         if self.waiting_bytes >= WRITE_BYTES {

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use futures_util::{StreamExt as _, stream};
 use vivace_block::{BlockMeta, Origin, id};
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 use vivace_shards::disk;
 use vivace_shards::event::Event;
@@ -43,6 +44,7 @@ struct Inner {
 }
 
 /// Removes what an earlier process left in the folder. Once per process, before any shard builds.
+#[boxed]
 pub async fn clean_folder(folder: &Path) -> Result<(), Error> {
     let failed = |what, path: &Path| {
         let path = path.to_owned();
@@ -104,6 +106,7 @@ impl BlockBuilder {
     }
 
     /// Runs for as long as the shard.
+    #[boxed]
     pub async fn run(self) {
         let inner = &*self.inner;
         loop {

@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block_reader::Ranges;
 use vivace_columns::OwnLimit;
@@ -20,7 +21,7 @@ const FILE_READ_BYTES: u64 = 16 << 10;
 /// It runs within the section's memory charge, after the block's batches and column buffers have been dropped.
 pub(crate) async fn build(local: &LocalBlock, metrics: &Metrics) -> Vec<(u32, Bytes)> {
     let (meta, data, mut objects) = (&local.built.meta, Data(&local.file), Vec::new());
-    let (room, pause) = (Rc::new(OwnLimit), &vivace_shards::breathe);
+    let (room, pause) = (Rc::new(OwnLimit), vivace_shards::breathe);
     match vivace_sidecar::build(meta, &data, &mut objects, room, pause).await {
         Ok(built) => {
             metrics.sidecars.inc();
@@ -38,9 +39,8 @@ pub(crate) async fn build(local: &LocalBlock, metrics: &Metrics) -> Vec<(u32, By
 
 struct Data<'f>(&'f File);
 
+#[async_trait(?Send)]
 impl Ranges for Data<'_> {
-    type Error = io::Error;
-
     fn request_bytes(&self) -> u64 {
         FILE_READ_BYTES
     }

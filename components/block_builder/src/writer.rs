@@ -9,6 +9,7 @@ use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Origin};
 use vivace_block_writer::Options;
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::time::{Instant, sleep, timeout};
@@ -85,6 +86,7 @@ impl Writer {
     }
 
     /// Charges the memory that building blocks of so many bytes of records takes.
+    #[boxed]
     pub async fn memory(&self, record_bytes: u64) -> Charge {
         let (started, bytes) = (Instant::now(), record_bytes.saturating_mul(MEMORY_FACTOR));
         loop {
@@ -100,6 +102,7 @@ impl Writer {
     }
 
     /// Keeps a record that can go into no block as a local file, and logs why.
+    #[boxed]
     pub async fn set_aside(
         &self,
         partition: u32,
@@ -127,6 +130,7 @@ impl Writer {
     }
 
     /// Builds a block and uploads it. A failed upload is retried until it succeeds.
+    #[boxed]
     pub async fn write(
         &self,
         new: NewBlock<'_>,

@@ -1,20 +1,21 @@
 //! `cat`: traces as OTLP JSON.
 
+use std::io;
 use std::io::Write;
 use std::ops::Range;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use vivace_block::keys::BlockObject;
 use vivace_block_reader::{OpenBlock, Ranges, ReadError};
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::{block_on, never};
 use vivace_protocol::trace::{CombineOptions, Fragment, combine, to_json_v1};
 
 use crate::block::{self, BlockError, Found, Place};
-use crate::source::{Source, SourceError};
+use crate::source::Source;
 
 /// What a command that writes much can come to.
 #[derive(Debug, thiserror::Error)]
@@ -31,22 +32,12 @@ struct Data<'s> {
     key: String,
 }
 
+#[async_trait(?Send)]
 impl Ranges for Data<'_> {
-    type Error = SourceError;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, SourceError> {
-        self.source.read_range(&self.key, range)
-    }
-}
-
-/// Runs work that waits for nothing: sources block.
-fn finish<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        self.source
+            .read_range(&self.key, range)
+            .map_err(io::Error::other)
     }
 }
 
@@ -66,11 +57,11 @@ pub(crate) fn cat(
     // What is there counts, and not what the meta says.
     meta.size = size;
     let data = Data { source, key };
-    let open = finish(OpenBlock::open(&meta, &data))
+    let open = block_on(OpenBlock::open(&meta, &data))
         .map_err(|error| BlockError::Read(error.to_string()))?;
-    let failed = |error: ReadError<SourceError>| BlockError::Read(error.to_string());
+    let failed = |error: ReadError| BlockError::Read(error.to_string());
     if let Some(id) = id {
-        let found = finish(open.find_trace(id, &data, async || {})).map_err(failed)?;
+        let found = block_on(open.find_trace(id, &data, never)).map_err(failed)?;
         let Some(found) = found else {
             return Ok(false);
         };
@@ -78,7 +69,7 @@ pub(crate) fn cat(
         return Ok(true);
     }
     let mut traces = open.traces(&data);
-    while let Some(batch) = finish(traces.next(async || {})).map_err(failed)? {
+    while let Some(batch) = block_on(traces.next(never)).map_err(failed)? {
         writeln!(out, "{}", otlp_json(batch))?;
     }
     Ok(true)

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_config::blocks::cache as config;
 use vivace_shards::dns::Resolver;
 use vivace_shards::side;
@@ -122,6 +123,7 @@ impl Caches {
     }
 
     /// The value that was put under this key, whole, if a cache has it and says so in time.
+    #[boxed]
     pub async fn get(&self, role: Role, key: &str) -> Option<Bytes> {
         let cache = Arc::clone(self.of(role)?);
         let key = Key::new(key);

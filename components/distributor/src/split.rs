@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, SpanBatchBuilder, View};
 use vivace_shards::breathe;
 
@@ -14,6 +15,7 @@ const MAX_GROWTH: usize = 8;
 /// The spans in their order, in batches of at most `max_bytes`. A span that is larger makes a batch of its own.
 ///
 /// Returns the batch as it is if the parts would grow too much, as with a resource that fills a record alone.
+#[boxed]
 pub async fn split(batch: SpanBatch, max_bytes: usize) -> Vec<SpanBatch> {
     if batch.as_bytes().len() <= max_bytes {
         return vec![batch];

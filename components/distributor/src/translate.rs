@@ -7,6 +7,7 @@ use crate::metrics;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::cell::RefCell;
+use vivace_boxed::boxed;
 use vivace_formats::limits::{DEFAULT_MAX_OUTPUT_BYTES, FREE_OUTPUT_BYTES, MAX_EXPANSION};
 use vivace_formats::{Error, ErrorKind, Format, Options, Translator};
 use vivace_protocol::access::Grant;
@@ -39,6 +40,7 @@ impl Failure {
 ///
 /// # Errors
 /// `InvalidArgument` for an input that cannot be decoded; a retryable refusal when memory is short.
+#[boxed]
 pub async fn translate(
     format: Format,
     input: Bytes,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
+use vivace_boxed::boxed;
 use vivace_shards::time::Instant;
 
 use crate::outcome::{ExportError, Exported};
@@ -18,11 +19,13 @@ impl Client {
     }
 
     /// One try with an OTLP protobuf request, with only the headers of the settings.
+    #[boxed]
     pub async fn try_send(&self, request: Bytes) -> Result<Exported, ExportError> {
         self.send(self.0.settings.headers.clone(), request).await
     }
 
     /// The same with a tenant in `X-Scope-OrgID`. Rejected spans are an error too.
+    #[boxed]
     pub async fn send_for(&self, tenant: &str, request: Bytes) -> Result<(), String> {
         let mut headers = self.0.settings.headers.clone();
         let tenant = HeaderValue::try_from(tenant).map_err(|error| error.to_string())?;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use tokio::sync::Semaphore;
+use vivace_boxed::boxed;
 use vivace_limits::Throttle;
 use vivace_model::{SpanBatch, View};
 use vivace_protocol::otlp::write_request;
@@ -53,6 +54,7 @@ impl Exporter {
     }
 
     /// One try with a client's OTLP protobuf request, unchanged. The result is what the client has to be told.
+    #[boxed]
     pub async fn send(
         &self,
         tenant: &str,
@@ -70,6 +72,7 @@ impl Exporter {
     /// Delivers kept spans. `Ok` means that each was accepted, or refused for good and counted.
     ///
     /// After an error, call it again with the same batch, no sooner than `retry_after`: it resumes where it stopped.
+    #[boxed]
     pub async fn export(&self, tenant: &str, batch: &SpanBatch) -> Result<(), ExportError> {
         let inner = &*self.0;
         let mut headers = inner.headers(tenant)?;
@@ -151,7 +154,7 @@ impl Inner {
     async fn send_part(&self, headers: &HeaderMap, view: &View<'_>, part: &Part) -> Outcome {
         let mut charged = None;
         let encode = async {
-            let request = write_request(view, part.rows.clone(), async || breathe().await).await;
+            let request = write_request(view, part.rows.clone(), breathe).await;
             charged = Some(charge(request.capacity() as u64, Kind::Ingest));
             Bytes::from(request)
         };

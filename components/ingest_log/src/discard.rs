@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use vivace_boxed::boxed;
 use vivace_shards::disk;
 
 use crate::error::Error;
@@ -10,6 +11,7 @@ use crate::{dir, groups};
 /// Deletes the records and committed offsets of a partition that is not open. The next start finds it empty, at offset 0.
 ///
 /// The newest segment goes first, so that a crash leaves a partition that is only shorter.
+#[boxed]
 pub async fn discard(root: &Path, partition: u32) -> Result<(), Error> {
     let folder = dir::partition(root, partition);
     let entries = match disk::read_dir(&folder).await {

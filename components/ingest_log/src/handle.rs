@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_shards::{Class, Task, shard_id, spawn};
 
 use crate::Config;
@@ -42,6 +43,7 @@ pub struct Service;
 
 impl Service {
     /// Opens the log on this shard and recovers the partitions that belong to it. Call it on every shard.
+    #[boxed]
     pub async fn start(config: Config, deps: Deps) -> Result<Handle, Error> {
         let meta = deps.shared.open(&config).await?;
         let config = Rc::new(config);
@@ -141,6 +143,7 @@ impl Handle {
     /// Appends a record (its bytes in any number of parts). Resolves to its offset when it is
     /// durable and the tail has it. If the future is dropped the record may be written all the
     /// same; after an error it is not readable (unless the process ends at once: then it may be).
+    #[boxed]
     pub async fn append(&self, partition: u32, record: Vec<Bytes>) -> Result<u64, Error> {
         let promise = self.partition(partition)?.enqueue(record, None)?;
         promise.await.unwrap_or(Err(Error::Closed))
@@ -171,6 +174,7 @@ impl Handle {
     }
 
     /// Reads one record.
+    #[boxed]
     pub async fn read_one(&self, partition: u32, offset: u64) -> Result<Entry, Error> {
         let log = self.partition(partition)?;
         let mut reader = Reader::short(Rc::clone(log), offset);
@@ -206,6 +210,7 @@ impl Handle {
 
     /// Makes durable that a consumer group has everything below `next_offset`. A lower offset
     /// than the one committed is ignored.
+    #[boxed]
     pub async fn commit(&self, partition: u32, group: &str, next_offset: u64) -> Result<(), Error> {
         let log = self.partition(partition)?;
         log.commit(group, next_offset, false).await
@@ -276,6 +281,7 @@ impl Handle {
     }
 
     /// Runs retention now. Returns how many segments it deleted.
+    #[boxed]
     pub async fn retain(&self) -> Result<usize, Error> {
         let mut deleted = 0;
         for partition in self.inner.partitions.values() {
@@ -286,6 +292,7 @@ impl Handle {
 
     /// Refuses new records, writes what is queued, and ends the log's tasks on this shard.
     /// Everything acknowledged is durable already.
+    #[boxed]
     pub async fn close(&self) {
         for partition in self.inner.partitions.values() {
             partition.close();

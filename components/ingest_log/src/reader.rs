@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_shards::breathe;
 use vivace_shards::disk::File;
 
@@ -78,6 +79,7 @@ impl Reader {
 
     /// The next durable record; `None` at the end of the log, where it may be asked again later.
     /// After an error the same record is tried again.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
         loop {
             let start_offset = self.partition.start_offset();

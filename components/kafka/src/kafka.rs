@@ -4,16 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_config::blocks::ingest;
+#[cfg(feature = "sim")]
 use vivace_shards::sim;
 
 use crate::cluster::{Cluster, ClusterMember};
 use crate::error::{Error, ProduceError};
 use crate::inspection::Inspection;
-use crate::limits::{FRAMING_BYTES, RECORD_BYTES};
+#[cfg(feature = "sim")]
+use crate::limits;
 use crate::member::{Commit, Kind as MemberKind, Member, Membership};
 use crate::reader::{Kind, Reader};
 use crate::record::{End, Record, Topic};
+#[cfg(feature = "sim")]
 use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 
 /// The topic of spans, for all shards of a process. Clones share everything.
@@ -25,6 +29,7 @@ pub struct Kafka(Backend);
 #[derive(Clone)]
 enum Backend {
     Cluster(Arc<Cluster>),
+    #[cfg(feature = "sim")]
     Simulated(SimClient),
 }
 
@@ -33,6 +38,7 @@ macro_rules! either {
     ($kafka:expr, $client:ident => $call:expr) => {
         match &$kafka.0 {
             Backend::Cluster($client) => $call,
+            #[cfg(feature = "sim")]
             Backend::Simulated($client) => $call,
         }
     };
@@ -47,18 +53,15 @@ impl Kafka {
     /// # Errors
     /// [`Error::Config`] names the setting that is wrong or not supported.
     pub fn new(config: &ingest::Kafka) -> Result<Self, Error> {
-        let partitions = config.auto_create_topic_default_partitions;
-        let named = sim::durable(SimTopics::default);
-        if let Some(topic) = named.and_then(|all| all.0.get(&config.topic).cloned()) {
+        #[cfg(feature = "sim")]
+        if let Some(topic) = simulated_topic(config) {
             return Ok(Self::simulated(topic));
-        }
-        if let Some(topic) = sim::durable(|| SimTopic::new(partitions)) {
-            return Ok(Self::simulated(SimTopic::clone(&topic)));
         }
         Ok(Self(Backend::Cluster(Arc::new(Cluster::new(config)?))))
     }
 
     /// A client of a simulated topic, for a process of its world.
+    #[cfg(feature = "sim")]
     pub fn simulated(topic: SimTopic) -> Self {
         Self(Backend::Simulated(SimClient::new(topic)))
     }
@@ -68,19 +71,23 @@ impl Kafka {
     ///
     /// # Errors
     /// [`Error::Compacted`] for a compacted topic, unless ACLs hide its configuration.
+    #[boxed]
     pub async fn open(&self) -> Result<Topic, Error> {
         either!(self, client => client.open().await)
     }
 
     /// The topic as it is. Partitions may have been added.
+    #[boxed]
     pub async fn topic(&self) -> Result<Topic, Error> {
         either!(self, client => client.topic().await)
     }
 
     /// Replicas, configuration and this client's rights. Changes nothing. None: there is no such topic.
+    #[boxed]
     pub async fn inspect(&self) -> Result<Option<Inspection>, Error> {
         match &self.0 {
             Backend::Cluster(cluster) => cluster.inspect().await,
+            #[cfg(feature = "sim")]
             Backend::Simulated(client) => Ok(Some(Inspection {
                 partitions: client.topic().await?.partitions,
                 ..Inspection::default()
@@ -92,14 +99,17 @@ impl Kafka {
     pub fn max_record_bytes(&self) -> u64 {
         match &self.0 {
             Backend::Cluster(cluster) => cluster.max_record_bytes(),
-            Backend::Simulated(_) => RECORD_BYTES.end() - FRAMING_BYTES,
+            #[cfg(feature = "sim")]
+            Backend::Simulated(_) => limits::RECORD_BYTES.end() - limits::FRAMING_BYTES,
         }
     }
 
     /// Exports the size and the limit of the producer's buffer.
     pub fn export_producer_metrics(&self) {
-        if let Backend::Cluster(cluster) = &self.0 {
-            cluster.export_producer_metrics();
+        match &self.0 {
+            Backend::Cluster(cluster) => cluster.export_producer_metrics(),
+            #[cfg(feature = "sim")]
+            Backend::Simulated(_) => {}
         }
     }
 
@@ -109,6 +119,7 @@ impl Kafka {
     ///
     /// # Errors
     /// After one the record may be in the topic all the same, if it was sent.
+    #[boxed]
     pub async fn produce(
         &self,
         partition: u32,
@@ -122,22 +133,26 @@ impl Kafka {
     pub fn read(&self, partition: u32, from: u64) -> Result<Reader, Error> {
         let kind = match &self.0 {
             Backend::Cluster(cluster) => Kind::Cluster(Cluster::read(cluster, partition, from)?),
+            #[cfg(feature = "sim")]
             Backend::Simulated(client) => Kind::Simulated(client.read(partition, from)),
         };
         Ok(Reader(kind))
     }
 
     /// The next offset of each partition. Never older than the call; calls that come while a request is under way share the next one.
+    #[boxed]
     pub async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, Error> {
         either!(self, client => client.ends(partitions).await)
     }
 
     /// As [`Kafka::ends`], but a partition that does not exist, or has no leader that answers, is missing from the map.
+    #[boxed]
     pub async fn ends_of_available(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, Error> {
         self.leader_ends(partitions).await.map(End::offsets)
     }
 
     /// As [`Kafka::ends_of_available`], with the leader epochs.
+    #[boxed]
     pub async fn leader_ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, End>, Error> {
         either!(self, client => client.leader_ends(partitions).await)
     }
@@ -145,16 +160,19 @@ impl Kafka {
     /// The first record at or after an offset. None if there is none up to the end of the log, or the offset is outside the log.
     ///
     /// Readers of the partition are not affected.
+    #[boxed]
     pub async fn record_at(&self, partition: u32, offset: u64) -> Result<Option<Record>, Error> {
         either!(self, client => client.record_at(partition, offset).await)
     }
 
     /// The oldest offset of each partition that is kept.
+    #[boxed]
     pub async fn starts(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, Error> {
         either!(self, client => client.starts(partitions).await)
     }
 
     /// What a group has committed: of each partition the next offset. Those without a commit are missing.
+    #[boxed]
     pub async fn committed(&self, group: &str) -> Result<BTreeMap<u32, u64>, Error> {
         Ok(Commit::offsets(&self.commits(group).await?))
     }
@@ -163,11 +181,13 @@ impl Kafka {
     ///
     /// # Errors
     /// [`Error::Refused`] if ACLs deny the group. A retryable error while the topic does not exist.
+    #[boxed]
     pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, Commit>, Error> {
         either!(self, client => client.commits(group).await)
     }
 
     /// Commits next offsets for a group without members. They are durable when this returns.
+    #[boxed]
     pub async fn commit(&self, group: &str, offsets: &BTreeMap<u32, u64>) -> Result<(), Error> {
         let commit = |(&partition, &offset): (&u32, &u64)| {
             let metadata = String::new();
@@ -178,6 +198,7 @@ impl Kafka {
     }
 
     /// As [`Kafka::commit`], with metadata.
+    #[boxed]
     pub async fn commit_all(
         &self,
         group: &str,
@@ -187,11 +208,13 @@ impl Kafka {
     }
 
     /// Makes this process a member of a consumer group, which then gives it partitions.
+    #[boxed]
     pub async fn join(&self, membership: Membership) -> Result<Member, Error> {
         Ok(Member(match &self.0 {
             Backend::Cluster(cluster) => {
                 MemberKind::Cluster(ClusterMember::join(cluster, membership).await?)
             }
+            #[cfg(feature = "sim")]
             Backend::Simulated(client) => {
                 MemberKind::Simulated(SimMember::join(client.clone(), &membership.group))
             }
@@ -199,6 +222,7 @@ impl Kafka {
     }
 
     /// The first offset at or after a time, or the end.
+    #[boxed]
     pub async fn offset_at(&self, partition: u32, unix_millis: i64) -> Result<u64, Error> {
         either!(self, client => client.offset_at(partition, unix_millis).await)
     }
@@ -207,9 +231,21 @@ impl Kafka {
     pub async fn close(&self) {
         match &self.0 {
             Backend::Cluster(cluster) => cluster.close().await,
+            #[cfg(feature = "sim")]
             Backend::Simulated(client) => client.close(),
         }
     }
+}
+
+/// None on real shards.
+#[cfg(feature = "sim")]
+#[cfg(feature = "sim")]
+fn simulated_topic(config: &ingest::Kafka) -> Option<SimTopic> {
+    let named = sim::durable(SimTopics::default)?;
+    named.0.get(&config.topic).cloned().or_else(|| {
+        let partitions = config.auto_create_topic_default_partitions;
+        sim::durable(|| SimTopic::new(partitions)).map(|topic| SimTopic::clone(&topic))
+    })
 }
 
 #[cfg(test)]

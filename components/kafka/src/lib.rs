@@ -11,6 +11,7 @@ mod metrics;
 mod quiet;
 mod reader;
 mod record;
+#[cfg(feature = "sim")]
 pub mod sim;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use vivace_boxed::boxed;
+
 use crate::cluster::ClusterMember;
 use crate::error::Error;
+#[cfg(feature = "sim")]
 use crate::sim::SimMember;
 
 /// How a process joins a group.
@@ -41,6 +44,7 @@ pub struct Member(pub(crate) Kind);
 #[derive(Clone)]
 pub(crate) enum Kind {
     Cluster(ClusterMember),
+    #[cfg(feature = "sim")]
     Simulated(SimMember),
 }
 
@@ -51,42 +55,52 @@ impl Member {
     ///
     /// # Errors
     /// If this process can't be a member any more, such as when another one has its name.
+    #[boxed]
     pub async fn partitions(&self) -> Result<BTreeSet<u32>, Error> {
         match &self.0 {
             Kind::Cluster(member) => member.partitions().await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(member) => Ok(member.partitions().await),
         }
     }
 
     /// Resolves when the member is to have other partitions. Those that it had stay with it until [`Member::partitions`] is called, for at most
     /// [`crate::limits::REVOKE_WAIT`].
+    #[boxed]
     pub async fn changed(&self) {
         match &self.0 {
             Kind::Cluster(member) => member.changed().await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(member) => member.changed().await,
         }
     }
 
     /// Ends the membership: the last thing that a member does.
+    #[boxed]
     pub async fn leave(&self) {
         match &self.0 {
             Kind::Cluster(member) => member.leave().await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(member) => member.leave(),
         }
     }
 
     /// What the group has committed. Partitions without a commit are missing.
+    #[boxed]
     pub async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, Error> {
         match &self.0 {
             Kind::Cluster(member) => member.committed(partitions).await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(member) => member.committed(partitions).await,
         }
     }
 
     /// Commits for partitions of this member. They are durable when this returns.
+    #[boxed]
     pub async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), Error> {
         match &self.0 {
             Kind::Cluster(member) => member.commit(commits).await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(member) => member.commit(commits).await,
         }
     }

@@ -1,8 +1,11 @@
 //! A reader of one partition, whatever the topic is.
 
+use vivace_boxed::boxed;
+
 use crate::cluster::ClusterReader;
 use crate::error::ReadError;
 use crate::record::Record;
+#[cfg(feature = "sim")]
 use crate::sim::SimReader;
 
 /// Gives the records of a partition in order. Belongs to a shard, and may be moved to another.
@@ -10,6 +13,7 @@ pub struct Reader(pub(crate) Kind);
 
 pub(crate) enum Kind {
     Cluster(ClusterReader),
+    #[cfg(feature = "sim")]
     Simulated(SimReader),
 }
 
@@ -32,9 +36,11 @@ impl Reader {
     ///
     /// # Errors
     /// Where this reader cannot go on. Troubles that may pass are waited out.
+    #[boxed]
     pub async fn fetch(&mut self) -> Result<Fetched, ReadError> {
         match &mut self.0 {
             Kind::Cluster(reader) => reader.fetch().await,
+            #[cfg(feature = "sim")]
             Kind::Simulated(reader) => reader.fetch().await,
         }
     }

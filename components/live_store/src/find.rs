@@ -6,6 +6,7 @@ use crate::store::Store;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::iter;
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::record;
 use vivace_protocol::trace::Fragment;
@@ -25,6 +26,7 @@ impl Store {
     ///
     /// What is only in the log is read back; then the fragments hold copies of the trace's rows, so that an answer keeps no other trace's
     /// bytes alive. An unreadable record is an error: an answer without it would look complete.
+    #[boxed]
     pub async fn find_trace(&self, tenant: &str, trace: TraceId) -> Result<Vec<Fragment>, Error> {
         let places = self.places(tenant, trace);
         let mut fragments = Vec::new();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::StreamExt;
 use futures_util::stream::iter;
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 use vivace_protocol::record;
 use vivace_shards::memory::{Charge, Kind, try_charge};
@@ -36,6 +37,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Released`] if some of that has been let go: it is in blocks that whoever asks does not know.
+    #[boxed]
     pub async fn snapshot(
         &self,
         tenant: &str,

@@ -15,6 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_shards::memory::{Pressure, pressure};
 use vivace_shards::metrics::Busy;
@@ -200,6 +201,7 @@ impl Store {
     }
 
     /// Forgets what is in blocks that every lookup sees, or what the log no longer has: all batches of a partition with offsets below `offset`.
+    #[boxed]
     pub async fn forget_before(&self, partition: u32, offset: u64) {
         if let Some(partition) = self.inner.state.borrow_mut().partitions.get_mut(&partition) {
             partition.released = partition.released.max(offset);
@@ -257,6 +259,7 @@ impl Store {
     }
 
     /// Runs for as long as the store: ends traces that are no longer live, gives memory back under pressure, keeps the gauges right.
+    #[boxed]
     pub async fn maintain(self) {
         loop {
             sleep(MAINTENANCE_PERIOD).await;
@@ -267,6 +270,7 @@ impl Store {
     }
 
     /// Ends traces that are no longer live and drops tenants without anything.
+    #[boxed]
     pub async fn sweep(&self, now: Instant) {
         let now = self.tracker_now(now);
         let (mut number, mut work) = (0, 0);

@@ -1,7 +1,10 @@
 //! Why a lookup or a job failed. A job never leaves a block out by itself: its caller decides whether a partial answer will do.
 
+use std::io;
+
 use thiserror::Error;
 use uuid::Uuid;
+use vivace_block::BlockMeta;
 use vivace_engine::{PlanError, QueryError};
 use vivace_protocol::internal::{Gap, Gaps};
 use vivace_traceql::ParseError;
@@ -58,7 +61,23 @@ pub enum Error {
     Internal { why: String },
 }
 
+/// `Ranges` carries it through the block reader, and [`Error::of_read`] takes it out again.
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        Self::other(error)
+    }
+}
+
 impl Error {
+    /// The error of a failed read of the querier's `Ranges`.
+    pub(crate) fn of_read(meta: &BlockMeta, error: io::Error) -> Self {
+        error.downcast().unwrap_or_else(|other| Self::Corrupt {
+            tenant: meta.tenant_id.clone(),
+            block: meta.block_id,
+            why: other.to_string(),
+        })
+    }
+
     /// The block that is at fault, if no retry can help and other blocks are not affected.
     pub fn damaged_block(&self) -> Option<Uuid> {
         match self {

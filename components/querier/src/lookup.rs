@@ -1,10 +1,12 @@
 //! Trace by id: bloom filters first, then the rows of the blocks that may have it (block-format.md §9.2).
 
 use std::cell::{Cell, RefCell};
+use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
@@ -12,6 +14,7 @@ use vivace_block::BlockMeta;
 use vivace_block::bloom::{self, BloomShard};
 use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
+use vivace_boxed::boxed;
 use vivace_limits::Throttle;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps};
@@ -62,6 +65,7 @@ impl Querier {
 
     /// Every span of a trace that blocks have. The blocks are those listed when this is called: what a live store gives up after
     /// its block is listed is found if the live store is asked first. Damaged blocks are skipped, and named in `gaps`.
+    #[boxed]
     pub async fn find_trace(
         &self,
         caller: &Caller,
@@ -463,9 +467,9 @@ impl Block<'_> {
         }))
     }
 
-    fn reading(&self, error: ReadError<Error>) -> Error {
+    fn reading(&self, error: ReadError) -> Error {
         match error {
-            ReadError::Ranges { source, .. } => source,
+            ReadError::Ranges { source, .. } => Error::of_read(self.meta, source),
             other => self.corrupt(other),
         }
     }
@@ -494,17 +498,16 @@ impl Rows<'_, '_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Rows<'_, '_> {
-    type Error = Error;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
-        self.read(range, Part::Pages).await
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        Ok(self.read(range, Part::Pages).await?)
     }
 
-    async fn read_many(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+    async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
         let charge = self.block.charge(total(ranges))?;
         self.charges.borrow_mut().push(charge);
-        self.block.read_pages(ranges).await
+        Ok(self.block.read_pages(ranges).await?)
     }
 
     fn request_bytes(&self) -> u64 {
@@ -519,10 +522,9 @@ impl Ranges for Rows<'_, '_> {
 /// What is read while a block is opened.
 struct Footer<'r, 'l, 'b>(&'r Rows<'l, 'b>);
 
+#[async_trait(?Send)]
 impl Ranges for Footer<'_, '_, '_> {
-    type Error = Error;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
-        self.0.read(range, Part::Footer).await
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        Ok(self.0.read(range, Part::Footer).await?)
     }
 }

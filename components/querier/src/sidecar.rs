@@ -11,6 +11,7 @@ use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
+use vivace_boxed::boxed;
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::time::{Instant, timeout};
@@ -169,6 +170,7 @@ impl Sidecar<'_> {
     }
 
     /// A range of a section, in one request, verified and cached.
+    #[boxed]
     pub async fn range(&self, id: SectionId, range: Range<u64>) -> Option<Bytes> {
         let entry = self.directory.entry(id)?;
         let aligned = entry.aligned(&range)?;

@@ -45,7 +45,7 @@ impl<'r> Redactor<'r> {
         let (mut visible, mut builder) = (Vec::new(), SpanBatchBuilder::new());
         for Fragment { batch, rows } in stored {
             let mut chunk = BatchChunk::new(&batch, breathe);
-            let shown = self.mask.visible(&mut chunk, &breathe).await;
+            let shown = self.mask.visible(&mut chunk, breathe).await;
             let shown = shown.map_err(failed)?;
             let (shown, hidden): (Vec<usize>, Vec<usize>) =
                 rows.partition(|row| shown.contains(*row as u32));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use vivace_boxed::boxed;
 
 use crate::endpoint::{Endpoint, Endpoints};
 use crate::error::Error;
@@ -135,6 +136,7 @@ impl Writer {
     /// Waits until everything is sent, or the deadline has passed. What is left is sent after the next start.
     ///
     /// May be awaited outside of the runtime.
+    #[boxed]
     pub async fn close(self, deadline: Duration) {
         let runtime = self.runtime.clone();
         // Fails only if the runtime has ended, and the senders with it.

@@ -28,6 +28,8 @@ pub use instances::Instances;
 pub use lifecycle::Refused;
 pub use partition_ring::PartitionRing;
 pub use placement::Placement;
-pub use rings::{Changes, Rings, SimRings};
+#[cfg(feature = "sim")]
+pub use rings::SimRings;
+pub use rings::{Changes, Rings};
 pub use settings::Settings;
 pub use tokens::partition_of;

@@ -1,12 +1,17 @@
 //! The rings as the parts of a process use them.
 
 use std::future::Future;
+#[cfg(feature = "sim")]
 use std::ops::Range;
 use std::sync::Arc;
+#[cfg(feature = "sim")]
 use std::time::Duration;
 
+use vivace_boxed::boxed;
+#[cfg(feature = "sim")]
 use vivace_config::Config;
 use vivace_shards::side;
+#[cfg(feature = "sim")]
 use vivace_shards::sim::{self, Durable};
 
 use crate::desc::{Instance, PartitionState};
@@ -30,11 +35,14 @@ pub struct Rings {
 
 /// What simulated processes share: each has a clone as a durable part, and sees changes after a delay of its own.
 #[derive(Clone, Debug)]
+#[cfg(feature = "sim")]
+#[cfg(feature = "sim")]
 pub struct SimRings {
     pub settings: Settings,
     pub delay: Range<Duration>,
 }
 
+#[cfg(feature = "sim")]
 impl Default for SimRings {
     fn default() -> Self {
         Self {
@@ -44,6 +52,7 @@ impl Default for SimRings {
     }
 }
 
+#[cfg(feature = "sim")]
 impl Durable for SimRings {
     /// Others keep the rings.
     fn on_crash(&self, _: &mut dyn FnMut(u64) -> u64) {}
@@ -75,6 +84,7 @@ impl Rings {
     /// Begins to follow the rings. Their work is done on the side runtime; in the simulator on this shard, with what the process's [`SimRings`]
     /// share.
     pub fn start(settings: Settings) -> Result<Self, Error> {
+        #[cfg(feature = "sim")]
         if let Some(world) = sim::durable(SimRings::default) {
             let settings = settings.sharing(&world.settings);
             let delay = world.delay.clone();
@@ -107,6 +117,7 @@ impl Rings {
     }
 
     /// The same for a simulated process, on one of its shards.
+    #[cfg(feature = "sim")]
     pub fn simulated(world: SimRings) -> Result<Self, Error> {
         let settings = world.settings.in_memory();
         let delay = world.delay;
@@ -133,6 +144,7 @@ impl Rings {
 
     /// Waits for the first attempt to join the gossip, and until the stores have answered, however long they are away. Fails only
     /// where an `abort_if_…` key of `memberlist` asks for it. An observer waits for nothing.
+    #[boxed]
     pub async fn joined(&self) -> Result<(), Error> {
         self.beside(async move |shared| shared.joined().await).await
     }
@@ -178,6 +190,7 @@ impl Rings {
 
     /// Makes this process a live store of the ring, which shows that it lives from here on. A later call changes its state.
     /// An outage of the store is waited out, as in [`Rings::own`].
+    #[boxed(Send)]
     pub async fn register(&self, instance: Instance) -> Result<(), Error> {
         for (what, text) in [
             ("id", &instance.id),
@@ -198,30 +211,35 @@ impl Rings {
 
     /// Makes the registered live store an owner of a partition. If there is none, it is created, or awaited if it may not be.
     /// From here on its state changes when it is time to, and partitions that nobody needs any more are deleted.
+    #[boxed]
     pub async fn own(&self, partition: u32, may_create: bool) -> Result<(), Error> {
         self.beside(async move |shared| shared.retry(|| shared.own(partition, may_create)).await)
             .await
     }
 
     /// Changes the state of a partition as an operator may.
+    #[boxed]
     pub async fn change_state(&self, partition: u32, to: PartitionState) -> Result<(), Error> {
         self.beside(async move |shared| shared.change_state(partition, to).await)
             .await
     }
 
     /// Forbids all changes of a partition's state, or allows them again.
+    #[boxed]
     pub async fn lock(&self, partition: u32, is_locked: bool) -> Result<(), Error> {
         self.beside(async move |shared| shared.lock(partition, is_locked).await)
             .await
     }
 
     /// Takes an instance out of the ring. If it lives, it comes back with its next sign of life.
+    #[boxed]
     pub async fn forget(&self, instance: String) -> Result<(), Error> {
         self.beside(async move |shared| shared.forget(&instance).await)
             .await
     }
 
     /// Takes a distributor out of its ring. If it lives, it comes back with its next sign of life.
+    #[boxed]
     pub async fn forget_distributor(&self, id: String) -> Result<(), Error> {
         self.beside(async move |shared| match shared.distributors() {
             Some(distributors) => distributors.forget(&id).await,
@@ -231,6 +249,7 @@ impl Rings {
     }
 
     /// Takes this process out of the rings, and tells others, within 10 s.
+    #[boxed]
     pub async fn leave(&self) {
         let left = self.beside(async move |shared| {
             shared.leave().await;

@@ -76,6 +76,7 @@ impl Settings {
     }
 
     /// These, with what others keep `inmemory`.
+    #[cfg(feature = "sim")]
     pub(crate) fn sharing(self, others: &Self) -> Self {
         let memory = others.memory.clone();
         Self { memory, ..self }

@@ -1,13 +1,12 @@
 //! Where the work of a ring runs: on the side runtime, or in a simulated world, where there is no other thread.
 
 use std::future::Future;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 use vivace_shards::time::unix_nanos;
+#[cfg(feature = "sim")]
 use vivace_shards::{Class, rand};
 
 use crate::watched::Watched;
@@ -17,8 +16,9 @@ use crate::watched::Watched;
 pub enum World {
     Real(Handle),
     /// What others change is seen after a delay from this range.
+    #[cfg(feature = "sim")]
     Simulated {
-        delay: Range<Duration>,
+        delay: std::ops::Range<Duration>,
     },
 }
 
@@ -39,6 +39,7 @@ impl World {
         match self {
             // It ends by itself.
             Self::Real(side) => drop(side.spawn(task)),
+            #[cfg(feature = "sim")]
             Self::Simulated { .. } => vivace_shards::spawn(Class::Background, task).detach(),
         }
     }
@@ -47,9 +48,10 @@ impl World {
     pub async fn sleep(&self, time: Duration) {
         match self {
             Self::Real(_) => tokio::time::sleep(time).await,
+            #[cfg(feature = "sim")]
             Self::Simulated { .. } => {
                 // Timers of the simulation stay on their shard.
-                let (end, ended) = oneshot::channel::<()>();
+                let (end, ended) = tokio::sync::oneshot::channel::<()>();
                 let timer = async move {
                     vivace_shards::time::sleep(time).await;
                     drop(end);
@@ -71,6 +73,7 @@ impl World {
 
     /// Waits as long as a simulated network takes.
     pub async fn travel(&self) {
+        #[cfg(feature = "sim")]
         if let Self::Simulated { delay } = self {
             let spread = delay.end.saturating_sub(delay.start).as_nanos() as u64;
             let time = delay.start + Duration::from_nanos(rand::below(spread));

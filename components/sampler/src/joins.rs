@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 use vivace_sampling::{Join, Matched, Threshold, TraceQueries};
 
 use crate::limits::{
@@ -32,7 +33,7 @@ pub trait RecentRecords {
     fn charge(&self, bytes: u64);
 
     /// Called between pieces of work.
-    async fn pause(&self);
+    fn pause(&self) -> Pause;
 }
 
 /// Traces that wait for the results of their tenants' queries.
@@ -188,7 +189,7 @@ impl Joiner {
                     self.joined_at.insert(trace.id, all.clock);
                 }
             }
-            recent.pause().await;
+            recent.pause()().await;
         }
         let traces = all.traces.iter_mut();
         let mut traces: Vec<&mut Wanted> = traces
@@ -235,7 +236,7 @@ async fn join(
     let offsets = Vec::from_iter(missing.iter().copied());
     let first_due = due.first().map_or(u64::MAX, |record| record.offset);
     let (earlier, later) = offsets.split_at(offsets.partition_point(|at| *at < first_due));
-    let (mut join, pause) = (Join::new(queries, &ids), async || recent.pause().await);
+    let (mut join, pause) = (Join::new(queries, &ids), recent.pause());
     // Oldest first: of two copies of a span the first counts.
     for (at_hand, mut left) in [(&[][..], earlier), (due, later)] {
         let mut read = Vec::new();
@@ -243,7 +244,7 @@ async fn join(
         loop {
             let held: usize = read.iter().map(record_bytes).sum();
             for record in records.iter().filter(|record| record.tenant == tenant) {
-                join.add(&record.batch, &pause).await;
+                join.add(&record.batch, pause).await;
                 missing.remove(&record.offset);
                 if join.memory_bytes() > JOIN_MEMORY_BYTES {
                     return;
@@ -258,7 +259,7 @@ async fn join(
             records = &read;
         }
     }
-    for (trace, matched) in group.iter_mut().zip(join.finish(&pause).await) {
+    for (trace, matched) in group.iter_mut().zip(join.finish(pause).await) {
         if !trace.to_read.iter().any(|offset| missing.contains(offset)) {
             trace.matched = Some(matched);
         }

@@ -11,6 +11,7 @@ mod local;
 mod metrics;
 mod poller;
 mod remote;
+#[cfg(feature = "sim")]
 pub mod sim;
 mod storage;
 mod upload;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use futures_util::future::try_join_all;
+use vivace_boxed::boxed;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 
@@ -15,6 +16,7 @@ use crate::error::Error;
 use crate::info::{ObjectInfo, Objects, PageRequest};
 use crate::local::Local;
 use crate::remote::{Patience, Remote};
+#[cfg(feature = "sim")]
 use crate::sim::{self, SimUpload};
 use crate::upload::{Kind, Upload};
 
@@ -29,6 +31,7 @@ pub struct Storage(pub(crate) Backend, pub(crate) Arc<Fencing>);
 pub(crate) enum Backend {
     Local(Local),
     Remote(Remote),
+    #[cfg(feature = "sim")]
     Sim,
 }
 
@@ -43,6 +46,7 @@ impl Storage {
 
     /// As [`Storage::open`], for a client of another patience than the configuration's and ours.
     pub fn open_with(config: &TraceStorage, change: impl Fn(&mut Patience)) -> Result<Self, Error> {
+        #[cfg(feature = "sim")]
         if sim::current().is_some() {
             return Ok(Self(Backend::Sim, Arc::default()));
         }
@@ -70,6 +74,7 @@ impl Storage {
         match &self.0 {
             Backend::Local(local) => local.name().clone(),
             Backend::Remote(remote) => remote.name().clone(),
+            #[cfg(feature = "sim")]
             Backend::Sim => "simulated store".into(),
         }
     }
@@ -90,11 +95,13 @@ impl Storage {
     }
 
     /// Writes an object, or replaces it. Once this is `Ok` it survives a power loss.
+    #[boxed]
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), Error> {
         self.check(key)?;
         match &self.0 {
             Backend::Local(local) => local.put(key, bytes).await,
             Backend::Remote(remote) => remote.put(key, bytes.into()).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::put(key, bytes).await,
         }
     }
@@ -108,31 +115,37 @@ impl Storage {
         Ok(Upload(match &self.0 {
             Backend::Local(local) => Kind::Local(local.upload(key)),
             Backend::Remote(remote) => Kind::Remote(remote.upload(key)?),
+            #[cfg(feature = "sim")]
             Backend::Sim => Kind::Sim(SimUpload::new(key)),
         }))
     }
 
     /// Reads a whole object of at most 512 MiB.
+    #[boxed]
     pub async fn get(&self, key: &str) -> Result<Bytes, Error> {
         self.check(key)?;
         match &self.0 {
             Backend::Local(local) => local.get(key).await,
             Backend::Remote(remote) => remote.get(key).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::get(key).await,
         }
     }
 
     /// Reads a range of an object of at most 1 GiB: all of it, or [`Error::WrongLength`].
+    #[boxed]
     pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, Error> {
         self.check(key)?;
         match &self.0 {
             Backend::Local(local) => local.get_range(key, range).await,
             Backend::Remote(remote) => remote.get_range(key, range).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::get_range(key, range).await,
         }
     }
 
     /// Several ranges of an object, each as [`Storage::get_range`] reads it; all are under way at the same time.
+    #[boxed]
     pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
         match &self.0 {
             Backend::Local(local) => {
@@ -159,53 +172,64 @@ impl Storage {
     pub fn write_interval(&self) -> Duration {
         match &self.0 {
             Backend::Remote(remote) => remote.write_interval(),
-            Backend::Local(_) | Backend::Sim => Duration::ZERO,
+            Backend::Local(_) => Duration::ZERO,
+            #[cfg(feature = "sim")]
+            Backend::Sim => Duration::ZERO,
         }
     }
 
     /// Size and time of an object; none if there is none.
+    #[boxed]
     pub async fn head(&self, key: &str) -> Result<Option<ObjectInfo>, Error> {
         self.check(key)?;
         match &self.0 {
             Backend::Local(local) => local.head(key).await,
             Backend::Remote(remote) => remote.head(key).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::head(key).await,
         }
     }
 
     /// Removes an object; it may be absent already.
+    #[boxed]
     pub async fn delete(&self, key: &str) -> Result<(), Error> {
         self.check(key)?;
         match &self.0 {
             Backend::Local(local) => local.delete(key).await,
             Backend::Remote(remote) => remote.delete(key).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::delete(key).await,
         }
     }
 
     /// Copies an object within the store.
+    #[boxed]
     pub async fn copy(&self, from: &str, to: &str) -> Result<(), Error> {
         self.check(from)?;
         self.check(to)?;
         match &self.0 {
             Backend::Local(local) => local.copy(from, to).await,
             Backend::Remote(remote) => remote.copy(from, to).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::copy(from, to).await,
         }
     }
 
     /// Names of the folders in a folder, in order. `prefix` is empty, or ends with a slash.
+    #[boxed]
     pub async fn list_folders(&self, prefix: &str) -> Result<Vec<String>, Error> {
         self.check(prefix)?;
         match &self.0 {
             Backend::Local(local) => local.folders(prefix).await,
             Backend::Remote(remote) => remote.folders(prefix).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::folders(prefix).await,
         }
     }
 
     /// The objects at the root of the store whose names begin with `prefix`, in order, each with the time of its last write by the store's
     /// clock. Folders are not looked into.
+    #[boxed]
     pub async fn list_root(&self, prefix: &str) -> Result<Vec<(String, DateTime<Utc>)>, Error> {
         self.check(prefix)?;
         let pages = async |prefix: &str| {
@@ -233,6 +257,7 @@ impl Storage {
     }
 
     /// All objects below a folder, in order of their keys. `prefix` is empty, or ends with a slash.
+    #[boxed]
     pub async fn list(&self, prefix: &str) -> Result<Objects, Error> {
         self.check(prefix)?;
         match &self.0 {

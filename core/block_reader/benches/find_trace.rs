@@ -10,6 +10,7 @@ use vivace_block::Format;
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::TraceId;
+use vivace_pause::never;
 
 fn blocks() -> Vec<(String, vivace_block::BlockMeta, bytes::Bytes)> {
     let mut out = Vec::new();
@@ -31,7 +32,7 @@ fn blocks() -> Vec<(String, vivace_block::BlockMeta, bytes::Bytes)> {
 fn ids(block: &OpenBlock, file: &Memory) -> Vec<(TraceId, usize)> {
     let mut traces = block.traces(file);
     let mut ids = Vec::new();
-    while let Some(batch) = now(traces.next(async || {})).unwrap() {
+    while let Some(batch) = now(traces.next(never)).unwrap() {
         let view = batch.view();
         ids.push((view.trace_run(0).0, view.span_count()));
     }
@@ -60,7 +61,7 @@ fn find(criterion: &mut Criterion) {
             |bencher| {
                 bencher.iter(|| {
                     next = (next + 997) % ids.len();
-                    now(block.find_trace(ids[next].0, &file, async || {}))
+                    now(block.find_trace(ids[next].0, &file, never))
                         .unwrap()
                         .unwrap()
                 });
@@ -70,14 +71,14 @@ fn find(criterion: &mut Criterion) {
         criterion.bench_function(&format!("{name}: find a trace, pages kept"), |bencher| {
             bencher.iter(|| {
                 next = (next + 997) % ids.len();
-                now(block.find_trace(ids[next].0, &keeping, async || {}))
+                now(block.find_trace(ids[next].0, &keeping, never))
                     .unwrap()
                     .unwrap()
             });
         });
         criterion.bench_function(&format!("{name}: find the largest trace"), |bencher| {
             bencher.iter(|| {
-                now(block.find_trace(largest, &file, async || {}))
+                now(block.find_trace(largest, &file, never))
                     .unwrap()
                     .unwrap()
             });
@@ -86,7 +87,7 @@ fn find(criterion: &mut Criterion) {
             bencher.iter(|| {
                 let mut traces = block.traces(&file);
                 let mut spans = 0;
-                while let Some(batch) = now(traces.next(async || {})).unwrap() {
+                while let Some(batch) = now(traces.next(never)).unwrap() {
                     spans += batch.view().span_count();
                 }
                 spans
@@ -95,9 +96,7 @@ fn find(criterion: &mut Criterion) {
         let some = || ids.iter().step_by(ids.len() / 1_000);
         let (began, rounds) = (cpu_nanos(), some().count());
         for (id, _) in some() {
-            now(block.find_trace(*id, &file, async || {}))
-                .unwrap()
-                .unwrap();
+            now(block.find_trace(*id, &file, never)).unwrap().unwrap();
         }
         println!(
             "{name}: {} ns of CPU a trace",

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
+use vivace_pause::Pause;
 
 use crate::error::{Corrupt, Malformed};
 use crate::fetch::Fetched;
@@ -138,12 +140,13 @@ impl<'a> ColumnReader<'a> {
     }
 
     /// Like `read`, but only what is wanted; calls `pause` every [`SLOTS_PER_PAUSE`] slots or so.
+    #[boxed]
     pub async fn read_wanted(
         &self,
         rows: Range<u32>,
         wanted: Wanted,
         budget: &mut Budget,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<ColumnPage, Corrupt> {
         let mut reading = Reading::new(self, rows.clone(), wanted, Beside::default());
         if reading.pages.len() > 2 {
@@ -166,7 +169,7 @@ impl<'a> ColumnReader<'a> {
         rows: Range<u32>,
         beside: Beside<'_>,
         budget: &mut Budget,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<ColumnPage, Corrupt> {
         let slots = beside.rep_levels.len();
         let mut reading = Reading::new(self, rows, Wanted::ALL, beside);
@@ -225,7 +228,7 @@ impl<'a> ColumnReader<'a> {
     }
 
     /// Makes the dictionary known, with pauses.
-    pub(crate) async fn read_dictionary(&self, pause: &impl AsyncFn()) -> Result<(), Corrupt> {
+    pub(crate) async fn read_dictionary(&self, pause: Pause) -> Result<(), Corrupt> {
         let Some(range) = dictionary_range(self.group, self.chunk) else {
             return Ok(());
         };
@@ -328,11 +331,7 @@ impl<'r, 'a> Reading<'r, 'a> {
         }
     }
 
-    async fn finish(
-        mut self,
-        budget: &mut Budget,
-        pause: &impl AsyncFn(),
-    ) -> Result<ColumnPage, Corrupt> {
+    async fn finish(mut self, budget: &mut Budget, pause: Pause) -> Result<ColumnPage, Corrupt> {
         let mut paused_at = 0;
         while self.next_page(budget)? {
             if self.out.slots - paused_at >= SLOTS_PER_PAUSE {

@@ -3,6 +3,8 @@
 use std::ops::Range;
 
 use vivace_block::dedicated::Scope;
+use vivace_boxed::boxed;
+use vivace_pause::Pause;
 
 use crate::chunk::{ColumnReader, wanted};
 use crate::error::{Corrupt, Malformed, ReadError};
@@ -16,26 +18,28 @@ use crate::values::{Budget, Values};
 impl OpenBlock {
     /// Reads what is needed for rows of some leaves of a row group and is not in `fetched` yet, in as few requests as
     /// possible. Start with `Fetched::default()`, and use it for one row group only.
-    pub async fn fetch<R: Ranges>(
+    #[boxed]
+    pub async fn fetch(
         &self,
         group: &RowGroup,
         leaves: &[usize],
         rows: Range<u32>,
-        ranges: &R,
+        ranges: &dyn Ranges,
         fetched: &mut Fetched,
-    ) -> Result<(), ReadError<R::Error>> {
+    ) -> Result<(), ReadError> {
         let parts: Vec<_> = leaves.iter().map(|&leaf| (leaf, rows.clone())).collect();
         self.fetch_parts(group, &parts, ranges, fetched).await
     }
 
     /// The same with rows of their own for each leaf; no rows stand for the dictionary alone.
-    pub async fn fetch_parts<R: Ranges>(
+    #[boxed]
+    pub async fn fetch_parts(
         &self,
         group: &RowGroup,
         parts: &[(usize, Range<u32>)],
-        ranges: &R,
+        ranges: &dyn Ranges,
         fetched: &mut Fetched,
-    ) -> Result<(), ReadError<R::Error>> {
+    ) -> Result<(), ReadError> {
         let mut out = Vec::new();
         for (leaf, rows) in parts {
             if let Some(chunk) = group.chunks.get(*leaf) {
@@ -102,7 +106,7 @@ impl OpenBlock {
         rows: Range<u32>,
         fetched: &Fetched,
         budget: &mut Budget,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<RowColumns, Corrupt> {
         let mut columns: RowColumns = Vec::with_capacity(self.leaves.len());
         // By group: the first column of it, and pages with the levels that are known by it.

@@ -68,14 +68,14 @@ impl Corrupt {
 
 /// Why a block can't be read. `file` is tenant/block/object.
 #[derive(Debug, Error)]
-pub enum ReadError<E: std::error::Error + 'static> {
+pub enum ReadError {
     /// The bytes did not come.
     #[error("{file}: bytes {start}-{end}: {source}")]
     Ranges {
         file: Arc<str>,
         start: u64,
         end: u64,
-        source: E,
+        source: std::io::Error,
     },
     /// The bytes are not what the meta and the format say.
     #[error("{file}: {corrupt}")]
@@ -88,7 +88,7 @@ pub enum ReadError<E: std::error::Error + 'static> {
     },
 }
 
-impl<E: std::error::Error + 'static> ReadError<E> {
+impl ReadError {
     /// Whether another try may help: only when the bytes did not come. Whether it does then, the source knows.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Ranges { .. })

@@ -85,7 +85,7 @@ impl Fetched {
     }
 
     /// For a lookup: data pages are kept as well as dictionaries.
-    pub(crate) fn keeping_data(ranges: &impl Ranges) -> Self {
+    pub(crate) fn keeping_data(ranges: &dyn Ranges) -> Self {
         Self {
             kept: ranges.kept_pages().map(|pages| Here::new(pages, true)),
             ..Self::default()
@@ -95,7 +95,7 @@ impl Fetched {
     /// What is kept of these pages is not read. Each range is one page, or a whole column that has no known pages.
     pub(crate) fn without_kept(
         &mut self,
-        ranges: &impl Ranges,
+        ranges: &dyn Ranges,
         mut wanted: Vec<Range<u64>>,
     ) -> Vec<Range<u64>> {
         if let Some(pages) = ranges.kept_pages() {
@@ -106,19 +106,19 @@ impl Fetched {
     }
 
     /// Leaves the pages that were decompressed to whoever keeps them.
-    pub fn leave_pages(&self, ranges: &impl Ranges) {
+    pub fn leave_pages(&self, ranges: &dyn Ranges) {
         if let (Some(pages), Some(here)) = (ranges.kept_pages(), &self.kept) {
             here.give(pages);
         }
     }
 
     /// Has these ranges and no other byte afterwards: each is copied out of the request that it came with.
-    pub(crate) async fn fetch_only<R: Ranges>(
+    pub(crate) async fn fetch_only(
         &mut self,
         file: &Arc<str>,
-        ranges: &R,
+        ranges: &dyn Ranges,
         mut wanted: Vec<Range<u64>>,
-    ) -> Result<(), ReadError<R::Error>> {
+    ) -> Result<(), ReadError> {
         let mut parts = Vec::with_capacity(wanted.len());
         wanted.retain(|range| {
             let known = self
@@ -145,24 +145,24 @@ impl Fetched {
     }
 
     /// Reads what of the ranges is not there yet, in as few requests as possible, all at the same time.
-    pub(crate) async fn fetch<R: Ranges>(
+    pub(crate) async fn fetch(
         &mut self,
         file: &Arc<str>,
-        ranges: &R,
+        ranges: &dyn Ranges,
         mut wanted: Vec<Range<u64>>,
-    ) -> Result<(), ReadError<R::Error>> {
+    ) -> Result<(), ReadError> {
         wanted.retain(|range| self.find(range).is_none());
         let joined = join(wanted, ranges.request_bytes());
         self.read(file, ranges, joined).await
     }
 
     /// Reads each range with a request of its own.
-    async fn read<R: Ranges>(
+    async fn read(
         &mut self,
         file: &Arc<str>,
-        ranges: &R,
+        ranges: &dyn Ranges,
         joined: Vec<Range<u64>>,
-    ) -> Result<(), ReadError<R::Error>> {
+    ) -> Result<(), ReadError> {
         let (Some(first), Some(last)) = (joined.first(), joined.last()) else {
             return Ok(());
         };

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::Pause;
 
 use crate::chunk::wanted;
 use crate::error::{Corrupt, ReadError};
@@ -30,12 +32,13 @@ impl OpenBlock {
     /// The page index says in which page the id must be, and its bounds about where. Where that leaves few rows, the ids and what these rows have are
     /// read in one step; otherwise, or if the row is elsewhere, the pages that hold it follow. Ranges that lie near each other are
     /// joined. A row without spans is no trace.
-    pub async fn find_trace<R: Ranges>(
+    #[boxed]
+    pub async fn find_trace(
         &self,
         id: TraceId,
-        ranges: &R,
-        pause: impl AsyncFn(),
-    ) -> Result<Option<Found>, ReadError<R::Error>> {
+        ranges: &dyn Ranges,
+        pause: Pause,
+    ) -> Result<Option<Found>, ReadError> {
         let (mut bytes_read, mut requests) = (0, 0);
         for group in self.groups.iter().filter(|group| group.may_have(id)) {
             let candidates = candidates(group, id);
@@ -63,7 +66,7 @@ impl OpenBlock {
                 let rest = fetched.without_kept(ranges, rest);
                 fetched.fetch(&self.file, ranges, rest).await?;
                 batch = self
-                    .trace(group, row, id, &fetched, &pause)
+                    .trace(group, row, id, &fetched, pause)
                     .await
                     .map_err(|corrupt| self.corrupt(corrupt))?;
             }
@@ -82,7 +85,7 @@ impl OpenBlock {
         Ok(None)
     }
 
-    pub(crate) fn corrupt<E: std::error::Error>(&self, corrupt: Corrupt) -> ReadError<E> {
+    pub(crate) fn corrupt(&self, corrupt: Corrupt) -> ReadError {
         ReadError::Corrupt {
             file: self.file.clone(),
             corrupt,
@@ -146,7 +149,7 @@ impl OpenBlock {
         row: u32,
         id: TraceId,
         fetched: &Fetched,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<Option<SpanBatch>, Corrupt> {
         let mut budget = Budget::of_trace();
         let columns = self

@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
+use vivace_pause::Pause;
 
 use crate::error::{Corrupt, ReadError};
 use crate::fetch::Fetched;
@@ -15,9 +17,9 @@ use crate::values::Budget;
 
 /// Goes through a block, row group by row group, some rows at a time: what is in memory is bounded by the larger of one
 /// trace and `limits::MAX_WINDOW_BYTES`, and the pages that hold these rows.
-pub struct Traces<'a, R> {
+pub struct Traces<'a> {
     block: &'a OpenBlock,
-    ranges: &'a R,
+    ranges: &'a dyn Ranges,
     group: usize,
     row: u32,
     fetched: Fetched,
@@ -28,7 +30,7 @@ pub struct Traces<'a, R> {
 
 impl OpenBlock {
     /// All traces in the order of the file, which is that of their ids.
-    pub fn traces<'a, R: Ranges>(&'a self, ranges: &'a R) -> Traces<'a, R> {
+    pub fn traces<'a>(&'a self, ranges: &'a dyn Ranges) -> Traces<'a> {
         Traces {
             block: self,
             ranges,
@@ -54,12 +56,10 @@ impl OpenBlock {
     }
 }
 
-impl<R: Ranges> Traces<'_, R> {
+impl Traces<'_> {
     /// The next trace; None at the end. Rows without spans are passed over.
-    pub async fn next(
-        &mut self,
-        pause: impl AsyncFn(),
-    ) -> Result<Option<SpanBatch>, ReadError<R::Error>> {
+    #[boxed]
+    pub async fn next(&mut self, pause: Pause) -> Result<Option<SpanBatch>, ReadError> {
         loop {
             if let Some(batch) = self.ready.pop_front() {
                 return Ok(Some(batch));
@@ -77,7 +77,7 @@ impl<R: Ranges> Traces<'_, R> {
             rows.end = rows.end.min(group.rows);
             self.fetch(group, &rows).await?;
             self.row = self
-                .window(group, rows, &pause)
+                .window(group, rows, pause)
                 .await
                 .map_err(|corrupt| self.block.corrupt(corrupt))?;
         }
@@ -97,11 +97,7 @@ impl<R: Ranges> Traces<'_, R> {
         self.fetched = Fetched::default();
     }
 
-    async fn fetch(
-        &mut self,
-        group: &RowGroup,
-        rows: &Range<u32>,
-    ) -> Result<(), ReadError<R::Error>> {
+    async fn fetch(&mut self, group: &RowGroup, rows: &Range<u32>) -> Result<(), ReadError> {
         let whole = group.range();
         let wanted = match whole.end - whole.start <= MAX_TRACES_READ_BYTES {
             true => Vec::from([whole]),
@@ -118,7 +114,7 @@ impl<R: Ranges> Traces<'_, R> {
         &mut self,
         group: &RowGroup,
         mut rows: Range<u32>,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<u32, Corrupt> {
         let columns = loop {
             let most = match rows.end - rows.start {

@@ -7,6 +7,9 @@
 //! writes version 5 once, to count instructions: `valgrind --tool=callgrind --toggle-collect='*::write_counted'`.
 //! `level=N` is that of zstd. With `VIVACE_BENCH_FILE` the blocks' `data.parquet` go to that path and the format's name.
 
+use std::io;
+
+use async_trait::async_trait;
 use bytes::Bytes;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use uuid::Uuid;
@@ -15,6 +18,7 @@ use vivace_bench::data::{Generator, Shape};
 use vivace_block::Format;
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 
 const SPANS: usize = 250_000;
@@ -30,10 +34,9 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 #[derive(Default)]
 struct File(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = std::convert::Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> std::result::Result<(), Self::Error> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -105,7 +108,7 @@ fn write_counted(batches: &[SpanBatch], format: Format) -> Result<(Built, Vec<u8
     let level = std::env::args().find_map(|one| one.strip_prefix("level=")?.parse().ok());
     options.zstd_level = level.unwrap_or(options.zstd_level);
     let mut file = File::default();
-    let built = finish(write_block(batches, &options, &mut file, async || {}))?;
+    let built = finish(write_block(batches, &options, &mut file, never))?;
     Ok((built, file.0))
 }
 

@@ -31,25 +31,25 @@ pub enum EncodeError {
 
 /// Why a block could not be written.
 #[derive(Debug, Error)]
-pub enum WriteError<E> {
+pub enum WriteError {
     #[error(transparent)]
     Encode(#[from] EncodeError),
     /// What the sink said.
     #[error("{0}")]
-    Sink(E),
+    Sink(std::io::Error),
 }
 
 /// Why rows could not be copied.
 #[derive(Debug, Error)]
-pub enum CopyError<E> {
+pub enum CopyError {
     /// A column of a source is not as the format says. `file` is tenant/block/object.
     #[error("{file}: {corrupt}")]
     Corrupt { file: Arc<str>, corrupt: Corrupt },
     #[error(transparent)]
-    Write(#[from] WriteError<E>),
+    Write(#[from] WriteError),
 }
 
-impl<E> CopyError<E> {
+impl CopyError {
     pub(crate) fn corrupt(source: &Stretch<'_>, corrupt: Corrupt) -> Self {
         Self::Corrupt {
             file: source.file().clone(),
@@ -58,7 +58,7 @@ impl<E> CopyError<E> {
     }
 }
 
-impl<E> From<EncodeError> for CopyError<E> {
+impl From<EncodeError> for CopyError {
     fn from(error: EncodeError) -> Self {
         Self::Write(WriteError::Encode(error))
     }

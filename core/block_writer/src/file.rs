@@ -7,20 +7,20 @@ use vivace_block::dedicated::{Assigned, DedicatedColumn};
 use vivace_block::schema::Schema;
 use vivace_block::{BlockMeta, Format, dedicated, index};
 use vivace_model::TraceId;
+use vivace_pause::Pacer;
 
 use crate::column::{Finished, Press};
 use crate::footer::Footer;
 use crate::limits::APPENDED_BYTES;
-use crate::pause::Pause;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
 
 const MAGIC: &[u8] = b"PAR1";
 
 /// The file under construction.
-pub(crate) struct DataFile<'w, S> {
+pub(crate) struct DataFile<'w> {
     options: &'w Options,
     columns: Vec<DedicatedColumn>,
-    sink: &'w mut S,
+    sink: &'w mut dyn Sink,
     /// Bytes of the file so far.
     offset: u64,
     /// The last of them, which the sink has not got yet.
@@ -51,12 +51,12 @@ pub(crate) struct Leaves {
     pub(crate) assigned: Vec<Assigned>,
 }
 
-impl<'w, S: Sink> DataFile<'w, S> {
+impl<'w> DataFile<'w> {
     /// `traces`: how many there will be, or more; the bloom filters have that size.
     pub(crate) fn new(
         options: &'w Options,
         traces: u64,
-        sink: &'w mut S,
+        sink: &'w mut dyn Sink,
     ) -> Result<(Self, Leaves), EncodeError> {
         let columns = dedicated::of_format(options.format, &options.dedicated);
         let assigned = dedicated::assign(options.format, &columns);
@@ -87,7 +87,7 @@ impl<'w, S: Sink> DataFile<'w, S> {
     }
 
     /// Small pages go to the sink together: each call may cost it a system call on another thread.
-    async fn append(&mut self, bytes: Bytes) -> Result<(), WriteError<S::Error>> {
+    async fn append(&mut self, bytes: Bytes) -> Result<(), WriteError> {
         self.offset += bytes.len() as u64;
         if self.waiting.len() + bytes.len() > APPENDED_BYTES {
             self.flush().await?;
@@ -99,7 +99,7 @@ impl<'w, S: Sink> DataFile<'w, S> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), WriteError<S::Error>> {
+    async fn flush(&mut self) -> Result<(), WriteError> {
         if self.waiting.is_empty() {
             return Ok(());
         }
@@ -119,12 +119,12 @@ impl<'w, S: Sink> DataFile<'w, S> {
     }
 
     /// Writes the chunks of all rows since the last row group, of which `last` is the last.
-    pub(crate) async fn end_row_group<F: AsyncFn()>(
+    pub(crate) async fn end_row_group(
         &mut self,
         chunks: Vec<Finished>,
         last: TraceId,
-        pause: &mut Pause<F>,
-    ) -> Result<(), WriteError<S::Error>> {
+        pause: &mut Pacer,
+    ) -> Result<(), WriteError> {
         if self.offset == 0 {
             self.append(Bytes::from_static(MAGIC)).await?;
         }
@@ -148,7 +148,7 @@ impl<'w, S: Sink> DataFile<'w, S> {
     }
 
     /// Ends the file, and gives the other objects.
-    pub(crate) async fn finish(self, sums: &Sums) -> Result<Built, WriteError<S::Error>> {
+    pub(crate) async fn finish(self, sums: &Sums) -> Result<Built, WriteError> {
         if self.rows == 0 {
             return Err(EncodeError::Empty.into());
         }

@@ -8,7 +8,6 @@ mod file;
 mod footer;
 pub mod limits;
 mod options;
-mod pause;
 mod pool;
 mod table;
 mod trace;

@@ -28,7 +28,7 @@ pub const BOUND_BYTES: usize = 16;
 pub const COMPRESSED_AT_ONCE: usize = 64 << 10;
 
 /// Spans between two pauses: some 50 us of work.
-pub const SPANS_PER_PAUSE: u32 = 64;
+pub const SPANS_PER_PAUSE: usize = 64;
 
 /// Levels of a page from which they are compressed as a frame of their own: fewer gain nothing by it.
 pub const FRAMED_BYTES: usize = 512;

@@ -1,5 +1,8 @@
 //! What is asked for, and what came of it.
 
+use std::io;
+
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
@@ -46,12 +49,10 @@ impl Options {
 }
 
 /// Where `data.parquet` goes.
-#[allow(async_fn_in_trait, reason = "blocks are written by one thread")]
+#[async_trait(?Send)]
 pub trait Sink {
-    type Error;
-
     /// Takes the next bytes of the file: some pages, or the footer.
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Self::Error>;
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()>;
 }
 
 /// The other objects of the block, to be stored after `data.parquet`: blooms, then index, then meta.

@@ -6,8 +6,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use vivace_model::{StringId, View, prefetch};
-
-use crate::pause::Pause;
+use vivace_pause::Pacer;
 
 /// Looking up some strings takes as long as writing a span.
 const STRINGS_PER_STEP: u32 = 16;
@@ -92,11 +91,7 @@ pub(crate) struct Numbers {
 
 impl Numbers {
     /// Looks up every string of a batch, once.
-    pub(crate) async fn of<'b, F: AsyncFn()>(
-        view: &View<'b>,
-        pool: &mut Pool<'b>,
-        pause: &mut Pause<F>,
-    ) -> Self {
+    pub(crate) async fn of<'b>(view: &View<'b>, pool: &mut Pool<'b>, pause: &mut Pacer) -> Self {
         let count = view.string_count() as u32;
         let mut texts = Vec::with_capacity(count as usize);
         for id in 0..count {

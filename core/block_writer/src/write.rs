@@ -1,11 +1,13 @@
 //! Writing a block from batches.
 
 use vivace_block::nested::{Child, NestedSets};
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::{Pacer, Pause};
 
 use crate::column::PageEnd;
 use crate::file::{DataFile, Sums};
-use crate::pause::Pause;
+use crate::limits::SPANS_PER_PAUSE;
 use crate::pool::{Numbers, Pool};
 use crate::table::{Keys, Row, Tables};
 use crate::trace::{Ahead, Contexts, Gathered, Groups, Merge, Source};
@@ -17,18 +19,19 @@ use crate::{Built, EncodeError, Options, Sink, WriteError};
 /// `data.parquet` goes to the sink, chunk by chunk; the other objects are returned. Besides the batches, memory is needed for one encoded
 /// row group, one page of each leaf, the place of each distinct text, and the footer. `pause` is awaited after every page and every few
 /// spans.
-pub async fn write_block<S: Sink>(
+#[boxed]
+pub async fn write_block(
     batches: &[SpanBatch],
     options: &Options,
-    sink: &mut S,
-    pause: impl AsyncFn(),
-) -> Result<Built, WriteError<S::Error>> {
+    sink: &mut dyn Sink,
+    pause: Pause,
+) -> Result<Built, WriteError> {
     let traces = batches
         .iter()
         .map(|batch| batch.view().trace_count() as u64);
     let (mut file, leaves) = DataFile::new(options, traces.sum(), sink)?;
     let keys = Keys::new(options.format, &leaves.assigned);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
     let views: Vec<_> = batches.iter().map(SpanBatch::view).collect();
     let mut pool = Pool::new();
     let service_name = keys.number(&mut pool);
@@ -90,19 +93,15 @@ pub async fn write_block<S: Sink>(
 }
 
 /// Row groups under construction.
-struct Writer<'w, 'f, 'b, S> {
-    file: &'w mut DataFile<'f, S>,
+struct Writer<'w, 'f, 'b> {
+    file: &'w mut DataFile<'f>,
     tables: Tables<'b>,
     pool: &'w Pool<'b>,
 }
 
-impl<S: Sink> Writer<'_, '_, '_, S> {
+impl Writer<'_, '_, '_> {
     /// Counts the row that was put into the tables last.
-    async fn add_row<F: AsyncFn()>(
-        &mut self,
-        id: TraceId,
-        pause: &mut Pause<F>,
-    ) -> Result<(), EncodeError> {
+    async fn add_row(&mut self, id: TraceId, pause: &mut Pacer) -> Result<(), EncodeError> {
         self.file.add_row(id);
         let mut end = PageEnd {
             press: &mut self.file.press,
@@ -113,11 +112,7 @@ impl<S: Sink> Writer<'_, '_, '_, S> {
         self.tables.end_row(&mut end).await
     }
 
-    async fn end_row_group<F: AsyncFn()>(
-        &mut self,
-        last: TraceId,
-        pause: &mut Pause<F>,
-    ) -> Result<(), WriteError<S::Error>> {
+    async fn end_row_group(&mut self, last: TraceId, pause: &mut Pacer) -> Result<(), WriteError> {
         let mut end = PageEnd {
             press: &mut self.file.press,
             pool: self.pool,

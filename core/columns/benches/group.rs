@@ -7,6 +7,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use vivace_block::Format;
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk, Level};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 #[path = "../tests/it/group/support.rs"]
@@ -93,9 +94,9 @@ fn batch() -> SpanBatch {
     builder.finish().unwrap()
 }
 
-fn open(block: &Block) -> GroupChunk<&support::Memory, impl AsyncFn()> {
+fn open(block: &Block) -> GroupChunk<'_> {
     let rows = 0..block.open.row_groups()[0].rows;
-    let pause = async || {};
+    let pause = never;
     now(GroupChunk::open(
         block.open.clone(),
         0,

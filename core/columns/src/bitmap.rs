@@ -89,7 +89,9 @@ impl Bitmap {
 
     /// Every number is in the set.
     pub fn is_full(&self) -> bool {
-        masks(0..self.len, self.len).all(|(word, mask)| self.words[word] == mask)
+        let (whole, rest) = self.words.split_at(self.len as usize / 64);
+        whole.iter().all(|word| *word == u64::MAX)
+            && (rest.first()).is_none_or(|word| *word == (1 << (self.len % 64)) - 1)
     }
 
     pub fn count(&self) -> u32 {

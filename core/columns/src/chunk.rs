@@ -1,8 +1,10 @@
 //! Some traces of one source.
 
+use async_trait::async_trait;
 use vivace_model::TraceId;
 use vivace_traceql::Field;
 
+use crate::LoadError;
 use crate::bitmap::Bitmap;
 use crate::cells::Cells;
 use crate::column::{Column, Level};
@@ -18,32 +20,28 @@ pub struct ServiceStats {
     pub errors: u32,
 }
 
+/// Gets a column without its bits and the number of its cells, and returns the arguments of `Cells::between`, if there are any.
+pub type RangeOf<'f> = &'f dyn Fn(&Cells, usize) -> Option<(u64, u64)>;
+
 /// Whole traces, or fragments of traces, of one `SpanBatch` or of some rows of a row group.
 ///
 /// Columns are loaded first, by name and together, so that few reads are needed, and looked at afterwards without waiting. What was
 /// loaded stays until the chunk is dropped.
-#[allow(
-    async_fn_in_trait,
-    reason = "one thread runs a query over a chunk from start to end"
-)]
+#[async_trait(?Send)]
 pub trait Chunk {
-    type Error: std::error::Error + 'static;
-
     /// Whether `load` reads all traces from the first of `keep` to the last, so that the gaps need not be computed.
-    const LOADS_RANGES: bool = false;
+    fn loads_ranges(&self) -> bool {
+        false
+    }
 
     fn shape(&self) -> &Shape;
 
     /// Loads columns that are not there yet. Only traces in `keep` will be looked at (None: all of them); cells of others may be
     /// missing or wrong. A column that was loaded for fewer traces is not loaded again: pass ever smaller sets.
-    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), Self::Error>;
+    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), LoadError>;
 
     /// Like `load`, for a few traces whose values are looked up one by one: any column may be sparse afterwards.
-    async fn load_picked(
-        &mut self,
-        columns: &[Column],
-        traces: &Bitmap,
-    ) -> Result<(), Self::Error> {
+    async fn load_picked(&mut self, columns: &[Column], traces: &Bitmap) -> Result<(), LoadError> {
         self.load(columns, Some(traces)).await
     }
 
@@ -53,17 +51,12 @@ pub trait Chunk {
         columns: &[Column],
         keep: Option<&Bitmap>,
         _spans: &Bitmap,
-    ) -> Result<(), Self::Error> {
+    ) -> Result<(), LoadError> {
         self.load(columns, keep).await
     }
 
-    /// `Cells::between` without loading the column, if the chunk can do that. `range` gets the column without its bits and the number
-    /// of its cells, and returns the arguments of `between`, if there are any.
-    fn filter_cached(
-        &mut self,
-        _column: &Column,
-        _range: impl FnOnce(&Cells, usize) -> Option<(u64, u64)>,
-    ) -> Option<Bitmap> {
+    /// `Cells::between` without loading the column, if the chunk can do that.
+    fn filter_cached(&mut self, _column: &Column, _range: RangeOf<'_>) -> Option<Bitmap> {
         None
     }
 
@@ -75,38 +68,38 @@ pub trait Chunk {
 
     /// Strings that the column may have, if that can be told without reading its values; others it does not have. None: not known.
     /// With an empty answer the column has no strings at all.
-    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, Self::Error>;
+    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, LoadError>;
 
     /// Loads which events spans have; `events` has them then.
-    async fn load_events(&mut self) -> Result<(), Self::Error>;
+    async fn load_events(&mut self) -> Result<(), LoadError>;
 
     /// Events of spans; None if they were not loaded.
     fn events(&self) -> Option<&Members>;
 
     /// Loads which links spans have.
-    async fn load_links(&mut self) -> Result<(), Self::Error>;
+    async fn load_links(&mut self) -> Result<(), LoadError>;
 
     /// Links of spans; None if they were not loaded.
     fn links(&self) -> Option<&Members>;
 
     /// Loads the ids of traces.
-    async fn load_trace_ids(&mut self) -> Result<(), Self::Error>;
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError>;
 
     /// By trace, ascending; None if they were not loaded.
     fn trace_ids(&self) -> Option<&[TraceId]>;
 
     /// Spans and errors by service of one trace, sorted by service.
-    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, Self::Error>;
+    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, LoadError>;
 
     /// Attributes of a level without those of `named`. Level is not `Trace`; `keep` as of `load`.
-    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), Self::Error>;
+    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), LoadError>;
 
     /// A loaded table.
     fn table(&self, level: Level) -> Option<&AttributeTable>;
 
     /// Keys of a level that have a value which `is_told`, those of `named` columns included, sorted, each once. Read from dictionaries where
     /// statistics say that this is enough: those may have keys of other rows of the row group.
-    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, Self::Error>;
+    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, LoadError>;
 
     /// Attributes of a level that have a column of their own in this chunk; `load` them.
     fn named(&self, level: Level) -> Vec<Field>;

@@ -18,7 +18,7 @@ mod table;
 pub use batch::BatchChunk;
 pub use bitmap::Bitmap;
 pub use cells::{CellKind, Cells, Kinds, array_bits, elements_of, is_told, known_kind};
-pub use chunk::{Chunk, ServiceStats};
+pub use chunk::{Chunk, RangeOf, ServiceStats};
 pub use column::{Column, Level};
 pub use group::{
     ChunkMemory, GroupChunk, LoadError, NoParts, OwnLimit, PartName, Room, SharedPart, SharedParts,

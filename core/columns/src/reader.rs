@@ -33,8 +33,8 @@ pub struct ValueAt<'c> {
 
 impl<'c> FieldReader<'c> {
     /// `events` and `links`: those of the chunk, where the field needs them.
-    pub fn new<C: Chunk>(
-        chunk: &'c C,
+    pub fn new(
+        chunk: &'c dyn Chunk,
         field: &Field,
         events: Option<&'c Members>,
         links: Option<&'c Members>,

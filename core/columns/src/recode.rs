@@ -5,6 +5,7 @@ use std::hash::BuildHasher as _;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use vivace_block_reader::ByteArrays;
+use vivace_pause::Pause;
 
 use crate::cells::{CellKind, Cells, array_bits, elements_of, words_of};
 use crate::strings::Strings;
@@ -113,7 +114,7 @@ impl<'c> Recoder<'c> {
 }
 
 /// The same cells with just the strings that they use.
-pub(crate) async fn with_own_strings(mut cells: Cells, pause: &impl AsyncFn()) -> Cells {
+pub(crate) async fn with_own_strings(mut cells: Cells, pause: Pause) -> Cells {
     let (mut pool, mut all) = (Pool::default(), std::mem::take(&mut cells.bits));
     let mut recoder = Recoder::new(&cells.strings, &cells.elements, all.len());
     for (part, some) in all.chunks_mut(CELLS_PER_PAUSE).enumerate() {
@@ -156,8 +157,8 @@ mod tests {
             strings: Strings::of_dictionary(Arc::new(dictionary)),
             ..Cells::nil(Level::Span, 5)
         };
-        let pause = async || {};
-        let work = std::pin::pin!(with_own_strings(cells.clone(), &pause));
+        let pause = vivace_pause::never;
+        let work = std::pin::pin!(with_own_strings(cells.clone(), pause));
         let Poll::Ready(own) = work.poll(&mut Context::from_waker(Waker::noop())) else {
             panic!("it waits for nothing");
         };

@@ -11,7 +11,6 @@ mod support;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
-use std::convert::Infallible;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -19,6 +18,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use support::{Memory, load, now, written};
 use uuid::Uuid;
@@ -32,10 +32,9 @@ use vivace_model::{SpanBatch, SpanBatchBuilder};
 #[derive(Default)]
 struct Counted(u64);
 
+#[async_trait(?Send)]
 impl Sink for Counted {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0 += bytes.len() as u64;
         Ok(())
     }
@@ -44,9 +43,8 @@ impl Sink for Counted {
 /// A file that is read as it is needed.
 struct OnDisk(File);
 
+#[async_trait(?Send)]
 impl Ranges for OnDisk {
-    type Error = io::Error;
-
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         self.0.read_exact_at(&mut bytes, range.start)?;
@@ -110,6 +108,10 @@ struct Gaps {
     last: Cell<Option<Instant>>,
 }
 
+thread_local! {
+    static GAPS: Gaps = Gaps::default();
+}
+
 impl Gaps {
     fn pause(&self) {
         let mut micros = self.micros.borrow_mut();
@@ -128,11 +130,7 @@ impl Gaps {
     }
 }
 
-fn merged<R: Ranges>(
-    blocks: &[(&BlockMeta, &OpenBlock, &R)],
-    sink: &mut Counted,
-    gaps: &Gaps,
-) -> Merged {
+fn merged(blocks: &[(&BlockMeta, &OpenBlock, &dyn Ranges)], sink: &mut Counted) -> Merged {
     let inputs = blocks.iter().map(|(meta, block, ranges)| Input {
         meta,
         block,
@@ -140,7 +138,10 @@ fn merged<R: Ranges>(
     });
     let inputs: Vec<_> = inputs.collect();
     let (options, without) = (options(), HashSet::new());
-    let pause = async || gaps.pause();
+    let pause = || {
+        GAPS.with(Gaps::pause);
+        vivace_pause::never()
+    };
     now(merge(&inputs, &options, &without, sink, pause)).unwrap()
 }
 
@@ -153,16 +154,15 @@ fn cpu() {
     let opened: Vec<_> = opened.collect();
     let inputs = made.iter().zip(&opened).zip(&files);
     let inputs: Vec<_> = inputs
-        .map(|(((built, _), block), file)| (&built.meta, block, file))
+        .map(|(((built, _), block), file)| (&built.meta, block, file as &dyn Ranges))
         .collect();
     let total: u64 = made.iter().map(|(built, _)| built.spans).sum();
     let bytes: u64 = made.iter().map(|(built, _)| built.meta.size).sum();
-    let gaps = Gaps::default();
     for _ in 0..argument("rounds", 3) {
         let mut sink = Counted::default();
         let began = cpu_nanos();
-        let merged = merged(&inputs, &mut sink, &gaps);
-        gaps.end_round();
+        let merged = merged(&inputs, &mut sink);
+        GAPS.with(Gaps::end_round);
         let all = cpu_nanos() - began;
         assert_eq!(merged.built.unwrap().spans, total);
         println!(
@@ -173,7 +173,7 @@ fn cpu() {
             bytes * 1000 / all.max(1),
         );
     }
-    let mut micros = gaps.micros.into_inner();
+    let mut micros = GAPS.with(|gaps| gaps.micros.take());
     micros.sort_unstable_by(|a, b| b.cmp(a));
     let all: u128 = micros.iter().sum();
     let share = |limit| {
@@ -216,10 +216,10 @@ fn merge_files(folder: &Path) {
     let opened: Vec<_> = opened.collect();
     let inputs = files.iter().zip(&opened);
     let inputs: Vec<_> = inputs
-        .map(|((meta, file), block)| (meta, block, file))
+        .map(|((meta, file), block)| (meta, block, file as &dyn Ranges))
         .collect();
     let mut sink = Counted::default();
-    let built = merged(&inputs, &mut sink, &Gaps::default()).built.unwrap();
+    let built = merged(&inputs, &mut sink).built.unwrap();
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let peak = status.lines().find(|line| line.starts_with("VmHWM"));
     println!(

@@ -1,12 +1,14 @@
 //! Traces that can't be copied as they are become a small block in memory, whose rows can.
 
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use vivace_block_reader::{OpenBlock, Ranges, ReadError};
-use vivace_block_writer::{Options, Sink, WriteError, write_block};
+use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::SpanBatch;
+use vivace_pause::Pause;
 
 use crate::error::Error;
 
@@ -26,19 +28,17 @@ pub(crate) struct Combined {
 
 pub(crate) struct File(Bytes);
 
+#[async_trait(?Send)]
 impl Sink for Memory {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let len = self.0.len();
         let at = |offset: u64| usize::try_from(offset).unwrap_or(len).min(len);
         Ok(self
@@ -49,11 +49,11 @@ impl Ranges for File {
 
 impl Combined {
     /// Puts the batches together: each span once, numbered anew. None: no spans.
-    pub(crate) async fn new<R: std::error::Error + 'static, W: std::error::Error + 'static>(
+    pub(crate) async fn new(
         batches: &[SpanBatch],
         options: &Options,
-        pause: &impl AsyncFn(),
-    ) -> Result<Option<Self>, Error<R, W>> {
+        pause: Pause,
+    ) -> Result<Option<Self>, Error> {
         if batches.is_empty() {
             return Ok(None);
         }
@@ -63,26 +63,13 @@ impl Combined {
             ..options.clone()
         };
         let mut data = Memory::default();
-        let built = write_block(batches, &options, &mut data, pause).await;
-        let built = built.map_err(|error| match error {
-            WriteError::Encode(error) => WriteError::Encode(error),
-            WriteError::Sink(never) => match never {},
-        })?;
+        let built = write_block(batches, &options, &mut data, pause).await?;
         let file = File(data.0.freeze());
         let block = OpenBlock::open(&built.meta, &file).await;
         Ok(Some(Self {
-            block: block.map_err(of_memory)?,
+            block: block?,
             file,
             duplicates: built.duplicates,
         }))
-    }
-}
-
-/// Reading memory does not fail, what is read there may.
-pub(crate) fn of_memory<R: std::error::Error>(error: ReadError<Infallible>) -> ReadError<R> {
-    match error {
-        ReadError::Ranges { source, .. } => match source {},
-        ReadError::Corrupt { file, corrupt } => ReadError::Corrupt { file, corrupt },
-        ReadError::Format { file, source } => ReadError::Format { file, source },
     }
 }

@@ -4,13 +4,12 @@ use thiserror::Error;
 use vivace_block_reader::ReadError;
 use vivace_block_writer::{CopyError, WriteError};
 
-/// `R` is what reading inputs can say, `W` what the sink can.
 #[derive(Debug, Error)]
-pub enum Error<R: std::error::Error + 'static, W: std::error::Error + 'static> {
+pub enum Error {
     #[error("failed to read an input block: {0}")]
-    Read(#[from] ReadError<R>),
+    Read(#[from] ReadError),
     #[error("failed to write the compacted block: {0}")]
-    Write(#[from] WriteError<W>),
+    Write(#[from] WriteError),
     /// Queries that count look at blocks with factor 1 only.
     #[error("cannot compact blocks with different replication factors ({0} and {1})")]
     Replication(u32, u32),
@@ -18,10 +17,8 @@ pub enum Error<R: std::error::Error + 'static, W: std::error::Error + 'static> {
     NoInputs,
 }
 
-impl<R: std::error::Error + 'static, W: std::error::Error + 'static> From<CopyError<W>>
-    for Error<R, W>
-{
-    fn from(error: CopyError<W>) -> Self {
+impl From<CopyError> for Error {
+    fn from(error: CopyError) -> Self {
         match error {
             CopyError::Corrupt { file, corrupt } => {
                 Self::Read(ReadError::Corrupt { file, corrupt })
@@ -31,7 +28,7 @@ impl<R: std::error::Error + 'static, W: std::error::Error + 'static> From<CopyEr
     }
 }
 
-impl<R: std::error::Error + 'static, W: std::error::Error + 'static> Error<R, W> {
+impl Error {
     /// Whether another try may help.
     pub fn is_retryable(&self) -> bool {
         match self {

@@ -5,9 +5,11 @@ use std::collections::HashSet;
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, Ranges, ReadError, Stretch};
 use vivace_block_writer::{BlockCopier, Built, CopiedRow, Options, Sink, WriteError};
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::Pause;
 
-use crate::combined::{Combined, of_memory};
+use crate::combined::Combined;
 use crate::error::Error;
 use crate::limits::{ALL_BATCHES_BYTES, BATCHES_BYTES};
 use crate::output;
@@ -15,10 +17,10 @@ use crate::plan::Plan;
 use crate::source::Source;
 
 /// A block to merge.
-pub struct Input<'a, R> {
+pub struct Input<'a> {
     pub meta: &'a BlockMeta,
     pub block: &'a OpenBlock,
-    pub ranges: &'a R,
+    pub ranges: &'a dyn Ranges,
 }
 
 /// What came of it.
@@ -33,13 +35,14 @@ pub struct Merged {
 ///
 /// # Errors
 /// If an input can't be read or the sink refuses; then the output is worth nothing.
-pub async fn merge<R: Ranges, S: Sink<Error: std::error::Error + 'static>>(
-    inputs: &[Input<'_, R>],
+#[boxed]
+pub async fn merge(
+    inputs: &[Input<'_>],
     options: &Options,
     without: &HashSet<TraceId>,
-    sink: &mut S,
-    pause: impl AsyncFn(),
-) -> Result<Merged, Error<R::Error, S::Error>> {
+    sink: &mut dyn Sink,
+    pause: Pause,
+) -> Result<Merged, Error> {
     let metas: Vec<&BlockMeta> = inputs.iter().map(|input| input.meta).collect();
     output::check(&metas)?;
     let traces = metas.iter().map(|meta| meta.total_objects).sum();
@@ -58,15 +61,15 @@ pub async fn merge<R: Ranges, S: Sink<Error: std::error::Error + 'static>>(
         let plan = Plan::new(&sources, last, without);
         let stretches = sources.iter_mut().map(|source| source.stretch(last));
         let mut stretches: Vec<_> = stretches.collect();
-        let Some(batches) = read(&mut stretches, &plan, &pause).await? else {
+        let Some(batches) = read(&mut stretches, &plan, pause).await? else {
             halved += 1;
             continue;
         };
         halved = 0;
-        let combined = Combined::new(&batches, options, &pause).await?;
+        let combined = Combined::new(&batches, options, pause).await?;
         drop(batches);
         duplicates += combined.as_ref().map_or(0, |combined| combined.duplicates);
-        copy(&mut copier, stretches, plan.copied, combined, &pause).await?;
+        copy(&mut copier, stretches, plan.copied, combined, pause).await?;
         sources.iter_mut().for_each(|source| source.written(last));
         if until.is_none() {
             break;
@@ -88,11 +91,11 @@ pub async fn merge<R: Ranges, S: Sink<Error: std::error::Error + 'static>>(
 }
 
 /// The traces that have to be put together. None: fewer rows have to be read at once.
-async fn read<R: std::error::Error + 'static, W: std::error::Error + 'static>(
+async fn read(
     stretches: &mut [Stretch<'_>],
     plan: &Plan,
-    pause: &impl AsyncFn(),
-) -> Result<Option<Vec<SpanBatch>>, Error<R, W>> {
+    pause: Pause,
+) -> Result<Option<Vec<SpanBatch>>, Error> {
     let mut batches = Vec::new();
     let most = BATCHES_BYTES.min(ALL_BATCHES_BYTES / stretches.len().max(1));
     for (stretch, rows) in stretches.iter_mut().zip(&plan.combined) {
@@ -115,19 +118,19 @@ async fn read<R: std::error::Error + 'static, W: std::error::Error + 'static>(
 }
 
 /// Writes the rows of inputs and those that were put together.
-async fn copy<S: Sink<Error: std::error::Error + 'static>, R: std::error::Error + 'static>(
-    copier: &mut BlockCopier<'_, S>,
+async fn copy(
+    copier: &mut BlockCopier<'_>,
     stretches: Vec<Stretch<'_>>,
     mut rows: Vec<CopiedRow>,
     combined: Option<Combined>,
-    pause: &impl AsyncFn(),
-) -> Result<(), Error<R, S::Error>> {
+    pause: Pause,
+) -> Result<(), Error> {
     let source = stretches.len();
     let more = combined.as_ref();
     let mut more = more.map(|combined| combined.block.stretches(&combined.file));
     let mut stretches = stretches;
     if let Some(more) = &mut more {
-        more.look_ahead(u32::MAX).await.map_err(of_memory)?;
+        more.look_ahead(u32::MAX).await?;
         let ids = more.ids().iter().zip(0..);
         rows.extend(ids.map(|(id, row)| CopiedRow {
             id: *id,

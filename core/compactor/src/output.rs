@@ -44,9 +44,7 @@ pub fn output_options(
     }
 }
 
-pub(crate) fn check<R: std::error::Error + 'static, W: std::error::Error + 'static>(
-    inputs: &[&BlockMeta],
-) -> Result<(), Error<R, W>> {
+pub(crate) fn check(inputs: &[&BlockMeta]) -> Result<(), Error> {
     let first = inputs.first().ok_or(Error::NoInputs)?.replication_factor;
     let other = inputs.iter().map(|meta| meta.replication_factor);
     match other.into_iter().find(|other| *other != first) {

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use vivace_block_reader::Ranges;
 use vivace_block_writer::CopiedRow;
 use vivace_model::TraceId;
 
@@ -17,11 +16,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn new<R: Ranges>(
-        sources: &[Source<'_, R>],
-        last: TraceId,
-        without: &HashSet<TraceId>,
-    ) -> Self {
+    pub(crate) fn new(sources: &[Source<'_>], last: TraceId, without: &HashSet<TraceId>) -> Self {
         let mut plan = Self {
             copied: Vec::new(),
             combined: vec![Vec::new(); sources.len()],

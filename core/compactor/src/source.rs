@@ -1,23 +1,23 @@
 //! One input, some rows ahead.
 
 use vivace_block::dedicated::assign;
-use vivace_block_reader::{Ranges, ReadError, Stretch, Stretches};
+use vivace_block_reader::{ReadError, Stretch, Stretches};
 use vivace_block_writer::Options;
 use vivace_model::TraceId;
 
 use crate::merge::Input;
 
-pub(crate) struct Source<'a, R> {
-    rows: Stretches<'a, R>,
+pub(crate) struct Source<'a> {
+    rows: Stretches<'a>,
     /// Its leaves mean what those of the output do.
     is_alike: bool,
     /// Rows that are looked at now.
     known: usize,
 }
 
-impl<'a, R: Ranges> Source<'a, R> {
+impl<'a> Source<'a> {
     /// `bytes`: of all inputs.
-    pub(crate) fn new(input: &Input<'a, R>, bytes: u64, options: &Options) -> Self {
+    pub(crate) fn new(input: &Input<'a>, bytes: u64, options: &Options) -> Self {
         let format = input.block.format();
         let columns = |dedicated| assign(format, dedicated);
         Self {
@@ -29,7 +29,7 @@ impl<'a, R: Ranges> Source<'a, R> {
     }
 
     /// Reads ids: of as many rows as one looks at together, halved so many times.
-    pub(crate) async fn look_ahead(&mut self, halved: u32) -> Result<(), ReadError<R::Error>> {
+    pub(crate) async fn look_ahead(&mut self, halved: u32) -> Result<(), ReadError> {
         let window = self.rows.window().checked_shr(halved).unwrap_or(0).max(1);
         self.rows.look_ahead(window).await?;
         self.known = self.rows.ids().len().min(window as usize);

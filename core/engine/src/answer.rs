@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use vivace_boxed::boxed;
 use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, Selection};
 use vivace_model::SpanId;
+use vivace_pause::Pause;
 use vivace_traceql::{Field, Intrinsic, Static};
 
 use crate::dedicated::MISSING;
@@ -46,14 +48,15 @@ struct Listed<'c> {
 }
 
 /// The traces of a chunk's matches, in the order of the chunk or in that of the options. `until`: those that come later in it are of no use.
-pub async fn answer<C: Chunk>(
+#[boxed]
+pub async fn answer(
     plan: &Plan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     matches: Matches,
     options: AnswerOptions,
     until: Option<Place>,
-    pause: &impl AsyncFn(),
-) -> Result<Vec<TraceResult>, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Vec<TraceResult>, EngineError> {
     let Matches {
         selection, sets, ..
     } = matches;
@@ -117,12 +120,12 @@ pub async fn answer<C: Chunk>(
 }
 
 /// At most as many traces as are wanted.
-async fn chosen<C: Chunk>(
-    chunk: &mut C,
+async fn chosen(
+    chunk: &mut dyn Chunk,
     mut sets: Vec<(u32, Vec<Spanset>)>,
     options: AnswerOptions,
     until: Option<Place>,
-) -> Result<Vec<(u32, Vec<Spanset>)>, EngineError<C::Error>> {
+) -> Result<Vec<(u32, Vec<Spanset>)>, EngineError> {
     let limit = match options.limit {
         0 => usize::MAX,
         limit => limit as usize,
@@ -173,11 +176,7 @@ struct Common {
     name: Column,
 }
 
-async fn load<C: Chunk>(
-    plan: &Plan,
-    chunk: &mut C,
-    keep: &Bitmap,
-) -> Result<Common, EngineError<C::Error>> {
+async fn load(plan: &Plan, chunk: &mut dyn Chunk, keep: &Bitmap) -> Result<Common, EngineError> {
     let intrinsic = Column::Intrinsic;
     let common = Common {
         trace_start: Column::TraceStart,
@@ -238,16 +237,21 @@ fn listed_fields(plan: &Plan) -> impl Iterator<Item = &crate::pipeline::VisibleF
         .filter(move |one| !elsewhere(&one.field))
 }
 
-struct View<'c, C> {
-    chunk: &'c C,
+struct View<'c> {
+    chunk: &'c dyn Chunk,
     selection: &'c Selection,
     listed: Vec<Listed<'c>>,
     common: &'c Common,
     names: Option<&'c Visible>,
 }
 
-impl<'c, C: Chunk> View<'c, C> {
-    fn new(plan: &'c Plan, chunk: &'c C, selection: &'c Selection, common: &'c Common) -> Self {
+impl<'c> View<'c> {
+    fn new(
+        plan: &'c Plan,
+        chunk: &'c dyn Chunk,
+        selection: &'c Selection,
+        common: &'c Common,
+    ) -> Self {
         let listed = listed_fields(plan).map(|one| Listed {
             name: one.field.bare_key().into(),
             without: match without_member(&one.field) {

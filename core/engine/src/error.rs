@@ -1,6 +1,7 @@
 //! What can go wrong while a query runs.
 
 use thiserror::Error;
+use vivace_columns::LoadError;
 
 /// The query can't be evaluated on this data (traceql.md, appendix B). Trying again does not help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -21,12 +22,12 @@ pub enum QueryError {
 
 /// Running a query over a chunk failed.
 #[derive(Debug, Error)]
-pub enum EngineError<E: std::error::Error + 'static> {
+pub enum EngineError {
     #[error(transparent)]
     Query(#[from] QueryError),
     /// The chunk could not be read; the chunk's error says whether a retry helps.
     #[error("{0}")]
-    Load(E),
+    Load(LoadError),
 }
 
 /// A query that the engine does not run. Validation refuses such queries with better words; this is the second line of defence.

@@ -30,15 +30,15 @@ impl Keep {
     }
 
     /// Only traces of these spans from now on, if that is allowed.
-    pub fn narrow(&mut self, chunk: &impl Chunk, spans: &Bitmap) {
+    pub fn narrow(&mut self, chunk: &dyn Chunk, spans: &Bitmap) {
         if self.may_narrow {
             self.set(chunk, spans);
         }
     }
 
     /// Only traces of these spans from now on.
-    pub fn set<C: Chunk>(&mut self, chunk: &C, spans: &Bitmap) {
-        self.traces = (!spans.is_full()).then(|| match C::LOADS_RANGES {
+    pub fn set(&mut self, chunk: &dyn Chunk, spans: &Bitmap) {
+        self.traces = (!spans.is_full()).then(|| match chunk.loads_ranges() {
             true => trace_range(chunk.shape(), spans),
             false => traces_of(chunk.shape(), spans),
         });

@@ -31,10 +31,10 @@ fn text(cells: Option<&Cells>, owner: u32) -> Box<str> {
 }
 
 /// The names of some traces, in their order.
-pub async fn root_names<C: Chunk>(
-    chunk: &mut C,
+pub async fn root_names(
+    chunk: &mut dyn Chunk,
     traces: &[u32],
-) -> Result<Vec<RootNames>, EngineError<C::Error>> {
+) -> Result<Vec<RootNames>, EngineError> {
     let columns = [Intrinsic::TraceRootService, Intrinsic::TraceRootName].map(Column::Intrinsic);
     let mut keep = Bitmap::empty(chunk.shape().traces());
     traces.iter().for_each(|trace| keep.insert(*trace));
@@ -72,7 +72,7 @@ pub async fn root_names<C: Chunk>(
 struct Spans([Column; 6]);
 
 impl Spans {
-    async fn load<C: Chunk>(chunk: &mut C, traces: &Bitmap) -> Result<Self, EngineError<C::Error>> {
+    async fn load(chunk: &mut dyn Chunk, traces: &Bitmap) -> Result<Self, EngineError> {
         let columns = [
             Column::Intrinsic(Intrinsic::SpanId),
             Column::Intrinsic(Intrinsic::ParentId),
@@ -86,7 +86,7 @@ impl Spans {
         Ok(Self(columns))
     }
 
-    fn root_of<C: Chunk>(&self, chunk: &C, trace: u32) -> RootNames {
+    fn root_of(&self, chunk: &dyn Chunk, trace: u32) -> RootNames {
         let [ids, parents, starts, kinds, names, services] =
             self.0.each_ref().map(|column| chunk.cells(column));
         let number = |cells: Option<&Cells>, span| cells.map_or(0, |cells| cells.get(span).1);

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use foldhash::HashSet;
 use vivace_block::WellKnown;
+use vivace_boxed::boxed;
 use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, Members, Strings, is_told};
+use vivace_pause::Pause;
 use vivace_traceql::{BinaryOp, Condition, Expr, Field, Static};
 
 use crate::error::{EngineError, PlanError};
@@ -85,12 +87,12 @@ enum Met {
 }
 
 /// Spans among some (None: all) that pass any filter, with their events and links; None: all.
-async fn chosen<C: Chunk>(
-    chunk: &mut C,
+async fn chosen(
+    chunk: &mut dyn Chunk,
     filters: Option<&[Filter]>,
     among: Option<&Bitmap>,
-    pause: &impl AsyncFn(),
-) -> Result<Option<Chosen>, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Option<Chosen>, EngineError> {
     let Some(filters) = filters else {
         return Ok(among.map(|among| Chosen {
             spans: among.clone(),
@@ -137,7 +139,7 @@ async fn chosen<C: Chunk>(
 }
 
 /// Owners of a level that belong to chosen spans.
-fn owners<C: Chunk>(chunk: &C, level: Level, chosen: &Chosen) -> Bitmap {
+fn owners(chunk: &dyn Chunk, level: Level, chosen: &Chosen) -> Bitmap {
     let shape = chunk.shape();
     let through = |of_span: &[u32], count: u32| {
         let mut owners = Bitmap::empty(count);
@@ -173,7 +175,7 @@ fn owners<C: Chunk>(chunk: &C, level: Level, chosen: &Chosen) -> Bitmap {
     }
 }
 
-async fn load_members<C: Chunk>(chunk: &mut C, level: Level) -> Result<(), EngineError<C::Error>> {
+async fn load_members(chunk: &mut dyn Chunk, level: Level) -> Result<(), EngineError> {
     match level {
         Level::Event => chunk.load_events().await.map_err(EngineError::Load),
         Level::Link => chunk.load_links().await.map_err(EngineError::Load),
@@ -182,14 +184,15 @@ async fn load_members<C: Chunk>(chunk: &mut C, level: Level) -> Result<(), Engin
 }
 
 /// Adds the names of attributes of some levels, of spans among some (None: all) that pass the filters.
-pub async fn tag_names<C: Chunk>(
-    chunk: &mut C,
+#[boxed]
+pub async fn tag_names(
+    chunk: &mut dyn Chunk,
     levels: &[Level],
     filters: Option<&[Filter]>,
     among: Option<&Bitmap>,
     found: &mut FoundTags,
-    pause: &impl AsyncFn(),
-) -> Result<(), EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<(), EngineError> {
     let Some(chosen) = chosen(chunk, filters, among, pause).await? else {
         for &level in levels {
             let keys = chunk.keys(level).await.map_err(EngineError::Load)?;
@@ -266,14 +269,15 @@ fn is_there(column: &Column, cells: &Cells, owner: u32) -> bool {
 
 /// Adds the values of a field on spans among some (None: all) that pass the filters. `parts` are traces of which other spans lie elsewhere: what a trace has once
 /// is not told of them, and those that have a passing span are left in it.
-pub async fn tag_values<C: Chunk>(
-    chunk: &mut C,
+#[boxed]
+pub async fn tag_values(
+    chunk: &mut dyn Chunk,
     field: &Field,
     (filters, among): (Option<&[Filter]>, Option<&Bitmap>),
     parts: &mut Bitmap,
     found: &mut FoundTags,
-    pause: &impl AsyncFn(),
-) -> Result<(), EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<(), EngineError> {
     let chosen = chosen(chunk, filters, among, pause).await?;
     let mut whole = parts.clone();
     whole.negate();
@@ -311,12 +315,7 @@ pub async fn tag_values<C: Chunk>(
     Ok(())
 }
 
-async fn distinct(
-    cells: &Cells,
-    owners: Option<&Bitmap>,
-    found: &mut FoundTags,
-    pause: &impl AsyncFn(),
-) {
+async fn distinct(cells: &Cells, owners: Option<&Bitmap>, found: &mut FoundTags, pause: Pause) {
     let mut seen = HashSet::default();
     for (cell, &bits) in cells.bits.iter().enumerate() {
         if cell % CELLS_PER_PAUSE == CELLS_PER_PAUSE - 1 {

@@ -42,7 +42,7 @@ pub(crate) fn array<T>(spans: u32) -> Vec<T> {
 }
 
 /// Start times of a chunk's spans.
-pub(crate) fn starts_of<C: Chunk>(chunk: &C) -> Result<&Cells, ObserveError> {
+pub(crate) fn starts_of(chunk: &dyn Chunk) -> Result<&Cells, ObserveError> {
     let column = Column::SpanStart;
     let starts = chunk.cells(&column);
     starts.ok_or(ObserveError::NotLoaded { column })

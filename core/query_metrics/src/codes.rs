@@ -71,7 +71,7 @@ struct ColumnCodes<'c> {
 }
 
 impl<'c> FieldCodes<'c> {
-    pub(crate) fn new<C: Chunk>(chunk: &'c C, field: &Field) -> Result<Self, ObserveError> {
+    pub(crate) fn new(chunk: &'c dyn Chunk, field: &Field) -> Result<Self, ObserveError> {
         let cursor = FieldCursor::new(chunk, field)?;
         let columns = cursor.columns.iter();
         let codes = columns.map(|column| ColumnCodes::new(column.cells));

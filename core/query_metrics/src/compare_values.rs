@@ -26,8 +26,8 @@ pub(crate) struct FieldValues<'c> {
 
 impl<'c> FieldValues<'c> {
     /// None: there are too many attributes.
-    pub(crate) fn new<C: Chunk>(
-        chunk: &'c C,
+    pub(crate) fn new(
+        chunk: &'c dyn Chunk,
         field: &Field,
         comparison: &mut Comparison,
     ) -> Result<Option<Self>, ObserveError> {

@@ -65,7 +65,7 @@ pub(crate) struct ColumnCursor<'c> {
 
 impl<'c> FieldCursor<'c> {
     /// The columns of the field, and events or links if it is one of theirs, must be loaded.
-    pub(crate) fn new<C: Chunk>(chunk: &'c C, field: &Field) -> Result<Self, ObserveError> {
+    pub(crate) fn new(chunk: &'c dyn Chunk, field: &Field) -> Result<Self, ObserveError> {
         let (shape, mut columns) = (chunk.shape(), Vec::new());
         let (mut trace_of_span, mut without) = (Vec::new(), None);
         for column in Column::of_field(field) {

@@ -17,8 +17,8 @@ use crate::measure::Measure;
 use crate::observe::ObserveError;
 use crate::series::Labels;
 
-pub(crate) struct ExemplarScan<'c, C> {
-    chunk: &'c C,
+pub(crate) struct ExemplarScan<'c> {
+    chunk: &'c dyn Chunk,
     leaf: &'c MetricsLeaf,
     selection: &'c Selection,
     /// By trace; empty if no exemplars are wanted.
@@ -30,9 +30,9 @@ pub(crate) struct ExemplarScan<'c, C> {
     id_name: Option<Arc<str>>,
 }
 
-impl<'c, C: Chunk> ExemplarScan<'c, C> {
+impl<'c> ExemplarScan<'c> {
     pub(crate) fn new(
-        chunk: &'c C,
+        chunk: &'c dyn Chunk,
         leaf: &'c MetricsLeaf,
         selection: &'c Selection,
     ) -> Result<Self, ObserveError> {

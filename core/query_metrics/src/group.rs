@@ -35,7 +35,7 @@ pub(crate) struct Grouper<'c> {
 }
 
 impl<'c> Grouper<'c> {
-    pub(crate) fn new<C: Chunk>(chunk: &'c C, leaf: &MetricsLeaf) -> Result<Self, ObserveError> {
+    pub(crate) fn new(chunk: &'c dyn Chunk, leaf: &MetricsLeaf) -> Result<Self, ObserveError> {
         let fields = leaf.query.by.iter().zip(&leaf.are_dedicated);
         let fields = fields.map(|(field, &is_dedicated)| {
             let mut codes = FieldCodes::new(chunk, field)?;

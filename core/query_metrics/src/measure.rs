@@ -100,8 +100,8 @@ pub(crate) struct Values<'c> {
 
 impl<'c> Values<'c> {
     /// None: the function takes no values.
-    pub(crate) fn new<C: Chunk>(
-        chunk: &'c C,
+    pub(crate) fn new(
+        chunk: &'c dyn Chunk,
         leaf: &MetricsLeaf,
     ) -> Result<Option<Self>, ObserveError> {
         let Some(field) = leaf.value_field() else {

@@ -1,7 +1,9 @@
 //! Counts spans of a chunk, a batch at a time: values, intervals, weights, groups, then the sums and the exemplars.
 
 use thiserror::Error;
+use vivace_boxed::boxed;
 use vivace_columns::{Cells, Chunk, Column, Selection};
+use vivace_pause::Pause;
 
 use crate::accumulate::Room;
 use crate::batch::{Batch, batches, starts_of};
@@ -45,14 +47,15 @@ impl MetricsPlan {
     ///
     /// `factor`: spans that each stands for (1 unless the caller samples and knows the share; see `Partials::multiply` for those that
     /// know it later). Needs `MetricsLeaf::columns`, the events or links that any of them belong to, and trace IDs if `needs_trace_ids`.
-    pub async fn observe<C: Chunk>(
+    #[boxed]
+    pub async fn observe(
         &self,
         leaf_index: usize,
         partials: &mut Partials,
-        chunk: &C,
+        chunk: &dyn Chunk,
         selection: &Selection,
         factor: f64,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), ObserveError> {
         let wrong = ObserveError::NoLeaf { leaf: leaf_index };
         let leaf = self.leaves().get(leaf_index).ok_or(wrong.clone())?;
@@ -101,19 +104,19 @@ impl MetricsPlan {
 }
 
 /// The stages behind that of values.
-struct Counting<'a, C> {
+struct Counting<'a> {
     starts: &'a Cells,
     clock: Clock,
     weights: Weights<'a>,
     grouper: Grouper<'a>,
-    exemplars: ExemplarScan<'a, C>,
+    exemplars: ExemplarScan<'a>,
     measure: Measure,
     selection: &'a Selection,
     part: &'a mut LeafPartial,
     room: &'a mut Room,
 }
 
-impl<C: Chunk> Counting<'_, C> {
+impl Counting<'_> {
     fn count(&mut self, batch: &mut Batch) {
         batch.place_in_time(self.starts, &self.clock);
         self.weights.weigh(batch);

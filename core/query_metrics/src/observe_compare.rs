@@ -3,7 +3,11 @@
 use std::ops::Range;
 
 use thiserror::Error;
-use vivace_columns::{AttributeTable, Bitmap, Chunk, Column, Level, Looked, Selection, Shape};
+use vivace_boxed::boxed;
+use vivace_columns::{
+    AttributeTable, Bitmap, Chunk, Column, Level, LoadError, Looked, Selection, Shape,
+};
+use vivace_pause::Pause;
 use vivace_traceql::{Field, Intrinsic, MetricsFunction};
 
 use crate::accumulate::Room;
@@ -35,11 +39,11 @@ const LEVELS: [Level; 3] = [Level::Span, Level::Resource, Level::Scope];
 
 /// Why a chunk could not be compared.
 #[derive(Debug, Error)]
-pub enum CompareError<E: std::error::Error + 'static> {
+pub enum CompareError {
     #[error(transparent)]
     Observe(#[from] ObserveError),
     #[error("failed to read spans for compare(): {0}")]
-    Chunk(#[source] E),
+    Chunk(#[source] LoadError),
 }
 
 /// A span that counts, or several that have all but `span` in common.
@@ -76,16 +80,17 @@ impl MetricsPlan {
         clippy::too_many_arguments,
         reason = "as `observe`, with one set of spans more"
     )]
-    pub async fn observe_compare<C: Chunk>(
+    #[boxed]
+    pub async fn observe_compare(
         &self,
         leaf_index: usize,
         partials: &mut Partials,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         all: &Selection,
         selected: &Bitmap,
         factor: f64,
-        pause: &impl AsyncFn(),
-    ) -> Result<(), CompareError<C::Error>> {
+        pause: Pause,
+    ) -> Result<(), CompareError> {
         let wrong = ObserveError::NoLeaf { leaf: leaf_index };
         let leaf = self.leaves().get(leaf_index).ok_or(wrong.clone())?;
         let MetricsFunction::Compare { start, end, .. } = *leaf.function() else {
@@ -156,12 +161,12 @@ impl MetricsPlan {
 }
 
 /// Loads all that is compared; gives the fields that have columns.
-async fn load<C: Chunk>(
-    chunk: &mut C,
+async fn load(
+    chunk: &mut dyn Chunk,
     mut columns: Vec<Column>,
     spans: &Bitmap,
     with_ids: bool,
-) -> Result<Vec<Field>, CompareError<C::Error>> {
+) -> Result<Vec<Field>, CompareError> {
     let has_children = chunk.has_child_counts();
     let is_stored = |one: &Intrinsic| has_children || *one != Intrinsic::ChildCount;
     let intrinsics = INTRINSICS.into_iter().filter(is_stored);
@@ -267,11 +272,11 @@ struct Counting<'a> {
 
 impl Counting<'_> {
     /// A field that is looked up for each span.
-    async fn field<C: Chunk>(
+    async fn field(
         &mut self,
-        chunk: &C,
+        chunk: &dyn Chunk,
         field: &Field,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), ObserveError> {
         let Some(mut values) = FieldValues::new(chunk, field, self.comparison)? else {
             return Ok(());
@@ -290,12 +295,12 @@ impl Counting<'_> {
     }
 
     /// A field of a level whose owners many spans share.
-    async fn shared_field<C: Chunk>(
+    async fn shared_field(
         &mut self,
-        chunk: &C,
+        chunk: &dyn Chunk,
         field: &Field,
         level: Level,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), ObserveError> {
         let Some(mut values) = FieldValues::new(chunk, field, self.comparison)? else {
             return Ok(());
@@ -341,7 +346,7 @@ impl Counting<'_> {
     }
 
     /// Attributes without columns.
-    async fn table(&mut self, table: &AttributeTable, pause: &impl AsyncFn()) {
+    async fn table(&mut self, table: &AttributeTable, pause: Pause) {
         let mut rows = TableRows::new(table);
         match table.level {
             Level::Span => self.span_table(table, &mut rows, pause).await,
@@ -362,12 +367,7 @@ impl Counting<'_> {
         }
     }
 
-    async fn span_table(
-        &mut self,
-        table: &AttributeTable,
-        rows: &mut TableRows<'_>,
-        pause: &impl AsyncFn(),
-    ) {
+    async fn span_table(&mut self, table: &AttributeTable, rows: &mut TableRows<'_>, pause: Pause) {
         let (mut row, mut until_pause) = (0, PAUSE_EVERY);
         for span in self.counted {
             let owner = span.span;

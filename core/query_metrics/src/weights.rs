@@ -25,8 +25,8 @@ pub(crate) struct Weights<'c> {
 
 impl<'c> Weights<'c> {
     /// `factor` multiplies all of them.
-    pub(crate) fn new<C: Chunk>(
-        chunk: &'c C,
+    pub(crate) fn new(
+        chunk: &'c dyn Chunk,
         extrapolates: bool,
         factor: f64,
     ) -> Result<Self, ObserveError> {

@@ -6,9 +6,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use vivace_boxed::boxed;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Column, Joining, Looked};
 use vivace_engine::{Dedicated, Plan, PlanError, Scope, find};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_pause::Pause;
 use vivace_traceql::{Intrinsic, Pipeline};
 
 use crate::decide::Candidate;
@@ -120,7 +122,7 @@ impl Rules {
         &self,
         candidates: &mut [Candidate],
         batches: impl Iterator<Item = &'b SpanBatch>,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) {
         let Some(queries) = &self.observer.queries else {
             return;
@@ -169,7 +171,8 @@ impl<'j> Join<'j> {
     }
 
     /// Batches come oldest first.
-    pub async fn add(&mut self, batch: &SpanBatch, pause: &impl AsyncFn()) {
+    #[boxed]
+    pub async fn add(&mut self, batch: &SpanBatch, pause: Pause) {
         let view = batch.view();
         let own = |(id, rows)| Some((self.ids.binary_search(&id).ok()?, rows));
         let runs: Vec<(usize, Range<usize>)> = view.trace_runs().filter_map(own).collect();
@@ -190,16 +193,17 @@ impl<'j> Join<'j> {
         pause().await;
     }
 
-    async fn flush(&mut self, pause: &impl AsyncFn()) {
+    async fn flush(&mut self, pause: Pause) {
         if let Some(batch) = self.rows.finish() {
             self.take(&batch, pause).await;
         }
         self.rows.clear();
     }
 
-    async fn take(&self, batch: &SpanBatch, pause: &impl AsyncFn()) {
+    async fn take(&self, batch: &SpanBatch, pause: Pause) {
         let mut chunk = BatchChunk::new(batch, pause);
-        let Ok(()) = self.joining.add(0, &mut chunk, None, false, pause).await;
+        let added = self.joining.add(0, &mut chunk, None, false, pause).await;
+        added.expect("a BatchChunk never fails");
     }
 
     /// What it holds now, and needs to finish.
@@ -208,10 +212,12 @@ impl<'j> Join<'j> {
     }
 
     /// The results, in the order of the ids. A trace without spans has none.
-    pub async fn finish(mut self, pause: &impl AsyncFn()) -> Vec<Matched> {
+    #[boxed]
+    pub async fn finish(mut self, pause: Pause) -> Vec<Matched> {
         self.flush(pause).await;
         let mut chunk = self.joining.finish(pause).await;
-        let Ok(()) = chunk.load(&DERIVED.map(Column::Intrinsic), None).await;
+        let loaded = chunk.load(&DERIVED.map(Column::Intrinsic), None).await;
+        loaded.expect("a JoinedChunk never fails");
         let mut joined = vec![Matched::default(); chunk.shape().traces() as usize];
         for (bit, plan) in &self.queries.plans {
             evaluate(*bit, plan, &mut chunk, &mut joined, pause).await;
@@ -229,13 +235,7 @@ impl<'j> Join<'j> {
 }
 
 /// After a failure it bisects the traces, so that one bad span does not cost the others their vote.
-async fn evaluate(
-    bit: u8,
-    plan: &Plan,
-    chunk: &mut impl Chunk,
-    out: &mut [Matched],
-    pause: &impl AsyncFn(),
-) {
+async fn evaluate(bit: u8, plan: &Plan, chunk: &mut dyn Chunk, out: &mut [Matched], pause: Pause) {
     let mut left: Vec<Range<u32>> = Vec::new();
     left.push(0..chunk.shape().traces());
     let mut retries = 0;

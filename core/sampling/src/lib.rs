@@ -34,7 +34,6 @@ pub use head::HeadSampler;
 pub use join::{Join, Matched, TraceQueries};
 pub use learned::{Ballot, Diversity, Learned, LearnedPolicy, Learner, Level, Sensitivity};
 pub use limiter::{Charge, Limiter};
-pub use observe::block_on;
 pub use ottl::{Context as OttlContext, condition as ottl_condition};
 pub use policy::{Limit, Mode, Policy};
 pub use problem::{Code, Problem};

@@ -1,13 +1,12 @@
 //! Runs the filters of a set over a batch, and sums up each of its traces.
 
 use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
 use vivace_columns::{BatchChunk, Bitmap, Chunk};
 use vivace_engine::{Compiler, Keep, PlanError, select};
 use vivace_model::{Sizes, SpanBatch, StringId, View};
+use vivace_pause::{block_on, never};
 
 use crate::coin::{States, Upstream};
 use crate::condition::{Key, by_key};
@@ -56,7 +55,7 @@ impl Rules {
             }
             let (chunk, all) = columns.get_or_insert_with(|| {
                 let all = Bitmap::full(view.span_count() as u32);
-                (BatchChunk::new(batch, async || ()), all)
+                (BatchChunk::new(batch, never), all)
             });
             if !filter.mark(chunk, all, out) {
                 filter.mark_errors(chunk, out);
@@ -174,9 +173,9 @@ fn mark_rows(view: &View<'_>, bit: u8, out: &mut [Summary], mut passes: impl FnM
 
 impl ColumnFilter {
     /// Sets the bit of the traces with a span of `among` that passes. False if the filter fails.
-    fn mark(&self, chunk: &mut impl Chunk, among: &Bitmap, out: &mut [Summary]) -> bool {
+    fn mark(&self, chunk: &mut dyn Chunk, among: &Bitmap, out: &mut [Summary]) -> bool {
         let mut keep = Keep::all();
-        let selected = block_on(select(&self.filter, chunk, among, &mut keep, &async || ()));
+        let selected = block_on(select(&self.filter, chunk, among, &mut keep, never));
         let Ok(selected) = selected else {
             return false;
         };
@@ -187,7 +186,7 @@ impl ColumnFilter {
     }
 
     /// After a failure on the whole batch: bisects it, so that one bad span does not cost the traces beside it their vote.
-    fn mark_errors(&self, chunk: &mut impl Chunk, out: &mut [Summary]) {
+    fn mark_errors(&self, chunk: &mut dyn Chunk, out: &mut [Summary]) {
         let mut failed: Vec<Range<u32>> = Vec::new();
         failed.push(0..chunk.shape().traces());
         let mut retries = 0;
@@ -209,19 +208,6 @@ impl ColumnFilter {
                     failed.push(half);
                 }
             }
-        }
-    }
-}
-
-/// Runs a future that waits for nothing: its batches are in memory, and its pauses are empty.
-pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let mut future = pin!(future);
-    loop {
-        if let Poll::Ready(value) = future
-            .as_mut()
-            .poll(&mut Context::from_waker(Waker::noop()))
-        {
-            return value;
         }
     }
 }

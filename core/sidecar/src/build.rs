@@ -1,13 +1,17 @@
 //! The pass that reads a finished block back and feeds all section builders.
 
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use thiserror::Error;
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_boxed::boxed;
 use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, Room, plan_rows};
+use vivace_pause::Pause;
 
 use crate::data::RowGroupData;
 use crate::limits::{CHUNK_BYTES, CHUNK_SPANS};
@@ -16,27 +20,24 @@ use crate::writer::Sections;
 
 /// Why a block gets no sidecar.
 #[derive(Debug, Error)]
-pub enum BuildError<E> {
+pub enum BuildError {
     #[error("cannot read the block back: {0}")]
     Read(String),
     #[error("not enough memory: failed to reserve {0} bytes")]
     Memory(usize),
     #[error("cannot write sidecar-{0}: {1}")]
-    Write(u32, E),
+    Write(u32, io::Error),
 }
 
 /// Where the objects of a sidecar go. Object 0 comes last.
-#[allow(async_fn_in_trait, reason = "one thread runs the whole pass")]
+#[async_trait(?Send)]
 pub trait ObjectSink {
-    type Error;
-
-    async fn put(&mut self, number: u32, bytes: Bytes) -> Result<(), Self::Error>;
+    async fn put(&mut self, number: u32, bytes: Bytes) -> io::Result<()>;
 }
 
+#[async_trait(?Send)]
 impl ObjectSink for Vec<(u32, Bytes)> {
-    type Error = std::convert::Infallible;
-
-    async fn put(&mut self, number: u32, bytes: Bytes) -> Result<(), Self::Error> {
+    async fn put(&mut self, number: u32, bytes: Bytes) -> io::Result<()> {
         self.push((number, bytes));
         Ok(())
     }
@@ -50,13 +51,14 @@ pub struct Built {
 }
 
 /// Builds a block's sidecar with all kinds of sections. `data` reads its `data.parquet`. Memory is taken from `room` and given back.
-pub async fn build<S: ObjectSink>(
+#[boxed]
+pub async fn build(
     meta: &BlockMeta,
-    data: &impl Ranges,
-    sink: &mut S,
+    data: &dyn Ranges,
+    sink: &mut dyn ObjectSink,
     room: Rc<dyn Room>,
-    pause: &impl AsyncFn(),
-) -> Result<Built, BuildError<S::Error>> {
+    pause: Pause,
+) -> Result<Built, BuildError> {
     let builders = (
         crate::tags::TagsBuilder::default(),
         (
@@ -69,14 +71,14 @@ pub async fn build<S: ObjectSink>(
 }
 
 /// Like [`build`], with the given builders only.
-pub async fn build_with<S: ObjectSink>(
+pub async fn build_with(
     mut builders: impl SectionBuilder,
     meta: &BlockMeta,
-    data: &impl Ranges,
-    sink: &mut S,
+    data: &dyn Ranges,
+    sink: &mut dyn ObjectSink,
     room: Rc<dyn Room>,
-    pause: &impl AsyncFn(),
-) -> Result<Built, BuildError<S::Error>> {
+    pause: Pause,
+) -> Result<Built, BuildError> {
     let unreadable = |error: Failure| BuildError::Read(error.to_string());
     let block = OpenBlock::open(meta, data).await;
     let block = Arc::new(block.map_err(|error| unreadable(error.into()))?);
@@ -108,11 +110,11 @@ pub async fn build_with<S: ObjectSink>(
 /// Decodes one chunk and shows it to the builders.
 async fn feed(
     builders: &mut impl SectionBuilder,
-    (block, data): (&Arc<OpenBlock>, &impl Ranges),
+    (block, data): (&Arc<OpenBlock>, &dyn Ranges),
     at: &ChunkAt,
     out: &mut Sections,
     room: &Rc<dyn Room>,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Result<(), Failure> {
     let mut memory = ChunkMemory::alone(CHUNK_BYTES);
     memory.room = Rc::new(Held::new(room));
@@ -126,11 +128,11 @@ async fn feed(
     Ok(())
 }
 
-async fn write<S: ObjectSink>(
+async fn write(
     objects: impl IntoIterator<Item = (u32, Bytes)>,
-    sink: &mut S,
+    sink: &mut dyn ObjectSink,
     built: &mut Built,
-) -> Result<(), BuildError<S::Error>> {
+) -> Result<(), BuildError> {
     for (number, bytes) in objects {
         built.objects += 1;
         built.bytes += bytes.len() as u64;

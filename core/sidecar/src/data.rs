@@ -1,8 +1,10 @@
 //! Reads `data.parquet` for the build pass, which needs most columns of one row group after the other.
 
 use std::cell::{Cell, RefCell};
+use std::io;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use foldhash::HashMap;
 use vivace_block_reader::{KeptPage, KeptPages, Ranges};
@@ -10,16 +12,16 @@ use vivace_block_reader::{KeptPage, KeptPages, Ranges};
 use crate::limits::{DICTIONARY_BYTES, PREFETCH_BYTES};
 
 /// One row group: read in a single request unless it is large, with each dictionary decompressed once for all of its chunks.
-pub(crate) struct RowGroupData<'d, R> {
-    data: &'d R,
+pub(crate) struct RowGroupData<'d> {
+    data: &'d dyn Ranges,
     /// Its offset and its bytes.
     prefetched: Option<(u64, Bytes)>,
     dictionaries: RefCell<HashMap<u64, KeptPage>>,
     dictionary_bytes: Cell<usize>,
 }
 
-impl<'d, R: Ranges> RowGroupData<'d, R> {
-    pub async fn open(data: &'d R, range: Range<u64>) -> Result<Self, R::Error> {
+impl<'d> RowGroupData<'d> {
+    pub async fn open(data: &'d dyn Ranges, range: Range<u64>) -> io::Result<Self> {
         let prefetched = match range.end.saturating_sub(range.start) {
             1..=PREFETCH_BYTES => Some((range.start, data.read(range).await?)),
             _ => None,
@@ -38,9 +40,8 @@ impl<'d, R: Ranges> RowGroupData<'d, R> {
     }
 }
 
-impl<R: Ranges> Ranges for RowGroupData<'_, R> {
-    type Error = R::Error;
-
+#[async_trait(?Send)]
+impl Ranges for RowGroupData<'_> {
     fn request_bytes(&self) -> u64 {
         match self.prefetched {
             Some(_) => 0,
@@ -52,7 +53,7 @@ impl<R: Ranges> Ranges for RowGroupData<'_, R> {
         Some(self)
     }
 
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, R::Error> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         if let Some((start, bytes)) = &self.prefetched
             && let Some(from) = range.start.checked_sub(*start)
             && let Some(to) = range.end.checked_sub(*start)
@@ -65,7 +66,7 @@ impl<R: Ranges> Ranges for RowGroupData<'_, R> {
     }
 }
 
-impl<R> KeptPages for RowGroupData<'_, R> {
+impl KeptPages for RowGroupData<'_> {
     fn get(&self, offset: u64) -> Option<KeptPage> {
         self.dictionaries.borrow().get(&offset).cloned()
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thiserror::Error;
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_columns::{Chunk, Column};
+use vivace_pause::Pause;
 
 use crate::writer::Sections;
 
@@ -88,34 +89,28 @@ pub trait SectionBuilder: Sized {
     fn columns(&self, _columns: &mut Vec<Column>) {}
 
     /// For what is read from the row group directly, such as dictionaries.
-    async fn start_row_group<R: Ranges>(
+    async fn start_row_group(
         &mut self,
         _block: &Arc<OpenBlock>,
         _row_group: usize,
-        _ranges: &R,
-        _pause: &impl AsyncFn(),
+        _ranges: &dyn Ranges,
+        _pause: Pause,
     ) -> Result<(), Failure> {
         Ok(())
     }
 
     /// May load more, always for all traces (`keep: None`): the builders share what is decoded.
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         at: &ChunkAt,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         out: &mut Sections,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Failure>;
 
-    async fn end_row_group(
-        &mut self,
-        _row_group: usize,
-        _out: &mut Sections,
-        _pause: &impl AsyncFn(),
-    ) {
-    }
+    async fn end_row_group(&mut self, _row_group: usize, _out: &mut Sections, _pause: Pause) {}
 
-    async fn finish(self, out: &mut Sections, pause: &impl AsyncFn());
+    async fn finish(self, out: &mut Sections, pause: Pause);
 
     /// What it holds between calls.
     fn memory_bytes(&self) -> usize;
@@ -127,12 +122,12 @@ impl<A: SectionBuilder, B: SectionBuilder> SectionBuilder for (A, B) {
         self.1.columns(columns);
     }
 
-    async fn start_row_group<R: Ranges>(
+    async fn start_row_group(
         &mut self,
         block: &Arc<OpenBlock>,
         row_group: usize,
-        ranges: &R,
-        pause: &impl AsyncFn(),
+        ranges: &dyn Ranges,
+        pause: Pause,
     ) -> Result<(), Failure> {
         let (first, second) = self;
         first
@@ -143,29 +138,24 @@ impl<A: SectionBuilder, B: SectionBuilder> SectionBuilder for (A, B) {
             .await
     }
 
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         at: &ChunkAt,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         out: &mut Sections,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Failure> {
         self.0.chunk(at, chunk, out, pause).await?;
         pause().await;
         self.1.chunk(at, chunk, out, pause).await
     }
 
-    async fn end_row_group(
-        &mut self,
-        row_group: usize,
-        out: &mut Sections,
-        pause: &impl AsyncFn(),
-    ) {
+    async fn end_row_group(&mut self, row_group: usize, out: &mut Sections, pause: Pause) {
         self.0.end_row_group(row_group, out, pause).await;
         self.1.end_row_group(row_group, out, pause).await;
     }
 
-    async fn finish(self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn finish(self, out: &mut Sections, pause: Pause) {
         self.0.finish(out, pause).await;
         self.1.finish(out, pause).await;
     }

@@ -3,6 +3,7 @@
 pub mod asynchronous;
 pub mod child;
 mod effort;
+pub mod pauses;
 mod ports;
 mod process;
 pub mod servers;

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_sampler::{Joiner, RecentRecords, Record, Unresolved};
 use vivace_shards::breathe;
@@ -29,8 +30,8 @@ impl RecentRecords for Records<'_> {
         drop(self.charge.replace(memory::charge(bytes, Kind::LiveData)));
     }
 
-    async fn pause(&self) {
-        breathe().await;
+    fn pause(&self) -> Pause {
+        breathe
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
+use vivace_boxed::boxed;
 use vivace_distributor::{PushError, Pushed};
 use vivace_follower::Health;
 use vivace_ingest_log::Handle;
@@ -109,6 +110,7 @@ impl Node {
 
     /// In a single process. The logs are opened and replayed now if they exist or the configuration has policies; else by the first
     /// spans for them. `partitions`: of the ingest log. `block_bytes`: the disk space that the blocks of this process may need.
+    #[boxed]
     pub async fn embedded(deps: Deps, partitions: u32, block_bytes: u64) -> Result<Self, BoxError> {
         let logs = EmbeddedLogs::new(&deps.shared.config, partitions, block_bytes);
         let node = Self::new(deps, Some(logs));
@@ -162,6 +164,7 @@ impl Node {
     }
 
     /// Finishes the steps that are under way, if that is quick. Undecided records wait in the log for the next start.
+    #[boxed]
     pub async fn stop(self) {
         self.context.stop.trigger("the sampler stops");
         let sessions = self.context.sessions.take();

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use vivace_anomaly::Detectors;
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_exporter::Exporter;
 use vivace_policies::Policies;
@@ -127,6 +128,7 @@ impl Shared {
     }
 
     /// Answers a query frontend or a backend scheduler.
+    #[boxed]
     pub async fn answer(&self, request: Bytes) -> Result<Bytes, Status> {
         let request =
             message::decode(request).map_err(|why| Status::new(Code::InvalidArgument, why))?;

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -37,6 +38,7 @@ impl Backoff {
     }
 
     /// Logs `failed to <operation>; retrying`, unless that was logged a moment ago, and waits.
+    #[boxed]
     pub async fn failed(&mut self, operation: &str, error: &dyn Display) {
         self.attempts += 1;
         if self.logged.is_none_or(|at| at.elapsed() >= LOG_PERIOD) {

@@ -1,5 +1,6 @@
 //! Whether a partition still has the records that were consumed from it.
 
+use vivace_boxed::boxed;
 use vivace_kafka::{Error, Kafka, Topic};
 
 use crate::checkpoint::{Checkpoint, Checkpoints};
@@ -30,6 +31,7 @@ pub enum Divergence {
 
 impl Partition {
     /// The offsets that Kafka has.
+    #[boxed]
     pub async fn range(&self) -> Result<std::ops::Range<u64>, Error> {
         let one = [self.number];
         let start = self.kafka.starts(&one).await?.get(&self.number).copied();
@@ -38,6 +40,7 @@ impl Partition {
     }
 
     /// The checkpoint of the record before an offset. None: Kafka has no record there.
+    #[boxed]
     pub async fn checkpoint_before(&self, offset: u64) -> Result<Option<Checkpoint>, Error> {
         let Some(before) = offset.checked_sub(1) else {
             return Ok(None);
@@ -48,6 +51,7 @@ impl Partition {
     }
 
     /// Holds the log against what was consumed from it, up to the offset `next`. None: it is the same.
+    #[boxed]
     pub async fn divergence(
         &self,
         next: u64,

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_ingest_log::{Error, Handle, Reader};
 use vivace_kafka::{Record, Topic};
 use vivace_protocol::record;
@@ -61,6 +62,7 @@ impl Cursor {
     }
 
     /// The next record with its offset. None: there is none at this moment.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<(u64, Bytes)>, Error> {
         match &mut self.0 {
             Kind::Embedded(reader) => {

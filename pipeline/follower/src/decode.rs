@@ -1,5 +1,6 @@
 //! From a Kafka record to spans, whoever has written it.
 
+use vivace_boxed::boxed;
 use vivace_config::tenant;
 use vivace_kafka::Record;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder};
@@ -19,6 +20,7 @@ pub enum DecodeError {
 }
 
 /// The spans of a record of Vivace or of Tempo.
+#[boxed]
 pub async fn decode(record: &Record) -> Result<(Header, SpanBatch), DecodeError> {
     match record::decode_any(record.value.clone()) {
         Ok(record::Record::Vivace(header, batch)) => Ok((header, batch)),

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use vivace_boxed::boxed;
 use vivace_kafka::{End, Error, Fetched, ReadError, Reader, Record};
 use vivace_shards::time::Instant;
 
@@ -107,6 +108,7 @@ impl Follower {
     }
 
     /// Waits for the next event. The future may be dropped: nothing is lost.
+    #[boxed]
     pub async fn next(&mut self) -> Event {
         loop {
             match self.step().await {

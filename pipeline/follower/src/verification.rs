@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use tokio::sync::{Mutex, Notify};
+use vivace_boxed::boxed;
 use vivace_kafka::{End, Kafka};
 use vivace_shards::time::{Instant, sleep, timeout};
 
@@ -74,6 +75,7 @@ impl Verification {
 
     /// Whether Kafka had the returned records under the same offsets when a query arrived. False may become true a moment later. Takes as long
     /// as Kafka does; the future may be dropped.
+    #[boxed]
     pub async fn is_current(&self, arrived: Instant) -> bool {
         let shared = &*self.0;
         let is_fresh = |asked: &Cell<Option<Instant>>, lease| {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use futures_util::future::join_all;
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_protocol::access::Part;
 use vivace_shards::client_keys;
@@ -83,6 +84,7 @@ impl Upstreams {
     }
 
     /// Keeps the addresses up to date until it is dropped. One shard runs it.
+    #[boxed]
     pub async fn resolve(&self) {
         let names = self.all.iter().flat_map(|addresses| {
             let names = addresses.names.iter().enumerate();

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::{join, select};
 use vivace_access::{Networks, Rule, Time};
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_config::blocks::gateway::AuthMode;
 use vivace_shards::BoxError;
@@ -65,6 +66,7 @@ impl Gateway {
     }
 
     /// Resolves once tokens and policies are loaded, or the store has said that there are none.
+    #[boxed]
     pub async fn ready(&self) {
         self.store.ready().await;
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 
 use futures_util::future::{Either, join_all, select};
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_config::blocks::receivers::Receiver;
 use vivace_distributor::Intake;
@@ -52,6 +53,7 @@ impl Receivers {
     }
 
     /// Writes records on this shard. After `stop` it returns once the offsets are committed and the groups are left.
+    #[boxed]
     pub async fn serve(&self, intake: Rc<dyn Intake>, authority: Rc<dyn Authority>, stop: Signal) {
         let serving = self.0.iter().map(|receiver| {
             let writer = Writer {

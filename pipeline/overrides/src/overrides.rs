@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
@@ -121,6 +122,7 @@ impl Overrides {
     }
 
     /// Resolves once the stored overrides are in force.
+    #[boxed]
     pub async fn until_loaded(&self) {
         self.0.loaded.wait().await;
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
+use vivace_boxed::boxed;
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_storage::{Error, Fetched, ObjectInfo};
@@ -22,6 +23,7 @@ async fn in_time<T>(request: impl Future<Output = Result<T, Error>>) -> Result<T
 
 impl Overrides {
     /// Polls until it is dropped. Runs on one shard.
+    #[boxed]
     pub async fn run(self) {
         let user = &self.config().overrides.user_configurable_overrides;
         let interval = user.poll_interval.as_std().max(MIN_POLL_INTERVAL);

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use uuid::Uuid;
+use vivace_boxed::boxed;
 use vivace_shards::time::Instant;
 use vivace_storage::Storage;
 
@@ -32,6 +33,7 @@ impl ReadFailures {
     }
 
     /// Notes a failure. True: the caller should stop retrying, and build its block anyway.
+    #[boxed]
     pub async fn gives_up(&self, tenant: &str, error: &dyn Display, timeout: Duration) -> bool {
         let is_available = self.storage.tenants().await.is_ok()
             && (self.storage.find_any_meta(tenant, Uuid::nil()).await).is_ok();

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use uuid::Uuid;
+use vivace_boxed::boxed;
 use vivace_sampling::{Checked, PolicySet};
 use vivace_shards::side;
 use vivace_storage::Storage;
@@ -33,6 +34,7 @@ impl Policies {
     }
 
     /// Validates a document as `PUT /policy-set` does. None: the draft is the current set.
+    #[boxed]
     pub async fn draft(
         &self,
         storage: &Storage,

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use vivace_boxed::boxed;
 use vivace_config::{Config, Problems, TenantLimits};
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep};
@@ -75,6 +76,7 @@ impl Policies {
     }
 
     /// Resolves once [`Policies::is_known`].
+    #[boxed]
     pub async fn until_known(&self) {
         while !self.is_known() {
             sleep(KNOWN_CHECK).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join3;
+use vivace_boxed::boxed;
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
 use vivace_storage::{ObjectInfo, Storage};
@@ -23,6 +24,7 @@ struct Seen {
 
 impl Policies {
     /// Reads the object in the bucket, once. If it cannot be parsed, the last good one stays in force.
+    #[boxed]
     pub async fn refresh(&self, storage: &Storage) -> Result<(), StoreError> {
         match self.read(storage).await?.unreadable {
             None => Ok(()),
@@ -34,6 +36,7 @@ impl Policies {
     }
 
     /// Reads the object every `poll_interval`, and applies reloaded overrides and expiry. It runs until it is dropped.
+    #[boxed]
     pub async fn run(&self, storage: &Storage) {
         join3(self.poll(storage), self.tick(), self.record(storage)).await;
     }

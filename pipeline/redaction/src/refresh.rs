@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{BoxError, Class, Task, spawn};
 use vivace_storage::Storage;
@@ -15,6 +16,7 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Redactions {
     /// Loads them from the bucket, retrying until that succeeds. `others_redact`: another process may start redactions, so the returned task
     /// reloads them for as long as it is kept.
+    #[boxed]
     pub async fn load(self: Arc<Self>, storage: Storage, others_redact: bool) -> Option<Task<()>> {
         while let Err(error) = self.reload(&storage, others_redact).await {
             tracing::warn!(%error, "failed to load the pending redactions; queries are not served until they are loaded; retrying");

@@ -4,9 +4,10 @@ use std::io::Read;
 
 use foldhash::HashMap;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
 use vivace_rates::{Outline, TenantRates, Voter};
-use vivace_sampling::{Candidate, HeadSampler, PolicySet, Rules, Stamper, Summary, block_on};
+use vivace_sampling::{Candidate, HeadSampler, PolicySet, Rules, Stamper, Summary};
 use vivace_trace_files::{InputError, Refusal, Sink};
 
 #[derive(Default)]
@@ -72,8 +73,8 @@ impl Traces {
             Some(Candidate { id, summary })
         };
         let mut candidates: Vec<_> = self.by_id.iter().filter_map(candidate).collect();
-        let (batches, pause) = (std::mem::take(&mut self.batches), async || ());
-        block_on((self.rules).resolve_all(&mut candidates, batches.iter(), &pause));
+        let (batches, pause) = (std::mem::take(&mut self.batches), never);
+        block_on((self.rules).resolve_all(&mut candidates, batches.iter(), pause));
         for Candidate { id, summary } in candidates {
             self.by_id.entry(id).or_default().summary = Some(summary);
         }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use vivace_boxed::boxed;
 use vivace_config::blocks::tenant_limits::Limits;
 use vivace_config::text::{self, TextError};
 use vivace_config::{
@@ -157,6 +158,7 @@ impl SharedLimits {
     }
 
     /// Reads the file again and again until the process stops. A file that is wrong changes nothing.
+    #[boxed]
     pub async fn reload(&self, stop: Signal) {
         let Some(path) = path(&self.config) else {
             return;

@@ -1,7 +1,9 @@
 //! Which spans a restricted reader may see.
 
+use vivace_boxed::boxed;
 use vivace_columns::{Bitmap, Chunk};
 use vivace_engine::{Compiler, EngineError, Filter, Keep, PlanError, select};
+use vivace_pause::Pause;
 
 use super::caller::Restriction;
 
@@ -15,11 +17,12 @@ impl Mask {
     }
 
     /// The visible spans of a chunk. Its columns are loaded for all traces, so a query can read them afterwards.
-    pub async fn visible<C: Chunk>(
+    #[boxed]
+    pub async fn visible(
         &self,
-        chunk: &mut C,
-        pause: &impl AsyncFn(),
-    ) -> Result<Bitmap, EngineError<C::Error>> {
+        chunk: &mut dyn Chunk,
+        pause: Pause,
+    ) -> Result<Bitmap, EngineError> {
         let all = Bitmap::full(chunk.shape().spans());
         let selection = select(&self.0, chunk, &all, &mut Keep::all(), pause).await?;
         Ok(selection.spans)

@@ -2,21 +2,24 @@
 //! name lifted out of its resource.
 
 use prost::Message as _;
+use vivace_boxed::boxed;
+use vivace_pause::{Pacer, Pause, block_on, never};
 
 use super::text::{Object, push_base64, push_double, push_hex, push_list, push_number, push_text};
-use crate::pause::{Pause, finish};
+use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::*;
 
 const SERVICE_NAME: &str = "service.name";
 
 /// The body of a v2 answer for `Accept: application/vnd.grafana.llm`; `{}` for a trace without spans, unless the answer is partial.
 pub fn to_json_llm(response: &TraceByIdResponse) -> String {
-    finish(to_json_llm_pausing(response, async || {}))
+    block_on(to_json_llm_pausing(response, never))
 }
 
 /// [`to_json_llm`], calling `pause` every few spans.
-pub async fn to_json_llm_pausing(response: &TraceByIdResponse, pause: impl AsyncFn()) -> String {
-    let mut pause = Pause::new(pause);
+#[boxed]
+pub async fn to_json_llm_pausing(response: &TraceByIdResponse, pause: Pause) -> String {
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let batches = response
         .trace
         .as_ref()
@@ -60,7 +63,7 @@ pub async fn to_json_llm_pausing(response: &TraceByIdResponse, pause: impl Async
     out
 }
 
-async fn push_service(out: &mut String, spans: &ResourceSpans, pause: &mut Pause<impl AsyncFn()>) {
+async fn push_service(out: &mut String, spans: &ResourceSpans, pause: &mut Pacer) {
     let attributes = spans.resource.as_ref().map_or(&[][..], |r| &r.attributes);
     let mut object = Object::open(out);
     let service = attributes.iter().find_map(|a| match (&*a.key, &a.value) {

@@ -5,20 +5,23 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
+use vivace_boxed::boxed;
+use vivace_pause::{Pacer, Pause};
 
 use super::text::{Object, push_double, push_number, push_text};
 use super::trace::push_key_value;
-use crate::pause::Pause;
+use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::*;
 
 /// Bytes of JSON for one of protobuf, about.
 const GROWTH: usize = 3;
 
 /// `{"traces":[...],"metrics":{...}}`, and `nextCursor` of a page in order.
-pub async fn search(response: &SearchResponse, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn search(response: &SearchResponse, pause: Pause) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("traces");
     push_all(list, &response.traces, push_trace, &mut pause).await;
     push_search_metrics(&mut object, response.metrics.as_ref());
@@ -29,10 +32,11 @@ pub async fn search(response: &SearchResponse, pause: impl AsyncFn()) -> String 
 }
 
 /// `{"series":[...],"metrics":{...}}` with samples.
-pub async fn query_range(response: &QueryRangeResponse, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn query_range(response: &QueryRangeResponse, pause: Pause) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("series");
     push_all(list, &response.series, push_series, &mut pause).await;
     push_search_metrics(&mut object, response.metrics.as_ref());
@@ -42,10 +46,11 @@ pub async fn query_range(response: &QueryRangeResponse, pause: impl AsyncFn()) -
 }
 
 /// `{"series":[...],"metrics":{...}}` with one value each. No other members: clients refuse those they don't know.
-pub async fn query_instant(response: &QueryInstantResponse, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn query_instant(response: &QueryInstantResponse, pause: Pause) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("series");
     push_all(list, &response.series, push_instant, &mut pause).await;
     push_search_metrics(&mut object, response.metrics.as_ref());
@@ -55,7 +60,8 @@ pub async fn query_instant(response: &QueryInstantResponse, pause: impl AsyncFn(
 }
 
 /// `{"tagNames":[...],"metrics":{...}}`
-pub async fn search_tags(response: &SearchTagsResponse, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn search_tags(response: &SearchTagsResponse, pause: Pause) -> String {
     texts(
         "tagNames",
         &response.tag_names,
@@ -67,10 +73,8 @@ pub async fn search_tags(response: &SearchTagsResponse, pause: impl AsyncFn()) -
 }
 
 /// `{"tagValues":["..."],"metrics":{...}}`
-pub async fn search_tag_values(
-    response: &SearchTagValuesResponse,
-    pause: impl AsyncFn(),
-) -> String {
+#[boxed]
+pub async fn search_tag_values(response: &SearchTagValuesResponse, pause: Pause) -> String {
     texts(
         "tagValues",
         &response.tag_values,
@@ -82,10 +86,11 @@ pub async fn search_tag_values(
 }
 
 /// `{"scopes":[{"name":"span","tags":[...]}],"metrics":{...}}`
-pub async fn search_tags_v2(response: &SearchTagsV2Response, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn search_tags_v2(response: &SearchTagsV2Response, pause: Pause) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("scopes");
     list.push('[');
     for (index, scope) in response.scopes.iter().enumerate() {
@@ -107,13 +112,11 @@ pub async fn search_tags_v2(response: &SearchTagsV2Response, pause: impl AsyncFn
 }
 
 /// `{"tagValues":[{"type":"string","value":"..."}],"metrics":{...}}`
-pub async fn search_tag_values_v2(
-    response: &SearchTagValuesV2Response,
-    pause: impl AsyncFn(),
-) -> String {
+#[boxed]
+pub async fn search_tag_values_v2(response: &SearchTagValuesV2Response, pause: Pause) -> String {
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("tagValues");
     push_all(list, &response.tag_values, push_tag_value, &mut pause).await;
     push_metadata_metrics(&mut object, response.metrics.as_ref());
@@ -123,17 +126,15 @@ pub async fn search_tag_values_v2(
 }
 
 /// For language models: `{"tagValues":{"string":["a"]},"metrics":{"inspectedBytes":51}}`
-pub async fn search_tag_values_llm(
-    response: &SearchTagValuesV2Response,
-    pause: impl AsyncFn(),
-) -> String {
+#[boxed]
+pub async fn search_tag_values_llm(response: &SearchTagValuesV2Response, pause: Pause) -> String {
     let mut by_type: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for value in &response.tag_values {
         by_type.entry(&value.r#type).or_default().push(&value.value);
     }
     let mut out = buffer(response.encoded_len());
     let mut object = Object::open(&mut out);
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let mut values = Object::open(object.member("tagValues"));
     for (kind, texts) in &by_type {
         let list = values.member_named(kind);
@@ -154,13 +155,19 @@ async fn texts(
     items: &[String],
     metrics: Option<&MetadataMetrics>,
     (status, message): (i32, &str),
-    pause: impl AsyncFn(),
+    pause: Pause,
 ) -> String {
     let bytes: usize = items.iter().map(|item| item.len() + 4).sum();
     let mut out = buffer(bytes);
     let mut object = Object::open(&mut out);
     let list = object.member(name);
-    push_all(list, items, push_string, &mut Pause::new(pause)).await;
+    push_all(
+        list,
+        items,
+        push_string,
+        &mut Pacer::new(pause, STEPS_PER_PAUSE),
+    )
+    .await;
     push_metadata_metrics(&mut object, metrics);
     push_status(&mut object, status, message);
     object.close();
@@ -175,7 +182,7 @@ async fn push_all<T>(
     out: &mut String,
     items: &[T],
     push: impl Fn(&mut String, &T),
-    pause: &mut Pause<impl AsyncFn()>,
+    pause: &mut Pacer,
 ) {
     out.push('[');
     for (index, item) in items.iter().enumerate() {

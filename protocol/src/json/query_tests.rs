@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
 
+use vivace_pause::{block_on, never};
+
 use super::*;
-use crate::pause::finish;
 use crate::tempopb::*;
 
 fn label(key: &str, value: Value) -> KeyValue {
@@ -12,7 +13,7 @@ fn label(key: &str, value: Value) -> KeyValue {
 }
 
 fn now<T>(work: impl Future<Output = T>) -> T {
-    finish(work)
+    block_on(work)
 }
 
 #[test]
@@ -68,9 +69,9 @@ fn a_search_prints_as_in_the_specification() {
     let want = format!(
         r#"{{"traces":[{{"traceID":"10203040506070809","rootServiceName":"shop","rootTraceName":"GET /cart","startTimeUnixNano":"1795335883175355314","durationMs":200,"spanSet":{set},"spanSets":[{set}],"serviceStats":{{"shop":{{"spanCount":4,"errorCount":1}}}}}},{{"traceID":"1","rootServiceName":"\u003croot span not yet received\u003e"}}],"metrics":{{"inspectedTraces":8,"inspectedBytes":"16570","completedJobs":2,"totalJobs":2,"additionalMetrics":{{"cacheHits":"3"}}}}}}"#
     );
-    assert_eq!(now(search(&response, async || {})), want);
+    assert_eq!(now(search(&response, never)), want);
     assert_eq!(
-        now(search(&SearchResponse::default(), async || {})),
+        now(search(&SearchResponse::default(), never)),
         r#"{"traces":[],"metrics":{}}"#
     );
 }
@@ -110,7 +111,7 @@ fn series_print_as_in_the_specification() {
         message: "cut".into(),
     };
     let want = r#"{"series":[{"labels":[{"key":"resource.service.name","value":{"stringValue":"frontend"}},{"key":"p","value":{"doubleValue":0.5}}],"samples":[{"timestampMs":"1795336200000","value":0.30000000000000004},{"timestampMs":"1795336500000"},{"timestampMs":"-5","value":"NaN"},{"value":"-Infinity"}],"exemplars":[{"labels":[{"key":"trace:id","value":{"stringValue":"5b8e"}}],"value":0.4,"timestampMs":"1795336101000"}]}],"metrics":{"inspectedBytes":"13383","totalBlocks":1,"totalBlockBytes":"7","inspectedSpans":"9","backendReads":"2","backendBytes":"4"},"status":"PARTIAL","message":"cut"}"#;
-    assert_eq!(now(query_range(&response, async || {})), want);
+    assert_eq!(now(query_range(&response, never)), want);
     let response = QueryInstantResponse {
         series: vec![
             InstantSeries {
@@ -125,9 +126,9 @@ fn series_print_as_in_the_specification() {
         ..QueryInstantResponse::default()
     };
     let want = r#"{"series":[{"labels":[{"key":"resource.service.name","value":{"stringValue":"frontend"}}],"value":57},{"labels":[{"key":"n","value":{"intValue":"5"}}]}],"metrics":{}}"#;
-    assert_eq!(now(query_instant(&response, async || {})), want);
+    assert_eq!(now(query_instant(&response, never)), want);
     assert_eq!(
-        now(query_range(&QueryRangeResponse::default(), async || {})),
+        now(query_range(&QueryRangeResponse::default(), never)),
         r#"{"series":[],"metrics":{}}"#
     );
 }
@@ -151,7 +152,7 @@ fn tags_print_as_in_the_specification() {
         ..Default::default()
     };
     assert_eq!(
-        now(search_tags(&names, async || {})),
+        now(search_tags(&names, never)),
         format!(r#"{{"tagNames":["a",""],{figures}}}"#)
     );
     let scopes = SearchTagsV2Response {
@@ -163,7 +164,7 @@ fn tags_print_as_in_the_specification() {
         ..Default::default()
     };
     assert_eq!(
-        now(search_tags_v2(&scopes, async || {})),
+        now(search_tags_v2(&scopes, never)),
         format!(r#"{{"scopes":[{{"name":"event","tags":["exception.type"]}}],{figures}}}"#)
     );
     let value = |kind: &str, text: &str| TagValue {
@@ -180,19 +181,19 @@ fn tags_print_as_in_the_specification() {
         ..Default::default()
     };
     assert_eq!(
-        now(search_tag_values_v2(&values, async || {})),
+        now(search_tag_values_v2(&values, never)),
         format!(
             r#"{{"tagValues":[{{"type":"string","value":"pay"}},{{"type":"string"}},{{"type":"int","value":"5"}}],{figures}}}"#
         )
     );
     assert_eq!(
-        now(search_tag_values_llm(&values, async || {})),
+        now(search_tag_values_llm(&values, never)),
         r#"{"tagValues":{"int":["5"],"string":["pay",""]},"metrics":{"inspectedBytes":51}}"#
     );
     assert_eq!(
         now(search_tag_values(
             &SearchTagValuesResponse::default(),
-            async || {}
+            never
         )),
         r#"{"tagValues":[],"metrics":{}}"#
     );

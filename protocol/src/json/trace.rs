@@ -1,31 +1,41 @@
 //! Trace answers, v1 and v2 (http-api.md §4.2). Members stand in the order of the .proto files.
 
 use prost::Message as _;
+use vivace_boxed::boxed;
+use vivace_pause::{Pacer, Pause, block_on, never};
 
 use super::text::{Object, push_base64, push_double, push_number, push_text};
-use crate::pause::{Pause, finish};
+use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::*;
 
 /// The body of a v1 answer: a [`Trace`] whose root member is called `batches`.
 pub fn to_json_v1(trace: &Trace) -> String {
-    finish(to_json_v1_pausing(trace, async || {}))
+    block_on(to_json_v1_pausing(trace, never))
 }
 
 /// [`to_json_v1`], calling `pause` every few spans: a large trace takes longer than one may keep a
 /// thread that others wait for.
-pub async fn to_json_v1_pausing(trace: &Trace, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn to_json_v1_pausing(trace: &Trace, pause: Pause) -> String {
     let mut out = String::with_capacity(capacity(trace.encoded_len()));
-    push_trace(&mut out, trace, "batches", &mut Pause::new(pause)).await;
+    push_trace(
+        &mut out,
+        trace,
+        "batches",
+        &mut Pacer::new(pause, STEPS_PER_PAUSE),
+    )
+    .await;
     out
 }
 
 /// The body of a v2 answer. `trace` and `metrics` are printed although nothing was found.
 pub fn to_json_v2(response: &TraceByIdResponse) -> String {
-    finish(to_json_v2_pausing(response, async || {}))
+    block_on(to_json_v2_pausing(response, never))
 }
 
 /// [`to_json_v2`], calling `pause` every few spans.
-pub async fn to_json_v2_pausing(response: &TraceByIdResponse, pause: impl AsyncFn()) -> String {
+#[boxed]
+pub async fn to_json_v2_pausing(response: &TraceByIdResponse, pause: Pause) -> String {
     let mut out = String::with_capacity(capacity(response.encoded_len()));
     let none = Trace::default();
     let trace = response.trace.as_ref().unwrap_or(&none);
@@ -34,7 +44,7 @@ pub async fn to_json_v2_pausing(response: &TraceByIdResponse, pause: impl AsyncF
         object.member("trace"),
         trace,
         "resourceSpans",
-        &mut Pause::new(pause),
+        &mut Pacer::new(pause, STEPS_PER_PAUSE),
     )
     .await;
     push_metrics(object.member("metrics"), response.metrics.as_ref());
@@ -52,12 +62,7 @@ fn capacity(encoded: usize) -> usize {
     encoded + encoded / 2 + 64
 }
 
-async fn push_trace(
-    out: &mut String,
-    trace: &Trace,
-    root: &str,
-    pause: &mut Pause<impl AsyncFn()>,
-) {
+async fn push_trace(out: &mut String, trace: &Trace, root: &str, pause: &mut Pacer) {
     let mut object = Object::open(out);
     if !trace.resource_spans.is_empty() {
         let out = object.member(root);
@@ -71,11 +76,7 @@ async fn push_trace(
     object.close();
 }
 
-async fn push_resource_spans(
-    out: &mut String,
-    spans: &ResourceSpans,
-    pause: &mut Pause<impl AsyncFn()>,
-) {
+async fn push_resource_spans(out: &mut String, spans: &ResourceSpans, pause: &mut Pacer) {
     let mut object = Object::open(out);
     push_resource(object.member("resource"), spans.resource.as_ref());
     if !spans.scope_spans.is_empty() {
@@ -91,7 +92,7 @@ async fn push_resource_spans(
     object.close();
 }
 
-async fn push_scope_spans(out: &mut String, spans: &ScopeSpans, pause: &mut Pause<impl AsyncFn()>) {
+async fn push_scope_spans(out: &mut String, spans: &ScopeSpans, pause: &mut Pacer) {
     let mut object = Object::open(out);
     push_scope(object.member("scope"), spans.scope.as_ref());
     if !spans.spans.is_empty() {

@@ -3,23 +3,22 @@
 use std::ops::Range;
 
 use prost::encoding::encode_varint;
+use vivace_boxed::boxed;
 use vivace_model::{
     AttributesView, EventView, LinkView, ResourceView, ScopeView, SpanView, ValueView, View,
 };
+use vivace_pause::{Pacer, Pause};
 
-use crate::pause::Pause;
+use crate::pause::STEPS_PER_PAUSE;
 
 /// Rows of any traces as an `ExportTraceServiceRequest`, grouped by resource and scope. `pause` is awaited every few spans.
-pub async fn write_request(view: &View<'_>, rows: Range<usize>, pause: impl AsyncFn()) -> Vec<u8> {
-    write_trace(view, rows, &mut Pause::new(pause)).await
+#[boxed]
+pub async fn write_request(view: &View<'_>, rows: Range<usize>, pause: Pause) -> Vec<u8> {
+    write_trace(view, rows, &mut Pacer::new(pause, STEPS_PER_PAUSE)).await
 }
 
 /// Rows as a `Trace`, which is an `ExportTraceServiceRequest` as well. The bytes are those that prost would write.
-pub(crate) async fn write_trace(
-    view: &View<'_>,
-    rows: Range<usize>,
-    pause: &mut Pause<impl AsyncFn()>,
-) -> Vec<u8> {
+pub(crate) async fn write_trace(view: &View<'_>, rows: Range<usize>, pause: &mut Pacer) -> Vec<u8> {
     let (resources, scopes) = (view.resource_indexes(), view.scope_indexes());
     let groups = rows.map(|row| (resources.get(row), scopes.get(row), row));
     let mut groups: Vec<(u32, u32, usize)> = groups.collect();

@@ -4,11 +4,13 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use prost::Message as _;
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, View};
+use vivace_pause::{Pacer, Pause, block_on, never};
 
 use super::RecordError;
 use crate::otlp::write_trace;
-use crate::pause::{Pause, finish};
+use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::PushBytesRequest;
 
 /// A record in the upstream format. It names neither tenant nor time: those are the log entry's key
@@ -61,16 +63,17 @@ pub fn encode_foreign(
     skip_metrics_generation: bool,
     most_bytes: usize,
 ) -> Vec<Bytes> {
-    let encoded = encode_foreign_pausing(batch, skip_metrics_generation, most_bytes, async || {});
-    finish(encoded)
+    let encoded = encode_foreign_pausing(batch, skip_metrics_generation, most_bytes, never);
+    block_on(encoded)
 }
 
 /// [`encode_foreign`], calling `pause` every few spans.
+#[boxed]
 pub async fn encode_foreign_pausing(
     batch: &SpanBatch,
     skip_metrics_generation: bool,
     most_bytes: usize,
-    pause: impl AsyncFn(),
+    pause: Pause,
 ) -> Vec<Bytes> {
     let view = batch.view();
     let open = PushBytesRequest {
@@ -84,7 +87,7 @@ pub async fn encode_foreign_pausing(
         open,
         records: Vec::new(),
     };
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     for (_, rows) in view.trace_runs() {
         packed.add(&view, rows, &mut pause).await;
     }
@@ -105,12 +108,7 @@ struct Packed {
 impl Packed {
     /// Adds spans of one trace. Where they are too large for a record they become several traces of the same id, as if they had been sent one
     /// after the other.
-    async fn add(
-        &mut self,
-        view: &View<'_>,
-        rows: Range<usize>,
-        pause: &mut Pause<impl AsyncFn()>,
-    ) {
+    async fn add(&mut self, view: &View<'_>, rows: Range<usize>, pause: &mut Pacer) {
         let mut waiting = vec![rows];
         while let Some(rows) = waiting.pop() {
             let trace = write_trace(view, rows.clone(), pause).await;

@@ -9,12 +9,14 @@ use std::rc::Rc;
 
 use prost::Message as _;
 use std::collections::HashMap;
+use vivace_boxed::boxed;
 use vivace_model::{SpanId, TraceId, View};
+use vivace_pause::{Pacer, Pause, block_on, never};
 
 use super::groups::Groups;
 use super::shared_ids::SharedIds;
 use super::{CombineOptions, Combined, Fragment, content};
-use crate::pause::{Pause, finish};
+use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::{ResourceSpans, ScopeSpans, Span};
 
 /// Puts the spans of one trace together: a span that is there several times (same id and kind) once,
@@ -23,17 +25,18 @@ use crate::tempopb::{ResourceSpans, ScopeSpans, Span};
 /// Of spans with the same id and kind but different content, the one that started first is taken; if
 /// that is the same, the one whose bytes sort first.
 pub fn combine(fragments: &[Fragment], options: CombineOptions) -> Combined {
-    finish(combine_pausing(fragments, options, async || {}))
+    block_on(combine_pausing(fragments, options, never))
 }
 
 /// [`combine`], calling `pause` every few spans: a large trace takes longer than one may keep a thread
 /// that others wait for.
+#[boxed]
 pub async fn combine_pausing(
     fragments: &[Fragment],
     options: CombineOptions,
-    pause: impl AsyncFn(),
+    pause: Pause,
 ) -> Combined {
-    let mut pause = Pause::new(pause);
+    let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let pieces: Vec<Piece> = distinct(fragments).map(Piece::new).collect();
     let mut rows = Vec::new();
     for (number, piece) in pieces.iter().enumerate() {
@@ -130,11 +133,7 @@ pub(super) struct Row {
 }
 
 /// Leaves one row for each (id, kind), sorted by these.
-async fn deduplicate(
-    mut rows: Vec<Row>,
-    pieces: &[Piece<'_>],
-    pause: &mut Pause<impl AsyncFn()>,
-) -> Vec<Row> {
+async fn deduplicate(mut rows: Vec<Row>, pieces: &[Piece<'_>], pause: &mut Pacer) -> Vec<Row> {
     rows.sort_unstable_by_key(|row| (row.id, row.kind, row.start));
     let mut judge = Judge {
         pieces,

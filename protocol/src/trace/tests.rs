@@ -4,6 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use prost::Message as _;
+use vivace_testkit::pauses;
 
 use super::*;
 use crate::arbitrary;
@@ -358,14 +359,13 @@ fn long_work_pauses() {
         })
         .collect();
     let fragments = [fragment(&items).unwrap()];
-    let pauses = std::cell::Cell::new(0);
-    let pause = async || pauses.set(pauses.get() + 1);
+    let pause = pauses::counted;
     let options = CombineOptions::default();
-    let combined = crate::pause::finish(combine_pausing(&fragments, options, pause));
+    let combined = vivace_pause::block_on(combine_pausing(&fragments, options, pause));
     assert_eq!(combined, combine(&fragments, options));
-    assert!(pauses.get() >= 2 * 1000 / 64);
-    pauses.set(0);
-    let json = crate::pause::finish(to_json_v1_pausing(&combined.trace, pause));
+    assert!(pauses::take() >= 2 * 1000 / 64);
+    pauses::take();
+    let json = vivace_pause::block_on(to_json_v1_pausing(&combined.trace, pause));
     assert_eq!(json, to_json_v1(&combined.trace));
-    assert!(pauses.get() >= 1000 / 64);
+    assert!(pauses::take() >= 1000 / 64);
 }

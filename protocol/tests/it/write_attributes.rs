@@ -7,6 +7,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use proptest::prelude::*;
 use prost::Message;
 use vivace_model::Partitions;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner, WriteAttributes};
 use vivace_testkit::fuzz_iterations;
 
@@ -37,7 +38,7 @@ fn scan(
         partitions: Partitions::new(2),
     };
     let mut scanner = Scanner::new();
-    let scanned = scanner.scan_with("t", request, &options, forced, async || {});
+    let scanned = scanner.scan_with("t", request, &options, forced, never);
     let batches = futures_util::FutureExt::now_or_never(scanned)
         .unwrap()?
         .batches;

@@ -3,10 +3,12 @@
 use std::io;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 
 use super::lane::RealFile;
 use super::meta;
 use super::read::read;
+#[cfg(feature = "sim")]
 use super::sim::SimFile;
 use crate::limits::DISK_READ_BYTES;
 
@@ -17,6 +19,7 @@ pub struct File(Inner);
 #[derive(Clone)]
 enum Inner {
     Real(RealFile),
+    #[cfg(feature = "sim")]
     Simulated(SimFile),
 }
 
@@ -25,11 +28,13 @@ impl File {
         Self(Inner::Real(file))
     }
 
+    #[cfg(feature = "sim")]
     pub(super) fn simulated(file: SimFile) -> Self {
         Self(Inner::Simulated(file))
     }
 
     /// Reads `len` bytes from `offset` on; fewer only where the file ends. The result is 8-byte aligned.
+    #[boxed]
     pub async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         check_range(offset, len as u64)?;
         if len > DISK_READ_BYTES {
@@ -40,27 +45,32 @@ impl File {
         }
         match &self.0 {
             Inner::Real(file) => read(file, offset, len).await,
+            #[cfg(feature = "sim")]
             Inner::Simulated(file) => read(file, offset, len).await,
         }
     }
 
     /// Writes all buffers one after the other from `offset` on. On an error some of it may be written.
+    #[boxed]
     pub async fn write_at(&self, offset: u64, buffers: Vec<Bytes>) -> io::Result<()> {
         self.write(offset, buffers, false).await
     }
 
     /// Writes as [`Self::write_at`] does, then syncs: on `Ok` these bytes survive a power loss.
+    #[boxed]
     pub async fn write_and_sync_at(&self, offset: u64, buffers: Vec<Bytes>) -> io::Result<()> {
         self.write(offset, buffers, true).await
     }
 
     /// Makes everything written before survive a power loss, with the file's length.
+    #[boxed]
     pub async fn sync_data(&self) -> io::Result<()> {
         self.write(0, Vec::new(), true).await
     }
 
     /// Reserves disk space for `len` bytes from `offset` on, so that writing there cannot fail for lack of it. The file grows to
     /// hold them and reads as zeros there.
+    #[boxed]
     pub async fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
         check_range(offset, len)?;
         match &self.0 {
@@ -68,23 +78,28 @@ impl File {
                 file.on_meta(move |file| meta::allocate(file, offset, len))
                     .await
             }
+            #[cfg(feature = "sim")]
             Inner::Simulated(file) => file.allocate(offset, len).await,
         }
     }
 
     /// Cuts the file, or extends it with zeros.
+    #[boxed]
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         check_range(0, len)?;
         match &self.0 {
             Inner::Real(file) => file.on_meta(move |file| file.set_len(len)).await,
+            #[cfg(feature = "sim")]
             Inner::Simulated(file) => file.set_len(len).await,
         }
     }
 
     /// The file's length in bytes.
+    #[boxed]
     pub async fn len(&self) -> io::Result<u64> {
         match &self.0 {
             Inner::Real(file) => file.on_meta(|file| Ok(file.metadata()?.len())).await,
+            #[cfg(feature = "sim")]
             Inner::Simulated(file) => file.len().await,
         }
     }
@@ -94,6 +109,7 @@ impl File {
         check_range(offset, total.fold(0, u64::saturating_add))?;
         match &self.0 {
             Inner::Real(file) => file.write(offset, buffers, sync).await,
+            #[cfg(feature = "sim")]
             Inner::Simulated(file) => file.write(offset, buffers, sync).await,
         }
     }

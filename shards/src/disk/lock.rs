@@ -12,6 +12,7 @@ pub struct Lock {
 }
 
 impl Lock {
+    #[cfg(feature = "sim")]
     pub(super) fn simulated() -> Self {
         Self { _file: None }
     }

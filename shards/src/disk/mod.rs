@@ -2,7 +2,7 @@
 //!
 //! Reads, writes and syncs take the lane: one storage thread on io_uring, or a few threads with pread and pwrite where io_uring is
 //! refused. Short reads of what is in the page cache are answered at once. Everything else (open, rename, allocate, list) has threads of its own, so that none of it delays a group commit.
-//! In the simulator the same calls work on a [`sim::SimDisk`].
+//! In the simulator the same calls work on a `sim::SimDisk`.
 //!
 //! - Calls that are under way at the same time have no order; await one before you begin the next if the order matters.
 //! - A call that is given up (its future dropped) may or may not take effect; its buffers live until the kernel is done with them.
@@ -14,6 +14,8 @@ mod bell;
 mod buffer;
 mod fd;
 mod file;
+use vivace_boxed::boxed;
+
 #[cfg(feature = "glommio")]
 mod glommio;
 mod lane;
@@ -21,6 +23,7 @@ mod lock;
 mod meta;
 mod pwrite;
 mod read;
+#[cfg(feature = "sim")]
 pub mod sim;
 mod stats;
 mod transfer;
@@ -71,79 +74,94 @@ pub struct DirEntry {
 }
 
 /// Opens a file.
+#[boxed]
 pub async fn open(path: &Path, options: OpenOptions) -> io::Result<File> {
-    match sim::current() {
-        Some(disk) => Ok(File::simulated(disk.open(path, options).await?)),
-        None => Ok(File::real(lane::current()?.open(path, options).await?)),
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return Ok(File::simulated(disk.open(path, options).await?));
     }
+    Ok(File::real(lane::current()?.open(path, options).await?))
 }
 
 /// Makes a directory and its missing parents. They survive a power loss once this returns.
+#[boxed]
 pub async fn create_dir_all(path: &Path) -> io::Result<()> {
-    match sim::current() {
-        Some(disk) => disk.create_dir_all(path).await,
-        None => on_path(path, meta::create_dir_all).await,
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.create_dir_all(path).await;
     }
+    on_path(path, meta::create_dir_all).await
 }
 
 /// The entries of a directory by name; those whose names are not UTF-8 are left out.
+#[boxed]
 pub async fn read_dir(path: &Path) -> io::Result<Vec<DirEntry>> {
-    match sim::current() {
-        Some(disk) => disk.read_dir(path).await,
-        None => on_path(path, meta::read_dir).await,
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.read_dir(path).await;
     }
+    on_path(path, meta::read_dir).await
 }
 
 /// Gives a file another name, replacing the file that has it.
+#[boxed]
 pub async fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match sim::current() {
-        Some(disk) => disk.rename(from, to).await,
-        None => {
-            let to = to.to_owned();
-            on_path(from, move |from| std::fs::rename(from, to)).await
-        }
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.rename(from, to).await;
     }
+    let to = to.to_owned();
+    on_path(from, move |from| std::fs::rename(from, to)).await
 }
 
 /// Removes a file's name; its bytes go when nobody has it open any more.
+#[boxed]
 pub async fn remove_file(path: &Path) -> io::Result<()> {
-    match sim::current() {
-        Some(disk) => disk.remove_file(path).await,
-        None => on_path(path, |path| std::fs::remove_file(path)).await,
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.remove_file(path).await;
     }
+    on_path(path, |path| std::fs::remove_file(path)).await
 }
 
 /// Makes the names in a directory survive a power loss, as they are now.
+#[boxed]
 pub async fn sync_dir(path: &Path) -> io::Result<()> {
-    match sim::current() {
-        Some(disk) => disk.sync_dir(path).await,
-        None => on_path(path, meta::sync_dir).await,
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.sync_dir(path).await;
     }
+    on_path(path, meta::sync_dir).await
 }
 
 /// Locks a file, which is made if it is missing, for this process alone; it stays locked until the result is dropped.
 /// Fails with `ErrorKind::WouldBlock` if another process (or an earlier call) has it.
+#[boxed]
 pub async fn lock(path: &Path) -> io::Result<Lock> {
-    match sim::current() {
-        Some(_) => Ok(Lock::simulated()),
-        None => on_path(path, Lock::take).await,
+    #[cfg(feature = "sim")]
+    if sim::current().is_some() {
+        return Ok(Lock::simulated());
     }
+    on_path(path, Lock::take).await
 }
 
 /// Bytes that may still be used on the file system that holds `path`.
+#[boxed]
 pub async fn free_space(path: &Path) -> io::Result<u64> {
-    match sim::current() {
-        Some(disk) => disk.free_space(path).await,
-        None => on_path(path, meta::free_space).await,
+    #[cfg(feature = "sim")]
+    if let Some(disk) = sim::current() {
+        return disk.free_space(path).await;
     }
+    on_path(path, meta::free_space).await
 }
 
 /// What files are read and written with: `io_uring`, `pwrite`, `glommio` or `sim`; `none` if nothing works.
 pub fn lane_name() -> &'static str {
-    match sim::current() {
-        Some(_) => "sim",
-        None => lane::current().map_or("none", |lane| lane.name()),
+    #[cfg(feature = "sim")]
+    if sim::current().is_some() {
+        return "sim";
     }
+    lane::current().map_or("none", |lane| lane.name())
 }
 
 async fn on_path<T: Send + 'static>(

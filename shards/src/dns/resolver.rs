@@ -8,6 +8,7 @@ use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{RData, RecordType};
+use vivace_boxed::boxed;
 
 use super::address::{Address, Discovery};
 use super::system;
@@ -38,6 +39,7 @@ impl Resolver {
 
     /// Every socket address behind an address: at least one, each once, sorted with IPv4 first. Targets of SRV records that do not
     /// resolve are left out, unless none does.
+    #[boxed(Send)]
     pub async fn resolve(self, address: &Address) -> Result<Vec<SocketAddr>, LookupError> {
         let resolver = address.name_server.map_or(self, Self::with_name_server);
         let targets = resolver.targets(address).await?;
@@ -59,6 +61,7 @@ impl Resolver {
     }
 
     /// The hosts and ports of the SRV records of an address, or the address itself if it names no SRV records.
+    #[boxed(Send)]
     pub async fn targets(self, address: &Address) -> Result<Vec<Address>, LookupError> {
         if matches!(address.discovery, Discovery::Static | Discovery::Host) {
             return Ok(vec![address.clone()]);
@@ -122,7 +125,7 @@ async fn run<T: Send + 'static>(
     name: &str,
     lookup: impl Future<Output = Result<Vec<T>, String>> + Send + 'static,
 ) -> Result<Vec<T>, LookupError> {
-    let why = if crate::sim::current_process().is_some() {
+    let why = if crate::context::in_sim() {
         "the simulated network has no DNS".to_owned()
     } else {
         match side::spawn(async { tokio::time::timeout(DNS_TIMEOUT, lookup).await }).await {

@@ -77,6 +77,7 @@ impl Line {
     }
 
     /// Takes the `n`-th task out of its turn.
+    #[cfg(feature = "sim")]
     pub(crate) fn take(&mut self, n: usize) -> Option<Runnable> {
         self.from_long = n >= self.woken.len();
         match n.checked_sub(self.woken.len()) {

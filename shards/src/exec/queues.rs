@@ -99,6 +99,7 @@ impl Queues {
     }
 
     /// Takes the `n`-th ready task in class order; the simulator chooses by seed, not by share.
+    #[cfg(feature = "sim")]
     pub(crate) fn take_nth(&mut self, mut n: usize) -> Option<Runnable> {
         for line in &mut self.classes {
             if n < line.ready.len() {
@@ -116,6 +117,7 @@ impl Queues {
         line.virtual_time += nanos.max(1) * SCALE / line.share;
     }
 
+    #[cfg(feature = "sim")]
     pub(crate) fn len(&self) -> usize {
         self.len
     }

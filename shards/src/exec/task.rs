@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use async_task::{Runnable, ScheduleInfo, WithInfo};
+use futures_util::future::LocalBoxFuture;
 
 use super::queues::Class;
 use crate::context::{self, Shard};
@@ -89,7 +90,7 @@ impl<T> Future for Task<T> {
 #[track_caller]
 pub fn spawn<T: 'static>(class: Class, fut: impl Future<Output = T> + 'static) -> Task<T> {
     let shard = context::current();
-    spawn_on(&shard, class, Location::caller(), fut)
+    spawn_on(&shard, class, Location::caller(), Box::pin(fut))
 }
 
 /// Takes the task out of the registry when its future is dropped, in whatever way.
@@ -104,11 +105,13 @@ impl Drop for Registered {
     }
 }
 
+/// Boxed and never inlined, so that the task's machinery is compiled once for each `T`, not for each future.
+#[inline(never)]
 pub(crate) fn spawn_on<T: 'static>(
     shard: &Rc<Shard>,
     class: Class,
     site: &'static Location<'static>,
-    fut: impl Future<Output = T> + 'static,
+    fut: LocalBoxFuture<'static, T>,
 ) -> Task<T> {
     let meta = Meta { class, site };
     let key = shard.registry.reserve();

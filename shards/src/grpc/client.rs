@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::{HeaderMap, Method, Request};
+use vivace_boxed::boxed;
 
 use super::frame::{self, Outgoing};
 use super::server::{
@@ -103,6 +104,7 @@ impl Client {
     }
 
     /// One message out, one back, with the answer's headers.
+    #[boxed]
     pub async fn unary(
         &self,
         path: &str,
@@ -146,6 +148,7 @@ impl Client {
     }
 
     /// One message out, a stream back.
+    #[boxed]
     pub async fn server_streaming(
         &self,
         path: &str,

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::Frame as BodyFrame;
 use tokio::sync::mpsc;
+use vivace_boxed::boxed;
 
 use super::frame::{self, FrameDecoder, Outgoing};
 use super::status::{Code, Status};
@@ -37,6 +38,7 @@ impl Messages {
     }
 
     /// The next message, decompressed, or `None` at the end of the stream.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             if let Some(frame) = self.decoder.next()? {
@@ -112,6 +114,7 @@ impl Sender {
     }
 
     /// Sends a message; waits while the client is behind.
+    #[boxed]
     pub async fn send(&self, message: Bytes) -> Result<(), Gone> {
         // A message that cannot be encoded ends the call with that status.
         let frame = frame::encode(message, self.how).await;

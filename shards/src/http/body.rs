@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::Body as _;
 use hyper::body::Incoming;
+use vivace_boxed::boxed;
 
 use super::charged::{ChargedBuf, Refused};
 use crate::memory::Kind;
@@ -179,6 +180,7 @@ impl Body {
     }
 
     /// The next piece, or `None` at the end.
+    #[boxed]
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, BodyError> {
         // The usual case, data that is here already, needs no clock.
         if let Some(ready) = poll_fn(|cx| match self.poll_data(cx) {
@@ -235,11 +237,13 @@ impl Body {
     }
 
     /// The whole body, at most `limit` bytes, charged to the shard's budget as ingest data while it is held.
+    #[boxed]
     pub async fn collect(&mut self, limit: usize) -> Result<Bytes, BodyError> {
         self.collect_as(limit, Kind::Ingest).await
     }
 
     /// Like [`Body::collect`], charged as `kind`.
+    #[boxed]
     pub async fn collect_as(&mut self, limit: usize, kind: Kind) -> Result<Bytes, BodyError> {
         let refused = |refused| match refused {
             Refused::TooLarge => BodyError::TooLarge { limit },

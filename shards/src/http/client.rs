@@ -19,6 +19,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
+use vivace_boxed::boxed;
 
 use super::body::{Body, BodyError, MinimumProgress};
 use super::connection::Chain;
@@ -147,11 +148,13 @@ pub struct Client {
 
 impl Client {
     /// Connects in clear text with default options.
+    #[boxed]
     pub async fn connect(address: SocketAddr, version: Version) -> Result<Self, Error> {
         Self::connect_with(address, ClientOptions::new(version)).await
     }
 
     /// Connects.
+    #[boxed]
     pub async fn connect_with(address: SocketAddr, options: ClientOptions) -> Result<Self, Error> {
         let failed = |source| Error::Connect { address, source };
         let limit = options.connect_timeout;
@@ -244,6 +247,7 @@ impl Client {
     }
 
     /// Sends a request and returns its answer as it comes in. The URI may be a path alone.
+    #[boxed]
     pub async fn send_streaming(&self, request: Request<Bytes>) -> Result<Response<Body>, Error> {
         let request = self.complete(request)?;
         let failed = |error: hyper::Error| Error::sending(&error);
@@ -265,6 +269,7 @@ impl Client {
     }
 
     /// Sends a request and returns its whole answer.
+    #[boxed]
     pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
         let response = self.send_streaming(request).await?;
         let (parts, mut body) = response.into_parts();

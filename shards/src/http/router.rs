@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use http::header::{self, HeaderValue};
 use http::{HeaderMap, Method, StatusCode, Version};
+use vivace_boxed::boxed;
 
 use super::answer_log::{AnswerLog, Answered};
 use super::body::Body;
@@ -313,6 +314,7 @@ impl Router {
 
     /// Runs the handler of a [`RequestContext::subrequest`] in the caller's task. The gate is not asked: the request has its grant, which
     /// must be sufficient for every route of this router.
+    #[boxed]
     pub async fn call(&self, mut request: RequestContext) -> Response {
         match self.find(&request.method, request.path()) {
             Found::Route(route, params) => {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use vivace_boxed::boxed;
 
 use super::connection;
 use super::metrics;
@@ -67,6 +68,7 @@ impl Drop for Open {
 
 /// Accepts and serves connections until `signal`, then stops accepting, tells clients to go (GOAWAY, `Connection: close`),
 /// waits for running requests at most `drain_timeout`, and cuts what is left. Dropping it cuts everything.
+#[boxed]
 pub async fn serve(
     listener: TcpListener,
     router: Rc<Router>,

@@ -9,10 +9,12 @@ use std::rc::Rc;
 use std::task::{Poll, ready};
 
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use vivace_boxed::boxed;
 
 use super::balance::{Accepted, Balance, Open};
 use super::stream::TcpStream;
 use crate::limits::LISTEN_BACKLOG;
+#[cfg(feature = "sim")]
 use crate::sim::{self, SimListener};
 
 /// How a listening socket is opened.
@@ -41,19 +43,20 @@ pub struct TcpListener {
 
 enum Inner {
     Real(Driven),
+    #[cfg(feature = "sim")]
     Sim(SimListener),
 }
 
 impl TcpListener {
     /// Opens a socket that listens on `address`. Port 0 takes a free port.
     pub fn bind(address: SocketAddr, options: ListenOptions) -> io::Result<TcpListener> {
-        let inner = match sim::current_process() {
-            Some(process) => {
-                let (reuse, backlog) = (options.reuse_port, options.backlog);
-                Inner::Sim(SimListener::bind(process, address, reuse, backlog)?)
-            }
-            None => Inner::Real(Driven::bind(address, options)?),
-        };
+        #[cfg(feature = "sim")]
+        if let Some(process) = sim::current_process() {
+            let (reuse, backlog) = (options.reuse_port, options.backlog);
+            let inner = Inner::Sim(SimListener::bind(process, address, reuse, backlog)?);
+            return Ok(TcpListener { inner });
+        }
+        let inner = Inner::Real(Driven::bind(address, options)?);
         Ok(TcpListener { inner })
     }
 
@@ -61,6 +64,7 @@ impl TcpListener {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.inner {
             Inner::Real(listener) => listener.socket.local_addr(),
+            #[cfg(feature = "sim")]
             Inner::Sim(listener) => Ok(listener.local_addr()),
         }
     }
@@ -70,9 +74,11 @@ impl TcpListener {
     /// # Errors
     /// What the system says, for example when the process has no file descriptors left. Such
     /// errors may pass; the caller should wait a little and accept again.
+    #[boxed]
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match &self.inner {
             Inner::Real(listener) => listener.accept().await,
+            #[cfg(feature = "sim")]
             Inner::Sim(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 Ok((TcpStream::from_sim(stream), peer))

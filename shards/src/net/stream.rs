@@ -9,8 +9,10 @@ use bytes::Bytes;
 use monoio::io::IntoPollIo;
 use monoio::net::tcp::stream_poll::TcpStreamPoll;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use vivace_boxed::boxed;
 
 use super::balance::Open;
+#[cfg(feature = "sim")]
 use crate::sim::{self, SimStream};
 
 /// A TCP connection.
@@ -24,6 +26,7 @@ pub struct TcpStream {
 
 enum Inner {
     Real(TcpStreamPoll),
+    #[cfg(feature = "sim")]
     Sim(SimStream),
 }
 
@@ -32,6 +35,7 @@ macro_rules! either {
     ($stream:expr, $inner:ident => $call:expr) => {
         match $stream {
             Inner::Real($inner) => $call,
+            #[cfg(feature = "sim")]
             Inner::Sim($inner) => $call,
         }
     };
@@ -40,7 +44,9 @@ macro_rules! either {
 impl TcpStream {
     /// Connects to `address`. Bound it with [`crate::time::timeout`]: the kernel's own patience is
     /// minutes.
+    #[boxed]
     pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+        #[cfg(feature = "sim")]
         if let Some(process) = sim::current_process() {
             return Ok(Self::from_sim(sim::connect(&process, address).await?));
         }
@@ -64,6 +70,7 @@ impl TcpStream {
         })
     }
 
+    #[cfg(feature = "sim")]
     pub(super) fn from_sim(stream: SimStream) -> TcpStream {
         TcpStream {
             inner: Inner::Sim(stream),
@@ -81,6 +88,7 @@ impl TcpStream {
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
         match &self.inner {
             Inner::Real(stream) => stream.set_nodelay(nodelay),
+            #[cfg(feature = "sim")]
             Inner::Sim(_) => Ok(()),
         }
     }
@@ -89,6 +97,7 @@ impl TcpStream {
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match &self.inner {
             Inner::Real(stream) => stream.peer_addr(),
+            #[cfg(feature = "sim")]
             Inner::Sim(stream) => Ok(stream.peer_addr()),
         }
     }
@@ -97,6 +106,7 @@ impl TcpStream {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.inner {
             Inner::Real(stream) => stream.local_addr(),
+            #[cfg(feature = "sim")]
             Inner::Sim(stream) => Ok(stream.local_addr()),
         }
     }

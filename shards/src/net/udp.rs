@@ -16,7 +16,7 @@ pub struct UdpSocket {
 impl UdpSocket {
     /// `buffer_bytes`: SO_RCVBUF, which the kernel caps at `net.core.rmem_max`; 0 keeps its default.
     pub fn bind(address: SocketAddr, buffer_bytes: usize) -> io::Result<Self> {
-        if crate::sim::current_process().is_some() {
+        if crate::context::in_sim() {
             return Err(io::ErrorKind::Unsupported.into());
         }
         let domain = Domain::for_address(address);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use rustls::pki_types::ServerName;
 use thiserror::Error;
 use tokio::sync::Semaphore;
+use vivace_boxed::boxed;
 
 use super::link::Link;
 use super::serve::METHOD;
@@ -174,6 +175,7 @@ impl Connection {
 
     /// Sends a message, which begins with the version of its format, and returns the answer. It is sent at most once: whoever asks
     /// knows what may be repeated. Dropping the future ends the work on the other side.
+    #[boxed]
     pub async fn ask(&self, message: Bytes) -> Result<Bytes, RemoteError> {
         let inner = &*self.0;
         let (peer, limit) = (inner.peer, inner.answer_timeout);

@@ -13,9 +13,11 @@ mod watchdog;
 pub use config::{Config, DiskChoice, DriverChoice};
 pub use cpus::{Cpus, Pin, Plan, cpus_of_list};
 pub use open_files::raise_open_files_limit;
+#[cfg(feature = "sim")]
 pub(crate) use root::fire_due;
 pub(crate) use run::Run;
 pub use run::{Error, poisoned};
+#[cfg(feature = "sim")]
 pub(crate) use thread::{Returned, spawn_main};
 pub(crate) use watchdog::Pulse;
 

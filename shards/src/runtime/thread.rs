@@ -127,6 +127,7 @@ impl Start {
             clock: Clock::Real,
             rng: Rng::from_entropy(),
             run: Arc::clone(&run),
+            #[cfg(feature = "sim")]
             sim: None,
         });
         memory::install(&shard, self.config.memory_limit_bytes);
@@ -201,7 +202,7 @@ where
             ),
         }
     };
-    exec::spawn_on(shard, Class::Ingest, Location::caller(), guarded).detach();
+    exec::spawn_on(shard, Class::Ingest, Location::caller(), Box::pin(guarded)).detach();
 }
 
 enum First<A, B> {

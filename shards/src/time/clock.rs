@@ -1,8 +1,6 @@
 //! Monotonic and wall-clock time.
 
-use std::cell::Cell;
 use std::ops::{Add, AddAssign, Sub};
-use std::rc::Rc;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -27,6 +25,7 @@ impl Instant {
         self.0
     }
 
+    #[cfg(feature = "sim")]
     pub(crate) fn from_nanos(nanos: u64) -> Instant {
         Instant(nanos)
     }
@@ -87,16 +86,20 @@ pub fn unix_nanos() -> u64 {
 pub(crate) enum Clock {
     Real,
     /// Nanoseconds since the simulated world began, advanced by its scheduler.
-    Sim(Rc<Cell<u64>>),
+    #[cfg(feature = "sim")]
+    Sim(std::rc::Rc<std::cell::Cell<u64>>),
 }
 
 /// Wall-clock time at the start of every simulated world: 2026-01-01T00:00:00Z.
+#[cfg(feature = "sim")]
+#[cfg(feature = "sim")]
 const SIM_EPOCH_NANOS: u64 = 1_767_225_600_000_000_000;
 
 impl Clock {
     pub(crate) fn now_nanos(&self) -> u64 {
         match self {
             Clock::Real => real_nanos(),
+            #[cfg(feature = "sim")]
             Clock::Sim(now) => now.get(),
         }
     }
@@ -104,6 +107,7 @@ impl Clock {
     fn unix_nanos(&self) -> u64 {
         match self {
             Clock::Real => real_unix_nanos(),
+            #[cfg(feature = "sim")]
             Clock::Sim(now) => SIM_EPOCH_NANOS + now.get(),
         }
     }

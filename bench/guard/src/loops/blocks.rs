@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use vivace_columns::{Chunk as _, Column, Level};
 use vivace_model::TraceId;
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 use super::query::{Query, open_chunk};
@@ -21,7 +22,7 @@ pub fn write() -> Result<Ready, Failure> {
     let options = options();
     let round = move || {
         let mut file = File::default();
-        let work = vivace_block_writer::write_block(&batches, &options, &mut file, async || {});
+        let work = vivace_block_writer::write_block(&batches, &options, &mut file, never);
         let built = now(work)?;
         black_box(file);
         check("spans", built.spans, units)
@@ -56,7 +57,7 @@ fn find_in(block: Block) -> Result<Ready, Failure> {
     let round = move || {
         let mut found = 0;
         for &id in &ids {
-            let trace = now(block.open.find_trace(id, &block.file, async || {}))?;
+            let trace = now(block.open.find_trace(id, &block.file, never))?;
             found += u64::from(trace.is_some());
             black_box(trace);
         }

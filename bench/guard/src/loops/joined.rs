@@ -2,6 +2,7 @@
 
 use vivace_columns::{BatchChunk, Joining, Looked};
 use vivace_model::TraceId;
+use vivace_pause::never;
 
 use super::query::Query;
 use super::{Failure, Ready, check};
@@ -19,9 +20,9 @@ pub fn join() -> Result<Ready, Failure> {
     ids.sort_unstable();
     ids.dedup();
     let round = move || {
-        let (joining, pause) = (Joining::new(&ids, &Looked::default()), async || {});
+        let (joining, pause) = (Joining::new(&ids, &Looked::default()), never);
         for batch in &batches {
-            now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, &pause))?;
+            now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, pause))?;
         }
         check(
             "spans",

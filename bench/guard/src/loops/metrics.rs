@@ -4,6 +4,7 @@ use std::hint::black_box;
 
 use vivace_columns::Chunk as _;
 use vivace_engine::{Plan, Scope, find};
+use vivace_pause::never;
 use vivace_query_metrics::{MetricsPlan, MetricsRequest};
 use vivace_traceql::parse;
 
@@ -37,12 +38,12 @@ fn counted(text: &str) -> Result<Ready, Failure> {
     let plan = Plan::new(leaf.pipeline(), leaf.fields(), &dedicated())?;
     let block = Box::leak(Box::new(block()?));
     let mut chunk = open_chunk(block)?;
-    let selection = now(find(&plan, &mut chunk, &Scope::default(), &async || {}))?.selection;
+    let selection = now(find(&plan, &mut chunk, &Scope::default(), never))?.selection;
     now(chunk.load(&leaf.columns(), None))?;
     let units = u64::from(chunk.shape().spans());
     let round = move || {
         let mut partials = metrics.new_partials();
-        let counting = metrics.observe(0, &mut partials, &chunk, &selection, 1.0, &async || {});
+        let counting = metrics.observe(0, &mut partials, &chunk, &selection, 1.0, never);
         now(counting)?;
         let (series, is_partial) = black_box(&partials).series();
         check("series", series as u64, if is_partial { 0 } else { units })

@@ -3,6 +3,7 @@
 use std::hint::black_box;
 
 use vivace_columns::{BatchChunk, Chunk as _};
+use vivace_pause::never;
 
 use super::query::{Query, open_chunk};
 use super::{Failure, Ready, check};
@@ -34,7 +35,7 @@ pub fn of_batches() -> Result<Ready, Failure> {
     let round = move || {
         let mut found = 0;
         for batch in &batches {
-            let mut chunk = BatchChunk::new(black_box(batch), async || {});
+            let mut chunk = BatchChunk::new(black_box(batch), never);
             found += query.count(&mut chunk)?;
         }
         check("spans", found, units)

@@ -3,20 +3,20 @@
 use vivace_block::dedicated::{Scope, default_columns};
 use vivace_columns::{Chunk, ChunkMemory, GroupChunk, Level};
 use vivace_engine::{Dedicated, Matches, Plan, Scope as Searched, find};
+use vivace_pause::never;
 use vivace_traceql::{parse, validate};
 
 use super::Failure;
-use crate::data::{Block, File, now};
+use crate::data::{Block, now};
 use crate::limits::CHUNK_BYTES;
 
 /// What a block's chunk is here.
-pub type OfBlock<'b> = GroupChunk<&'b File, fn() -> std::future::Ready<()>>;
+pub type OfBlock<'b> = GroupChunk<'b>;
 
 /// All traces of the block as a chunk with nothing loaded.
 pub fn open_chunk(block: &Block) -> Result<OfBlock<'_>, Failure> {
     let groups = block.open.row_groups();
     let rows = 0..groups.first().map_or(0, |group| group.rows);
-    let pause: fn() -> std::future::Ready<()> = || std::future::ready(());
     let open = block.open.clone();
     let chunk = GroupChunk::open(
         open,
@@ -24,7 +24,7 @@ pub fn open_chunk(block: &Block) -> Result<OfBlock<'_>, Failure> {
         rows,
         &block.file,
         ChunkMemory::alone(CHUNK_BYTES),
-        pause,
+        never,
     );
     Ok(now(chunk)?)
 }
@@ -54,17 +54,12 @@ impl Query {
     }
 
     /// What passes.
-    pub fn run<C: Chunk>(&self, chunk: &mut C) -> Result<Matches, Failure> {
-        Ok(now(find(
-            &self.0,
-            chunk,
-            &Searched::default(),
-            &async || {},
-        ))?)
+    pub fn run(&self, chunk: &mut dyn Chunk) -> Result<Matches, Failure> {
+        Ok(now(find(&self.0, chunk, &Searched::default(), never))?)
     }
 
     /// How many spans pass.
-    pub fn count<C: Chunk>(&self, chunk: &mut C) -> Result<u64, Failure> {
+    pub fn count(&self, chunk: &mut dyn Chunk) -> Result<u64, Failure> {
         Ok(u64::from(self.run(chunk)?.selection.spans.count()))
     }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use prometheus::IntCounter;
 use prost::Message;
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Criteria, Outcome};
 use vivace_protocol::tempopb::backend_scheduler::{
     CompactionDetail, JobStatus, NextJobRequest, NextJobResponse, RedactionResult,
@@ -55,6 +56,7 @@ impl Client {
     }
 
     /// A job for this worker. None: the scheduler has none now.
+    #[boxed]
     pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, Status> {
         let request = NextJobRequest {
             worker_id: worker.to_owned(),
@@ -87,6 +89,7 @@ impl Client {
     }
 
     /// Tells that a compactor still works on a job, or that it hands it back. `NotFound`: the job is no longer its own.
+    #[boxed]
     pub async fn heartbeat(&self, worker: &str, job: &str, hands_back: bool) -> Result<(), Status> {
         let request = Heartbeat {
             worker_id: worker.to_owned(),
@@ -109,6 +112,7 @@ impl Client {
     }
 
     /// Tells how a job has ended.
+    #[boxed]
     pub async fn update(&self, job: &str, outcome: Outcome) -> Result<(), Status> {
         let mut request = UpdateJobStatusRequest {
             job_id: job.to_owned(),
@@ -146,6 +150,7 @@ impl Client {
     }
 
     /// Removes traces from all blocks of a tenant, or only counts them.
+    #[boxed]
     pub async fn redact(
         &self,
         tenant: &str,

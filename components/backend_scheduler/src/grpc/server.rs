@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use prost::Message;
+use vivace_boxed::boxed;
 use vivace_protocol::access::Grant;
 use vivace_protocol::backend_work::Outcome;
 use vivace_protocol::tempopb::backend_scheduler::{
@@ -89,6 +90,7 @@ pub fn add_with(
 }
 
 /// What the scheduler says to a request.
+#[boxed]
 pub async fn answer(scheduler: &Scheduler, request: &Request) -> Result<Bytes, Status> {
     match request.method {
         Method::Next | Method::NextCompaction => {

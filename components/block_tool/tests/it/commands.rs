@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 use vivace_block::Format;
@@ -12,6 +13,7 @@ use vivace_block::dedicated::default_columns;
 use vivace_block_tool::{Connect, Folder, ListedBlock, Source, SourceError, run};
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::Partitions;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
 const BLOCK: &str = "401742ca-c857-45ce-946e-13343cdd9be8";
@@ -19,10 +21,9 @@ const TRACE: &str = "0102030405060708090a0b0c0d0e0f10";
 
 struct File(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = std::convert::Infallible;
-
-    async fn append(&mut self, bytes: bytes::Bytes) -> Result<(), Self::Error> {
+    async fn append(&mut self, bytes: bytes::Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -76,7 +77,7 @@ impl Bucket {
             dedicated: default_columns(),
             ..Options::new(Format::VParquet5, "team", BLOCK.parse().unwrap())
         };
-        let built = now(write_block(&batches, &options, &mut file, async || {})).unwrap();
+        let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
         let folder = TempDir::new().unwrap();
         let block = folder.path().join("team").join(BLOCK);
         std::fs::create_dir_all(&block).unwrap();

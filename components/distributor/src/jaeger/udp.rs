@@ -19,6 +19,7 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::rc::Rc;
+use vivace_boxed::boxed;
 use vivace_formats::Format;
 use vivace_protocol::access::Grant;
 use vivace_shards::event::Event;
@@ -73,6 +74,7 @@ struct Running {
 
 impl UdpReceiver {
     /// Receives until `stop`. Then it takes no new packets, and stores those that the socket and the queue still hold.
+    #[boxed]
     pub async fn serve(
         self,
         socket: UdpSocket,

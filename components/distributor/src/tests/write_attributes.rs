@@ -7,6 +7,7 @@ use futures_util::future::{LocalBoxFuture, ready};
 use prost::Message;
 use std::cell::RefCell;
 use std::rc::Rc;
+use vivace_pause::never;
 use vivace_protocol::access::Grant;
 use vivace_protocol::otlp::{WriteAttributes, write_request};
 use vivace_protocol::tempopb::{
@@ -102,7 +103,7 @@ fn a_writer_cannot_pose_as_another_team() {
         pose(Route::Proxy(upstream.clone()), 6000).await;
         let mut arrived = upstream.0.take();
         for push in sink.pushed.take() {
-            let stored = write_request(&push.batch.view(), 0..1, async || {}).await;
+            let stored = write_request(&push.batch.view(), 0..1, never).await;
             arrived.push(stored.into());
         }
         assert_eq!(arrived.len(), 6);

@@ -3,6 +3,7 @@
 use std::hash::BuildHasher;
 
 use foldhash::quality::FixedState;
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 
 use super::seen::{Piece, Seen};
@@ -32,6 +33,7 @@ impl Deduplicator {
 
     /// All batches of a tenant in the section, with their offsets, ascending, without the spans that came before. Batches of which nothing is
     /// left are not in the answer. The same batches give the same answer again, until they are released.
+    #[boxed]
     pub async fn each_once(
         &mut self,
         tenant: &str,

@@ -26,6 +26,7 @@ mod seen;
 use std::hash::BuildHasher;
 
 use futures_util::future::LocalBoxFuture;
+use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, SpanBatchBuilder, View};
 
 use crate::error::{BoxError, Error};
@@ -60,6 +61,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Moved`] if the batches have been in blocks for so long that nobody knows any more: take live data anew.
+    #[boxed]
     pub async fn each_once(
         &self,
         tenant: &str,

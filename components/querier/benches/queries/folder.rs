@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::io;
 use std::io::{ErrorKind, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -20,6 +22,7 @@ use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::{Level, OwnLimit};
 use vivace_engine::Dedicated;
 use vivace_model::Partitions;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_querier::{Blocks, Part, StoreError};
 
@@ -37,10 +40,9 @@ const WINDOW: Window = Window {
 
 struct File(fs::File);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = std::io::Error;
-
-    async fn append(&mut self, bytes: Bytes) -> std::io::Result<()> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.write_all(&bytes)
     }
 }
@@ -72,7 +74,7 @@ pub async fn write(path: &Path, data: &str, spans: u64, blocks: u64) -> Result {
         fs::create_dir_all(&folder)?;
         let mut file = File(fs::File::create(folder.join(keys::DATA))?);
         let options = Options::new(Format::VParquet5, TENANT, id);
-        let built = write_block(&batches, &options, &mut file, async || {}).await?;
+        let built = write_block(&batches, &options, &mut file, never).await?;
         for (number, bloom) in built.blooms.iter().enumerate() {
             let name = format!("{}{number}", keys::BLOOM_PREFIX);
             fs::write(folder.join(name), bloom)?;
@@ -85,10 +87,9 @@ pub async fn write(path: &Path, data: &str, spans: u64, blocks: u64) -> Result {
 
 struct Data(Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = std::io::Error;
-
-    async fn read(&self, range: Range<u64>) -> std::io::Result<Bytes> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }
@@ -157,7 +158,7 @@ impl Folder {
             let data = Data(fs::read(folder.join(keys::DATA))?.into());
             let mut objects: Vec<(u32, Bytes)> = Vec::new();
             let room = Rc::new(OwnLimit);
-            vivace_sidecar::build(meta, &data, &mut objects, room, &async || {}).await?;
+            vivace_sidecar::build(meta, &data, &mut objects, room, never).await?;
             for (number, bytes) in objects {
                 fs::write(folder.join(format!("sidecar-{number}")), bytes)?;
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
+use vivace_boxed::boxed;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Column, Joining, Looked, in_both};
 use vivace_engine::{Dedicated, Scope, find};
 use vivace_model::{SpanBatch, TraceId};
@@ -117,6 +118,7 @@ impl Querier {
     }
 
     /// Those of some traces, these ascending, that may have spans in more than one place of the view.
+    #[boxed]
     pub async fn in_several_places(
         &self,
         view: &View,
@@ -180,7 +182,7 @@ impl<'i> Gathering<'i> {
         Ok(())
     }
 
-    async fn add<C: Chunk>(&self, place: u32, chunk: &mut C) -> Result<(), VisitError<C::Error>> {
+    async fn add(&self, place: u32, chunk: &mut dyn Chunk) -> Result<(), VisitError> {
         let Some(mask) = self.mask else {
             return self.add_among(place, chunk, None).await;
         };
@@ -189,19 +191,17 @@ impl<'i> Gathering<'i> {
         if in_both(own, self.ids).next().is_none() {
             return Ok(());
         }
-        let visible = mask.visible(chunk, &breathe).await?;
+        let visible = mask.visible(chunk, breathe).await?;
         self.add_among(place, chunk, Some(&visible)).await
     }
 
-    pub async fn add_among<C: Chunk>(
+    pub async fn add_among(
         &self,
         place: u32,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
-    ) -> Result<(), VisitError<C::Error>> {
-        let added = self
-            .joining
-            .add(place, chunk, among, self.for_all, &breathe);
+    ) -> Result<(), VisitError> {
+        let added = self.joining.add(place, chunk, among, self.for_all, breathe);
         added.await.map_err(VisitError::load)?;
         let bytes = self.joining.memory_bytes();
         if bytes > JOINED_BYTES {
@@ -240,16 +240,14 @@ struct Place<'g, 'i> {
 }
 
 impl Visitor for Place<'_, '_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         self.gathering.add(self.place, chunk).await?;
         Ok(ControlFlow::Continue(()))
     }
 }
 
 /// Ids of the spans of one trace's fragments that pass a query, evaluated together.
+#[boxed]
 pub async fn matching_spans(query: &Query, fragments: &[Fragment]) -> Result<Vec<[u8; 8]>, Error> {
     let plan = pipeline_plan(query, &Dedicated::default())?;
     let trace = fragments
@@ -260,13 +258,14 @@ pub async fn matching_spans(query: &Query, fragments: &[Fragment]) -> Result<Vec
         .add_live(fragments.iter().map(|fragment| &fragment.batch))
         .await?;
     let mut chunk = gathering.joining.finish(breathe).await;
-    let matches = find(&plan, &mut chunk, &Scope::default(), &breathe).await;
+    let matches = find(&plan, &mut chunk, &Scope::default(), breathe).await;
     let spans = matches
         .map_err(|error| live_error(error.into()))?
         .selection
         .spans;
     let column = [Column::Intrinsic(Intrinsic::SpanId)];
-    let Ok(()) = chunk.load(&column, None).await;
+    let loaded = chunk.load(&column, None).await;
+    loaded.map_err(|error| live_error(VisitError::load(error)))?;
     let ids = chunk.cells(&column[0]);
     Ok(spans
         .iter()

@@ -27,11 +27,11 @@ pub(super) enum InPlace {
 pub(super) trait Shortcut: Visitor {
     /// Evaluates nothing on other spans than `visible`: even an error would tell something about them. Called only if the query needs no
     /// whole traces, [`reads_own_values`], and leaves no trace to other jobs.
-    async fn in_place<C: Chunk>(
+    async fn in_place(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         visible: Bitmap,
-    ) -> Result<InPlace, VisitError<C::Error>>;
+    ) -> Result<InPlace, VisitError>;
 }
 
 /// Whether no value that is looked at depends on other spans.
@@ -62,11 +62,8 @@ pub(super) struct Masked<'j, V> {
 }
 
 impl<V: Shortcut> Visitor for Masked<'_, V> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
-        let mut spans = self.mask.visible(chunk, &breathe).await?;
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
+        let mut spans = self.mask.visible(chunk, breathe).await?;
         if self.has_shortcut && !spans.is_empty() {
             match self.visitor.in_place(chunk, spans).await? {
                 InPlace::Done(flow) => return Ok(flow),

@@ -20,12 +20,12 @@ use crate::limits::FIRST_JOINED_TRACES;
 const TIMES: [Column; 2] = [Column::SpanStart, Column::Intrinsic(Intrinsic::Duration)];
 
 /// The traces that a search would take from the joined `visible` spans of a chunk. `until`: later ones in the order are of no use.
-pub(super) async fn search<C: Chunk>(
+pub(super) async fn search(
     plan: &SearchPlan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     visible: &Bitmap,
     until: Option<Place>,
-) -> Result<Vec<TraceResult>, VisitError<C::Error>> {
+) -> Result<Vec<TraceResult>, VisitError> {
     // No window: the stored times of a trace leave out a visible span that is the copy of a hidden one.
     let scope = Scope {
         among: Some(visible),
@@ -34,7 +34,7 @@ pub(super) async fn search<C: Chunk>(
     let passing = match plan.passes_all {
         true => visible.clone(),
         false => {
-            find(&plan.plan, chunk, &scope, &breathe)
+            find(&plan.plan, chunk, &scope, breathe)
                 .await?
                 .selection
                 .spans
@@ -97,7 +97,7 @@ impl Candidates<'_> {
     }
 
     /// The `count` most promising ones, ascending.
-    fn take<C: Chunk>(&mut self, chunk: &C, count: usize, until: Option<Place>) -> Vec<u32> {
+    fn take(&mut self, chunk: &dyn Chunk, count: usize, until: Option<Place>) -> Vec<u32> {
         let AnswerOptions { order, from, .. } = self.plan.options;
         let [Some(starts), Some(durations)] = TIMES.each_ref().map(|one| chunk.cells(one)) else {
             return Vec::new();
@@ -157,10 +157,7 @@ impl Best<'_> {
 }
 
 impl Visitor for Best<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let SearchPlan {
             plan,
             window,
@@ -171,8 +168,8 @@ impl Visitor for Best<'_> {
             window: Some(window.clone()),
             ..Scope::default()
         };
-        let matches = find(plan, chunk, &scope, &breathe).await?;
-        let found = answer(plan, chunk, matches, *options, self.until, &breathe);
+        let matches = find(plan, chunk, &scope, breathe).await?;
+        let found = answer(plan, chunk, matches, *options, self.until, breathe);
         self.traces.extend(found.await?);
         let (limit, order) = (self.limit(), options.order);
         if self.traces.len() < limit {

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use vivace_columns::{Bitmap, Chunk, Column, Level, Selection};
+use vivace_columns::{Bitmap, Chunk, Column, Level, LoadError, Selection};
 use vivace_engine::{Compiler, Dedicated, Filter, Keep, Met, Part, Plan, Scope, find, select};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Found, MetricsQuestion, Partial, TraceSet};
@@ -96,7 +96,7 @@ fn columns_with_labels(leaf: &MetricsLeaf) -> Vec<Column> {
 }
 
 /// Loads which events and links the spans have, if any of the columns are theirs.
-async fn load_members<C: Chunk>(chunk: &mut C, columns: &[Column]) -> Result<(), C::Error> {
+async fn load_members(chunk: &mut dyn Chunk, columns: &[Column]) -> Result<(), LoadError> {
     let has = |level| columns.iter().any(|column| column.level() == level);
     if has(Level::Event) {
         chunk.load_events().await?;
@@ -156,21 +156,18 @@ impl<'j> Counting<'j> {
 }
 
 impl Visitor for Counting<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let sampled = self.sample(chunk);
         self.count_among(chunk, sampled.as_ref()).await
     }
 }
 
 impl Shortcut for Counting<'_> {
-    async fn in_place<C: Chunk>(
+    async fn in_place(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         visible: Bitmap,
-    ) -> Result<InPlace, VisitError<C::Error>> {
+    ) -> Result<InPlace, VisitError> {
         // A sample is drawn by position, which hidden spans would shift.
         if self.sampler.is_some() {
             return Ok(InPlace::Join(visible));
@@ -182,11 +179,11 @@ impl Shortcut for Counting<'_> {
 
 impl Counting<'_> {
     /// Counts those of some spans (None: all) that match.
-    async fn count_among<C: Chunk>(
+    async fn count_among(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    ) -> Result<ControlFlow<()>, VisitError> {
         self.is_blank = false;
         let CountPlan { plans, shared, .. } = self.plan;
         if !shared.is_empty() {
@@ -205,7 +202,7 @@ impl Counting<'_> {
                     None => None,
                 },
             };
-            let mut matches = find(plan, chunk, &scope, &vivace_shards::breathe).await?;
+            let mut matches = find(plan, chunk, &scope, vivace_shards::breathe).await?;
             if plans.len() > 1 {
                 // What each plan has met is not kept apart.
                 let parts = matches.elsewhere.iter_mut();
@@ -226,7 +223,7 @@ impl Counting<'_> {
     }
 
     /// Spans of the chunk that are read; None: all.
-    fn sample<C: Chunk>(&mut self, chunk: &C) -> Option<Bitmap> {
+    fn sample(&mut self, chunk: &dyn Chunk) -> Option<Bitmap> {
         let sampler = self.sampler.as_mut()?;
         let shape = chunk.shape();
         let mut traces = Bitmap::full(shape.traces());
@@ -236,13 +233,13 @@ impl Counting<'_> {
         Some(spans)
     }
 
-    async fn count<C: Chunk>(
+    async fn count(
         &mut self,
         number: usize,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         selection: &Selection,
-    ) -> Result<(), VisitError<C::Error>> {
-        let (metrics, pause) = (&self.plan.metrics, &vivace_shards::breathe);
+    ) -> Result<(), VisitError> {
+        let (metrics, pause) = (&self.plan.metrics, vivace_shards::breathe);
         let partials = &mut self.partials;
         let internal = |error: &dyn std::fmt::Display| {
             VisitError::Other(Error::Internal {

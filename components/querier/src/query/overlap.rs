@@ -10,6 +10,7 @@ use uuid::Uuid;
 use vivace_block::schema::Column;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{Budget, Fetched, OpenBlock, Part, ReadError, Values, Wanted};
+use vivace_boxed::boxed;
 use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
@@ -39,6 +40,7 @@ const SEEN_TRACE_BYTES: usize = 32;
 impl Querier {
     /// Finds the traces of a view that lie in several places. `elsewhere` are those that other processes have, each list ascending, with a trace
     /// as often as it has places there. The ids of blocks are cached, and so is the overlap among them.
+    #[boxed]
     pub async fn overlap(
         &self,
         view: &View,
@@ -49,6 +51,7 @@ impl Querier {
     }
 
     /// The same for a query whose answer may be partial: damaged blocks are skipped and added to `gaps`.
+    #[boxed]
     pub async fn overlap_of_readable(
         &self,
         view: &View,
@@ -132,6 +135,7 @@ impl Querier {
     }
 
     /// All trace ids of a block, ascending.
+    #[boxed]
     pub async fn block_ids(
         &self,
         tenant: &Arc<str>,
@@ -200,7 +204,7 @@ async fn plain_ids(
     group: usize,
     rows: Range<u32>,
     ranges: &DataRanges<'_>,
-) -> Result<Option<Vec<TraceId>>, ReadError<Error>> {
+) -> Result<Option<Vec<TraceId>>, ReadError> {
     let leaf = open.find(Part::Column(Column::TraceId));
     let leaf = leaf.filter(|_| open.format() != Format::VParquet3);
     let (Some(leaf), Some(group)) = (leaf, open.row_groups().get(group)) else {
@@ -213,7 +217,7 @@ async fn plain_ids(
         return Ok(None);
     };
     let count = rows.len();
-    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, &vivace_shards::breathe);
+    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, vivace_shards::breathe);
     Ok(match page.await.map(|page| page.values) {
         Ok(Values::Bytes(ids)) if ids.len() == count => {
             let ids = ids.iter().map(|id| id.try_into().ok().map(TraceId));

@@ -18,6 +18,7 @@ use chrono::TimeDelta;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps};
 
@@ -106,6 +107,7 @@ impl Querier {
 
     /// Of these blocks those that a query about a time (Unix seconds, both ends included) looks at, so that it meets each span once.
     /// Blocks that turn out to be damaged are left out and added to `gaps`: it is not known whose spans they repeat.
+    #[boxed]
     pub async fn without_replaced(
         &self,
         tenant: &Arc<str>,

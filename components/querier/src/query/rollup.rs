@@ -110,7 +110,7 @@ impl<'j> RollupQuery<'j> {
         let metrics = &self.plan.metrics;
         let mut series = summary.series();
         let visible: Option<Bitmap> = match self.mask {
-            Some(mask) => Some(mask.visible(&mut series, &breathe).await.ok()?),
+            Some(mask) => Some(mask.visible(&mut series, breathe).await.ok()?),
             None => None,
         };
         let mut counted = Counted {
@@ -128,7 +128,7 @@ impl<'j> RollupQuery<'j> {
             ..Scope::default()
         };
         for (leaf, (plan, (tier, streams))) in self.plan.plans.iter().zip(tiers).enumerate() {
-            let matches = find(plan, &mut series, &scope, &breathe).await.ok()?;
+            let matches = find(plan, &mut series, &scope, breathe).await.ok()?;
             let selection = &matches.selection;
             if selection.spans.is_empty() {
                 continue;

@@ -159,12 +159,9 @@ struct SomeRows<'j> {
 }
 
 impl Visitor for SomeRows<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let mut spans = match self.mask {
-            Some(mask) => mask.visible(chunk, &vivace_shards::breathe).await?,
+            Some(mask) => mask.visible(chunk, vivace_shards::breathe).await?,
             None => Bitmap::full(chunk.shape().spans()),
         };
         if let Some(rows) = self.only {

@@ -106,10 +106,7 @@ struct Results<'j> {
 }
 
 impl Visitor for Results<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         chunk.load_trace_ids().await.map_err(VisitError::load)?;
         let mut among = Bitmap::empty(chunk.shape().spans());
         for (trace, _) in in_both(chunk.trace_ids().unwrap_or_default(), self.ids) {
@@ -122,8 +119,8 @@ impl Visitor for Results<'_> {
                 ..Scope::default()
             };
             let (plan, options) = (&self.plan.plan, self.plan.options);
-            let matches = find(plan, chunk, &scope, &breathe).await?;
-            let found = answer(plan, chunk, matches, options, None, &breathe);
+            let matches = find(plan, chunk, &scope, breathe).await?;
+            let found = answer(plan, chunk, matches, options, None, breathe);
             self.traces.extend(found.await?);
         }
         Ok(ControlFlow::Continue(()))

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use vivace_boxed::boxed;
 use vivace_protocol::internal::{Cost, Partial, QueryJob, Question, Source};
 
 use super::found::FoundMemory;
@@ -25,6 +26,7 @@ pub struct Answer {
 
 impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
+    #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<Answer, Error> {
         let plan = self.plan(job)?;
         // Of whole traces nothing is elsewhere.

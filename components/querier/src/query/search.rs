@@ -167,11 +167,11 @@ impl<'j> Search<'j> {
 }
 
 impl Shortcut for Search<'_> {
-    async fn in_place<C: Chunk>(
+    async fn in_place(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         visible: Bitmap,
-    ) -> Result<InPlace, VisitError<C::Error>> {
+    ) -> Result<InPlace, VisitError> {
         // Here the filters also meet traces that only hidden spans bring into the window. An error would tell that.
         if !self.plan.never_fails {
             return Ok(InPlace::Join(visible));
@@ -192,10 +192,7 @@ impl Visitor for Search<'_> {
         self.probes.next(chunk_spans)
     }
 
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let SearchPlan {
             plan,
             window,
@@ -213,7 +210,7 @@ impl Visitor for Search<'_> {
                 None => None,
             },
         };
-        let mut matches = find(plan, chunk, &scope, &vivace_shards::breathe).await?;
+        let mut matches = find(plan, chunk, &scope, vivace_shards::breathe).await?;
         if let Some(enough) = options.enough() {
             let count = || match &matches.sets {
                 Some(sets) => sets.len(),
@@ -231,7 +228,7 @@ impl Visitor for Search<'_> {
         self.memory.grows(parts).map_err(VisitError::Other)?;
         self.parts.append(&mut matches.elsewhere);
         let until = self.until().map_err(VisitError::Other)?;
-        let pause = &vivace_shards::breathe;
+        let pause = vivace_shards::breathe;
         let traces = answer(plan, chunk, matches, *options, until, pause);
         self.add(traces.await?).map_err(VisitError::Other)
     }

@@ -271,13 +271,10 @@ impl TimeIndex<'_> {
 }
 
 impl Visitor for TimeIndex<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let columns = [Column::TraceStart, Column::TraceEnd];
         if self.matching.is_none() && !self.plan.passes_all {
-            let matches = find(&self.plan.plan, chunk, &Scope::default(), &breathe).await?;
+            let matches = find(&self.plan.plan, chunk, &Scope::default(), breathe).await?;
             self.matching = Some(Arc::new(Matching {
                 dedicated: Arc::clone(&self.dedicated),
                 traces: traces_of(chunk.shape(), &matches.selection.spans),
@@ -320,10 +317,7 @@ struct Scan<'j> {
 }
 
 impl Visitor for Scan<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let apart = self.apart;
         let is_elsewhere = |id: TraceId| apart.is_some_and(|apart| apart.contains(&id));
         let scope = Scope {
@@ -331,7 +325,7 @@ impl Visitor for Scan<'_> {
             elsewhere: apart.map(|_| &is_elsewhere as &dyn Fn(TraceId) -> bool),
             ..Scope::default()
         };
-        let mut matches = find(&self.plan.plan, chunk, &scope, &breathe).await?;
+        let mut matches = find(&self.plan.plan, chunk, &scope, breathe).await?;
         let parts = size_of_val(&matches.elsewhere[..]);
         self.memory.grows(parts).map_err(VisitError::Other)?;
         self.parts.append(&mut matches.elsewhere);

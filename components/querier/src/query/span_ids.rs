@@ -47,10 +47,7 @@ impl Visitor for Listing<'_> {
         Some(self.traces)
     }
 
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         chunk.load_trace_ids().await.map_err(VisitError::load)?;
         let found: Vec<_> = in_both(chunk.trace_ids().unwrap_or_default(), self.traces).collect();
         if found.is_empty() {

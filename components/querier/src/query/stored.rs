@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
+use vivace_boxed::boxed;
 use vivace_columns::known_kind;
 use vivace_model::{SpanBatch, TraceId, View as Batch};
 
@@ -52,6 +53,7 @@ impl<'b> Times<'b> {
 
 impl Querier {
     /// When the first span of these batches ended, in seconds: blocks that end earlier can't have any of them.
+    #[boxed]
     pub async fn first_end(batches: &[(u64, SpanBatch)]) -> i64 {
         let mut first_end = i64::MAX;
         for (number, (_, batch)) in batches.iter().enumerate() {
@@ -72,6 +74,7 @@ impl Querier {
     /// Few spans come late, and each of them is looked for. If there are more than `LATE_LOOKUPS` allow, somebody loads data of another time:
     /// then some of them say whether it was loaded before, and the others are looked for only if it was. One of each batch is among those:
     /// clients retry whole requests.
+    #[boxed]
     pub async fn stored_rows(
         &self,
         tenant: &Arc<str>,

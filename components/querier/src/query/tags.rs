@@ -156,10 +156,7 @@ impl<'j> Tags<'j> {
 }
 
 impl Visitor for Tags<'_> {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let whole = self.whole(chunk).await?;
         self.collect(chunk, whole.as_ref()).await
     }
@@ -167,23 +164,23 @@ impl Visitor for Tags<'_> {
 
 impl Shortcut for Tags<'_> {
     /// Only values get here: names are read off tables.
-    async fn in_place<C: Chunk>(
+    async fn in_place(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         visible: Bitmap,
-    ) -> Result<InPlace, VisitError<C::Error>> {
+    ) -> Result<InPlace, VisitError> {
         Ok(InPlace::Done(self.collect(chunk, Some(&visible)).await?))
     }
 }
 
 impl Tags<'_> {
     /// Adds the tags of some spans (None: all).
-    async fn collect<C: Chunk>(
+    async fn collect(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
-        let pause = &vivace_shards::breathe;
+    ) -> Result<ControlFlow<()>, VisitError> {
+        let pause = vivace_shards::breathe;
         let (question, filters) = (&self.plan.question, self.plan.filters.as_deref());
         match &question.wanted {
             WantedTags::Names(_) => {
@@ -213,7 +210,7 @@ impl Tags<'_> {
     }
 
     /// Spans of traces that are not left to the last jobs; None: all. Where values are those of traces, these are judged with them.
-    async fn whole<C: Chunk>(&self, chunk: &mut C) -> Result<Option<Bitmap>, VisitError<C::Error>> {
+    async fn whole(&self, chunk: &mut dyn Chunk) -> Result<Option<Bitmap>, VisitError> {
         if self.plan.needs_whole_traces() {
             return Ok(None);
         }
@@ -229,7 +226,7 @@ impl Tags<'_> {
     }
 
     /// Traces whose values the last jobs tell.
-    async fn parts<C: Chunk>(&self, chunk: &mut C) -> Result<Bitmap, VisitError<C::Error>> {
+    async fn parts(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
         match self.plan.needs_whole_traces() {
             true => self.apart_in(chunk).await,
             false => Ok(Bitmap::empty(chunk.shape().traces())),
@@ -237,7 +234,7 @@ impl Tags<'_> {
     }
 
     /// Traces of the chunk that have spans elsewhere.
-    async fn apart_in<C: Chunk>(&self, chunk: &mut C) -> Result<Bitmap, VisitError<C::Error>> {
+    async fn apart_in(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
         let mut parts = Bitmap::empty(chunk.shape().traces());
         if let Some(all) = self.apart {
             chunk.load_trace_ids().await.map_err(VisitError::load)?;

@@ -53,10 +53,7 @@ struct Times {
 }
 
 impl Visitor for Times {
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let columns = [Column::TraceStart, Column::TraceEnd];
         chunk.load(&columns, None).await.map_err(VisitError::load)?;
         if let [Some(starts), Some(ends)] = columns.map(|column| chunk.cells(&column)) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use vivace_block::BlockMeta;
+use vivace_boxed::boxed;
 use vivace_protocol::internal::QueryJob;
 
 use super::view::{Unit, View};
@@ -13,6 +14,7 @@ use crate::lookup::Querier;
 impl Querier {
     /// Units of about `target_bytes`, newest first. If these are too few to keep `workers` busy until the end, large blocks are split
     /// further. A block whose sidecar answers the query, or rules out nearly all of it, is one unit.
+    #[boxed]
     pub async fn units(
         &self,
         job: &Arc<QueryJob>,

@@ -1,11 +1,12 @@
 //! Goes through live batches, and through the chunks of blocks.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
+use std::io;
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
@@ -27,20 +28,20 @@ use crate::lookup::{Querier, total};
 use crate::source::{Part, StoreError};
 
 /// Why a chunk could not be visited.
-pub(crate) enum VisitError<E: std::error::Error + 'static> {
-    Engine(EngineError<E>),
+pub(crate) enum VisitError {
+    Engine(EngineError),
     Other(Error),
 }
 
-impl<E: std::error::Error + 'static> From<EngineError<E>> for VisitError<E> {
-    fn from(error: EngineError<E>) -> Self {
+impl From<EngineError> for VisitError {
+    fn from(error: EngineError) -> Self {
         Self::Engine(error)
     }
 }
 
-impl<E: std::error::Error + 'static> VisitError<E> {
+impl VisitError {
     /// The chunk could not be read.
-    pub(crate) fn load(error: E) -> Self {
+    pub(crate) fn load(error: LoadError) -> Self {
         Self::Engine(EngineError::Load(error))
     }
 }
@@ -64,10 +65,7 @@ pub(crate) trait Visitor {
     }
 
     /// `Break`: it has enough.
-    async fn visit<C: Chunk>(
-        &mut self,
-        chunk: &mut C,
-    ) -> Result<ControlFlow<()>, VisitError<C::Error>>;
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError>;
 }
 
 impl Querier {
@@ -239,9 +237,9 @@ impl Querier {
         })
     }
 
-    pub(crate) fn block_error(&self, meta: &BlockMeta, error: LoadError<Error>) -> Error {
+    pub(crate) fn block_error(&self, meta: &BlockMeta, error: LoadError) -> Error {
         match error {
-            LoadError::Read(ReadError::Ranges { source, .. }) => source,
+            LoadError::Read(ReadError::Ranges { source, .. }) => Error::of_read(meta, source),
             LoadError::NoRoom { .. } => Error::Memory {
                 block: meta.block_id,
                 why: error.to_string(),
@@ -295,10 +293,12 @@ impl Querier {
     }
 }
 
-pub(super) fn live_error(error: VisitError<Infallible>) -> Error {
+pub(super) fn live_error(error: VisitError) -> Error {
     match error {
         VisitError::Engine(EngineError::Query(error)) => Error::Query(error),
-        VisitError::Engine(EngineError::Load(never)) => match never {},
+        VisitError::Engine(EngineError::Load(error)) => {
+            unreachable!("a chunk in memory failed: {error}")
+        }
         VisitError::Other(error) => error,
     }
 }
@@ -356,14 +356,13 @@ impl DataRanges<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for DataRanges<'_> {
-    type Error = Error;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
-        self.read(range, Part::Pages).await
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        Ok(self.read(range, Part::Pages).await?)
     }
 
-    async fn read_many(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+    async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
         self.charge(total(ranges))?;
         let read = self.querier.blocks().read_pages(&self.key, ranges).await;
         let parts = read.map_err(|source| self.failed(source))?;
@@ -384,11 +383,10 @@ impl Ranges for DataRanges<'_> {
 /// What is read while a block is opened.
 struct Footer<'r, 'q>(&'r DataRanges<'q>);
 
+#[async_trait(?Send)]
 impl Ranges for Footer<'_, '_> {
-    type Error = Error;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Error> {
-        self.0.read(range, Part::Footer).await
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        Ok(self.0.read(range, Part::Footer).await?)
     }
 }
 

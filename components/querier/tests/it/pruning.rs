@@ -2,10 +2,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
+use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -26,6 +28,7 @@ use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_engine::{AnswerOptions, FoundTags, Met};
 use vivace_model::{Partitions, TraceId};
+use vivace_pause::never;
 use vivace_protocol::internal::*;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError, View};
@@ -177,19 +180,17 @@ fn needles(n: u64) -> Vec<String> {
 #[derive(Default)]
 struct Data(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for Data {
-    type Error = std::io::Error;
-
-    async fn append(&mut self, bytes: Bytes) -> std::io::Result<()> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = std::io::Error;
-
-    async fn read(&self, range: Range<u64>) -> std::io::Result<Bytes> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(Bytes::copy_from_slice(
             &self.0[range.start as usize..range.end as usize],
         ))
@@ -229,10 +230,10 @@ impl Store {
                 DedicatedColumn::new(Scope::Span, "dedicated.int", Kind::Int),
             ];
             let mut data = Data::default();
-            let built = write_block(&batches, &options, &mut data, async || {}).await?;
+            let built = write_block(&batches, &options, &mut data, never).await?;
             let mut sidecar: Vec<(u32, Bytes)> = Vec::new();
             let room = Rc::new(OwnLimit);
-            vivace_sidecar::build(&built.meta, &data, &mut sidecar, room, &async || {}).await?;
+            vivace_sidecar::build(&built.meta, &data, &mut sidecar, room, never).await?;
             let mut put = |object, bytes| {
                 store
                     .objects

@@ -10,8 +10,10 @@ mod side;
 use std::collections::BTreeMap;
 
 use foldhash::HashMap;
+use vivace_boxed::boxed;
 use vivace_model::{Sizes, SpanBatch, TraceId};
 use vivace_operations::Operations;
+use vivace_pause::Pause;
 use vivace_rates::Outline;
 use vivace_sampling::{PolicySet, Problem};
 use xxhash_rust::xxh64::xxh64;
@@ -181,12 +183,8 @@ impl Preview {
     }
 
     /// Adds traces, each only once, with batches that have all of their spans.
-    pub async fn add(
-        &mut self,
-        batches: &[SpanBatch],
-        arrivals: &[Arrival],
-        pause: &impl AsyncFn(),
-    ) {
+    #[boxed]
+    pub async fn add(&mut self, batches: &[SpanBatch], arrivals: &[Arrival], pause: Pause) {
         let wanted = arrivals.iter().filter(|one| self.sample.contains(one.id));
         let trace = |arrival: &Arrival| Trace {
             arrival: *arrival,
@@ -248,7 +246,7 @@ impl Preview {
     }
 
     /// Keeps the lowest ranks, which are a random sample at a lower rate.
-    async fn thin(&mut self, pause: &impl AsyncFn()) {
+    async fn thin(&mut self, pause: Pause) {
         let mut ranks = Vec::with_capacity(self.count);
         for traces in self.traces.values() {
             ranks.extend(traces.iter().map(|one| self.sample.rank(one.arrival.id)));
@@ -270,7 +268,8 @@ impl Preview {
     }
 
     /// Evaluates the traces that arrived from a Unix second on.
-    pub async fn finish(mut self, since: u64, layout: Layout, pause: &impl AsyncFn()) -> Report {
+    #[boxed]
+    pub async fn finish(mut self, since: u64, layout: Layout, pause: Pause) -> Report {
         self.traces = self.traces.split_off(&(since, 0));
         self.thin(pause).await;
         replay::run(self, layout, pause).await

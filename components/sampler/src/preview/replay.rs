@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use vivace_pause::Pause;
 use vivace_rates::{Outline, Round, TenantRates, Voter, thin_votes};
 use vivace_sampling::{
     Ballot, Candidate, Charge, Learned, Learner, Limiter, Mode, NO_POLICY, Rules, Verdict,
@@ -209,7 +210,7 @@ impl Lane<'_> {
         traces: &mut [Trace],
         times: (Duration, Duration),
         counter: &mut Counter,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) {
         let mut step = Step::take(traces, 0, times);
         let draft = self.sides[0].decide(&mut step);
@@ -237,7 +238,7 @@ impl Lane<'_> {
     }
 }
 
-pub async fn run(preview: Preview, layout: Layout, pause: &impl AsyncFn()) -> Report {
+pub async fn run(preview: Preview, layout: Layout, pause: Pause) -> Report {
     let Preview {
         sides,
         sample,

@@ -2,6 +2,7 @@
 
 use foldhash::HashMap;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_pause::Pause;
 use vivace_rates::{Outline, Reader, TenantRates, Voter};
 use vivace_sampling::{Candidate, HeadSampler, PolicySet, Problem, Rules, Stamper, Summary};
 
@@ -83,7 +84,7 @@ impl Side {
         own: usize,
         batches: &[SpanBatch],
         traces: &mut [Trace],
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) {
         if self.rules.trace_queries().is_none() {
             return;

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use vivace_model::{Partitions, SpanBatch, TraceId};
+use vivace_pause::{block_on, never};
 use vivace_sampler::{Arrival, Estimate, Layout, Preview, Report, Sample, Settings};
-use vivace_sampling::{PolicySet, block_on};
+use vivace_sampling::PolicySet;
 
 use crate::support::Attribute::Text;
 use crate::support::*;
@@ -81,10 +82,10 @@ impl Recent {
         preview.lower_sample(Sample::with_rate(seed, 1.0));
         preview.note_traffic(self.traffic.0, self.traffic.1);
         for arrivals in self.arrivals.chunks(self.arrivals.len().div_ceil(2)) {
-            block_on(preview.add(&self.batches, arrivals, &async || ()));
+            block_on(preview.add(&self.batches, arrivals, never));
             assert!(preview.bytes() <= 4 * max_traces as u64 * Preview::TRACE_BYTES);
         }
-        block_on(preview.finish(0, self.layout, &async || ()))
+        block_on(preview.finish(0, self.layout, never))
     }
 
     fn whole(&self, draft: &Value, current: &Value) -> Report {

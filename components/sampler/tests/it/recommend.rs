@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId};
+use vivace_pause::{block_on, never};
 use vivace_sampler::{Arrival, Layout, Preview, Recommendation, Report, recommend};
-use vivace_sampling::{Policy, PolicySet, block_on};
+use vivace_sampling::{Policy, PolicySet};
 use vivace_testkit::span_row;
 
 use crate::support::*;
@@ -65,12 +66,12 @@ fn set(policies: &[Value]) -> PolicySet {
 fn preview(set: &PolicySet, traces: u64) -> Report {
     let (mut preview, (batch, arrivals)) =
         (Preview::new(set, set, NOW, 10_000).unwrap(), shop(traces));
-    block_on(preview.add(&[batch], &arrivals, &async || ()));
+    block_on(preview.add(&[batch], &arrivals, never));
     let layout = Layout {
         partitions: 1,
         samplers: 1,
     };
-    block_on(preview.finish(0, layout, &async || ()))
+    block_on(preview.finish(0, layout, never))
 }
 
 fn advice(set: &PolicySet, seconds: f64) -> Vec<Recommendation> {

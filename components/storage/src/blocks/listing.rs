@@ -9,6 +9,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use crate::error::Error;
 use crate::info::{Objects, Page, PageRequest};
 use crate::limits::{MOST_LISTINGS, PAGES_IN_A_ROW};
+#[cfg(feature = "sim")]
 use crate::sim;
 use crate::storage::{Backend, Storage};
 
@@ -19,6 +20,7 @@ impl Storage {
     async fn page(&self, request: &PageRequest) -> Result<Page, Error> {
         let page = match &self.0 {
             Backend::Remote(remote) => remote.page(request).await?,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::page(request).await?,
             Backend::Local(local) => {
                 let listed = local.list_with_unfinished(&request.prefix).await?;

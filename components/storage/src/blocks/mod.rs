@@ -8,6 +8,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
+use vivace_boxed::boxed;
 
 use crate::blocklist::now;
 use crate::error::Error;
@@ -61,6 +62,7 @@ const METAS: &[&str] = &[keys::FRESH_META, keys::META, keys::COMPACTED_META];
 
 impl Storage {
     /// The tenants that have a folder, in order. Folders whose names no tenant can have are left out.
+    #[boxed]
     pub async fn tenants(&self) -> Result<Vec<String>, Error> {
         let mut folders = self.list_folders("").await?;
         folders.retain(|name| keys::is_tenant_folder(name) && keys::check_tenant(name).is_ok());
@@ -68,6 +70,7 @@ impl Storage {
     }
 
     /// The blocks of a tenant. Folders that are no block's are passed over.
+    #[boxed]
     pub async fn block_ids(&self, tenant: &str) -> Result<BlockIds, Error> {
         let folder = keys::tenant_folder(tenant);
         self.check(&folder)?;
@@ -94,16 +97,19 @@ impl Storage {
     }
 
     /// The meta of a live block.
+    #[boxed]
     pub async fn read_meta(&self, tenant: &str, block: Uuid) -> Result<BlockMeta, Error> {
         self.meta(tenant, block, BlockObject::Meta).await
     }
 
     /// The meta of a live block; none if there is no such block.
+    #[boxed]
     pub async fn find_meta(&self, tenant: &str, block: Uuid) -> Result<Option<BlockMeta>, Error> {
         found(self.meta(tenant, block, BlockObject::Meta).await)
     }
 
     /// The meta of a compacted block; none if there is no such block.
+    #[boxed]
     pub async fn find_compacted_meta(
         &self,
         tenant: &str,
@@ -113,6 +119,7 @@ impl Storage {
     }
 
     /// The meta of a block that only Vivace sees; none if there is no such block.
+    #[boxed]
     pub async fn find_fresh_meta(
         &self,
         tenant: &str,
@@ -147,6 +154,7 @@ impl Storage {
     ///
     /// # Errors
     /// [`Error::NotFound`] if there is no such block, live or compacted.
+    #[boxed]
     pub async fn mark_compacted(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
         let (from, to) = (BlockObject::Meta, &[BlockObject::CompactedMeta]);
         self.move_meta(tenant, block, from, to).await
@@ -156,6 +164,7 @@ impl Storage {
     ///
     /// # Errors
     /// [`Error::NotFound`] if there is no such block.
+    #[boxed]
     pub async fn publish(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
         let to = &[BlockObject::Meta, BlockObject::CompactedMeta];
         self.move_meta(tenant, block, BlockObject::FreshMeta, to)
@@ -166,6 +175,7 @@ impl Storage {
     ///
     /// # Errors
     /// [`Error::NotFound`] if there is no such block.
+    #[boxed]
     pub async fn publish_merged(&self, meta: &BlockMeta) -> Result<(), Error> {
         let (tenant, block) = (&meta.tenant_id, meta.block_id);
         let key = |object| keys::block_object(tenant, block, object);
@@ -189,6 +199,7 @@ impl Storage {
     }
 
     /// The meta of a block in whatever state; none if there is no such block.
+    #[boxed]
     pub async fn find_any_meta(
         &self,
         tenant: &str,
@@ -208,6 +219,7 @@ impl Storage {
     }
 
     /// The meta of a block that everybody sees, and that nothing is left to be done for; none if there is no such block.
+    #[boxed]
     pub async fn find_settled_meta(
         &self,
         tenant: &str,
@@ -225,6 +237,7 @@ impl Storage {
     }
 
     /// Whether a block is not published yet, or only half.
+    #[boxed]
     pub async fn is_fresh(&self, tenant: &str, block: Uuid) -> Result<bool, Error> {
         let fresh = keys::block_object(tenant, block, BlockObject::FreshMeta);
         Ok(self.head(&fresh).await?.is_some())
@@ -264,6 +277,7 @@ impl Storage {
 
     /// Deletes a block, live or compacted. Its metas go first, so that a block that is half deleted is none; calling this again deletes
     /// the rest.
+    #[boxed]
     pub async fn delete_block(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
         for object in [
             BlockObject::FreshMeta,
@@ -286,6 +300,7 @@ impl Storage {
     }
 
     /// Deletes the objects of a block's sidecar, if there are any.
+    #[boxed]
     pub async fn delete_sidecar(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
         for (key, _) in self.list(&keys::block_folder(tenant, block)).await? {
             if let Some((_, BlockObject::Sidecar(_))) = keys::parse_block_object(tenant, &key) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use uuid::Uuid;
 use vivace_block::keys;
+use vivace_boxed::boxed;
 
 use super::METAS;
 use crate::error::Error;
@@ -16,6 +17,7 @@ const OVERRIDES: &str = "overrides.json";
 
 impl Storage {
     /// Blocks that have no meta of any kind, not even a damaged one, and no object that was written at or after `before`.
+    #[boxed]
     pub async fn orphans(&self, tenant: &str, before: DateTime<Utc>) -> Result<Vec<Uuid>, Error> {
         let folder = keys::tenant_folder(tenant);
         self.check(&folder)?;

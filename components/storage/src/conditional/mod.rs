@@ -7,6 +7,7 @@ mod support;
 mod version;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 
 pub(crate) use support::Fencing;
 use support::Support;
@@ -15,6 +16,7 @@ use version::Spelling;
 pub use version::Version;
 
 use crate::error::Error;
+#[cfg(feature = "sim")]
 use crate::sim;
 use crate::storage::{Backend, Storage};
 
@@ -54,11 +56,13 @@ impl Storage {
     }
 
     /// Reads a whole object of at most 512 MiB, with its version; none if there is none.
+    #[boxed]
     pub async fn get_versioned(&self, key: &str) -> Result<Option<(Bytes, Version)>, Error> {
         self.check(key)?;
         let read = match &self.0 {
             Backend::Local(local) => local.get_versioned(key).await,
             Backend::Remote(remote) => remote.get_versioned(key).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::get_versioned(key).await,
         };
         match read {
@@ -69,6 +73,7 @@ impl Storage {
     }
 
     /// As [`Storage::get_versioned`], but an object that still has the `known` version is not transferred, if the store supports that.
+    #[boxed]
     pub async fn get_if_changed(
         &self,
         key: &str,
@@ -99,6 +104,7 @@ impl Storage {
     }
 
     /// Writes an object if there is none. Whatever the result, read the object back to know whose it is. After an error it may exist.
+    #[boxed]
     pub async fn create(&self, key: &str, bytes: Bytes) -> Result<Created, Error> {
         Ok(match self.write_if(key, bytes, None).await? {
             Written::Fenced(_) => Created::Yes,
@@ -112,6 +118,7 @@ impl Storage {
     ///
     /// None: somebody else was first. Or a first attempt has come through, its answer was lost, and the second one met it: who needs to know
     /// reads the object. A plain [`Storage::put`] at the same time may be lost in a local folder; use one of the two for a key.
+    #[boxed]
     pub async fn put_if(
         &self,
         key: &str,
@@ -249,6 +256,7 @@ impl Storage {
         match &self.0 {
             Backend::Local(local) => local.put_if(key, bytes, version).await,
             Backend::Remote(remote) => remote.put_if(key, bytes, version).await,
+            #[cfg(feature = "sim")]
             Backend::Sim => sim::put_if(key, bytes, version).await,
         }
     }

@@ -26,6 +26,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
 use uuid::Uuid;
+use vivace_boxed::boxed;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_shards::{rand, time};
 
@@ -140,6 +141,7 @@ impl Poller {
     ///
     /// # Errors
     /// If the tenants cannot be listed, or more of them fail than is tolerated. Logged already.
+    #[boxed]
     pub async fn poll_once(&self) -> Result<PollReport, Error> {
         let began = time::Instant::now();
         let polled = self.poll().await;
@@ -163,6 +165,7 @@ impl Poller {
     }
 
     /// Looks through the blocks of one tenant at once, beside the usual polls.
+    #[boxed]
     pub async fn refresh(&self, tenant: &str) -> Result<(), Error> {
         let commits = SharedCommits::default();
         self.poll_tenant(self.list.aside(), tenant, &commits).await

@@ -1,5 +1,5 @@
 //! The dependency direction of the house (ARCHITECTURE.md): components → {shards, protocol, core};
-//! protocol → core; shards → nothing of ours; core → core. Components never know each other; `pipeline` combines them, and the binary wires all.
+//! protocol → core; shards → `core/boxed` and `core/pause`; core → core. Components never know each other; `pipeline` combines them, and the binary wires all.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,6 +20,7 @@ const NOT_FOR_BINARY: [&str; 7] = [
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Layer {
+    Async,
     Core,
     Shards,
     Protocol,
@@ -31,6 +32,7 @@ enum Layer {
 
 fn layer_of(folder: &str) -> Option<Layer> {
     Some(match folder {
+        "core/boxed" | "core/pause" => Layer::Async,
         "shards" => Layer::Shards,
         "protocol" => Layer::Protocol,
         "bench" | "bench/guard" | "bench/sampling" => Layer::Bench,
@@ -43,10 +45,11 @@ fn layer_of(folder: &str) -> Option<Layer> {
 }
 
 fn may_depend(from: Layer, to: Layer) -> bool {
-    use Layer::{Bench, Binary, Component, Core, Pipeline, Protocol, Shards};
+    use Layer::{Async, Bench, Binary, Component, Core, Pipeline, Protocol, Shards};
     match from {
+        _ if to == Async => true,
         Core => to == Core,
-        Shards => false,
+        Async | Shards => false,
         Protocol => to == Core,
         Component => matches!(to, Core | Shards | Protocol),
         Pipeline | Binary => matches!(to, Core | Shards | Protocol | Component | Pipeline),

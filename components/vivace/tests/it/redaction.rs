@@ -1,17 +1,19 @@
 //! What is redacted is in no answer from the acknowledgement on, and in no file some time later.
 
-use std::convert::Infallible;
 use std::fs;
+use std::io;
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_pause::never;
 use vivace_testkit::eventually;
 
 use crate::common::{Options, Result, Server, list, with_params};
@@ -150,10 +152,9 @@ fn check_hidden(server: &Server) -> Result {
 
 struct Data(Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> std::result::Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }
@@ -172,10 +173,10 @@ fn unpacked(path: &Path) -> Result<Vec<u8>> {
         let read = async {
             let block = OpenBlock::open(&meta, &data).await?;
             let mut traces = block.traces(&data);
-            while let Some(batch) = traces.next(async || {}).await? {
+            while let Some(batch) = traces.next(never).await? {
                 bytes.extend_from_slice(batch.as_bytes());
             }
-            Ok::<_, vivace_block_reader::ReadError<Infallible>>(())
+            Ok::<_, vivace_block_reader::ReadError>(())
         };
         read.now_or_never().ok_or("reading from memory waits")??;
     }

@@ -1,14 +1,17 @@
 //! What the bucket of a simulated world has in the end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_block::bloom::BloomShard;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{OpenBlock, Ranges, ReadError};
 use vivace_model::TraceId;
+use vivace_pause::never;
 use vivace_storage::sim::SimStore;
 
 use super::common::{Result, hex};
@@ -124,7 +127,7 @@ fn spans_of_block(
             if !bloom.contains(id) {
                 continue;
             }
-            let Some(found) = open.find_trace(id, &data, async || {}).await? else {
+            let Some(found) = open.find_trace(id, &data, never).await? else {
                 continue;
             };
             let view = found.batch.view();
@@ -132,17 +135,16 @@ fn spans_of_block(
                 spans.push((trace.clone(), hex(&view.span(row).span_id().0)));
             }
         }
-        Ok::<_, ReadError<std::io::Error>>(spans)
+        Ok::<_, ReadError>(spans)
     };
     Ok(read.now_or_never().ok_or("reading from memory waits")??)
 }
 
 struct Data(bytes::Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = std::io::Error;
-
-    async fn read(&self, range: Range<u64>) -> std::io::Result<bytes::Bytes> {
+    async fn read(&self, range: Range<u64>) -> io::Result<bytes::Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }

@@ -4,16 +4,14 @@ use std::io::Write;
 
 use flate2::{Compression, GzBuilder};
 use serde::Serialize;
+use vivace_pause::Pause;
 
 use super::json_split::{Split, Start};
 use super::{BLOCKS_PER_PAUSE, CompactedBlockMeta, TenantIndex, TenantIndexError};
 use crate::meta_json::{Parsed, Printed, PrintedCompacted};
 use crate::time::{self, ZERO_TIME};
 
-pub(super) async fn encode(
-    index: &TenantIndex,
-    pause: &impl AsyncFn(),
-) -> Result<Vec<u8>, TenantIndexError> {
+pub(super) async fn encode(index: &TenantIndex, pause: Pause) -> Result<Vec<u8>, TenantIndexError> {
     let failed = TenantIndexError::Compress;
     // Metas are much alike: the slower levels save little.
     let mut out = GzBuilder::new()
@@ -55,10 +53,7 @@ fn put(text: &mut Vec<u8>, number: usize, element: &impl Serialize) -> serde_jso
     serde_json::to_writer(text, element)
 }
 
-pub(super) async fn decode(
-    bytes: &[u8],
-    pause: &impl AsyncFn(),
-) -> Result<TenantIndex, TenantIndexError> {
+pub(super) async fn decode(bytes: &[u8], pause: Pause) -> Result<TenantIndex, TenantIndexError> {
     let mut index = TenantIndex {
         created_at: ZERO_TIME,
         meta: Vec::new(),

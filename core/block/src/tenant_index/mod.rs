@@ -11,6 +11,8 @@ use std::io;
 
 use chrono::{DateTime, Utc};
 use thiserror::Error;
+use vivace_boxed::boxed;
+use vivace_pause::Pause;
 
 use crate::BlockMeta;
 use crate::limits::{MAX_TENANT_INDEX_BLOCKS, MAX_TENANT_INDEX_BYTES};
@@ -81,31 +83,32 @@ impl TenantIndex {
     }
 
     /// The bytes of `index.pb.zst`.
-    pub async fn to_protobuf(&self, pause: impl AsyncFn()) -> Result<Vec<u8>, TenantIndexError> {
-        protobuf::encode(self, &pause).await
+    #[boxed]
+    pub async fn to_protobuf(&self, pause: Pause) -> Result<Vec<u8>, TenantIndexError> {
+        protobuf::encode(self, pause).await
     }
 
     /// Reads `index.pb.zst`.
-    pub async fn from_protobuf(
-        bytes: &[u8],
-        pause: impl AsyncFn(),
-    ) -> Result<Self, TenantIndexError> {
+    #[boxed]
+    pub async fn from_protobuf(bytes: &[u8], pause: Pause) -> Result<Self, TenantIndexError> {
         let decoder =
             zstd::stream::read::Decoder::new(bytes).map_err(TenantIndexError::Decompress)?;
-        let bytes = decompress(decoder, MAX_TENANT_INDEX_BYTES, &pause).await?;
-        protobuf::decode(&bytes, &pause).await
+        let bytes = decompress(decoder, MAX_TENANT_INDEX_BYTES, pause).await?;
+        protobuf::decode(&bytes, pause).await
     }
 
     /// The bytes of `index.json.gz`.
-    pub async fn to_json(&self, pause: impl AsyncFn()) -> Result<Vec<u8>, TenantIndexError> {
-        json::encode(self, &pause).await
+    #[boxed]
+    pub async fn to_json(&self, pause: Pause) -> Result<Vec<u8>, TenantIndexError> {
+        json::encode(self, pause).await
     }
 
     /// Reads `index.json.gz`.
-    pub async fn from_json(bytes: &[u8], pause: impl AsyncFn()) -> Result<Self, TenantIndexError> {
+    #[boxed]
+    pub async fn from_json(bytes: &[u8], pause: Pause) -> Result<Self, TenantIndexError> {
         let decoder = flate2::read::MultiGzDecoder::new(bytes);
-        let bytes = decompress(decoder, MAX_TENANT_INDEX_BYTES, &pause).await?;
-        json::decode(&bytes, &pause).await
+        let bytes = decompress(decoder, MAX_TENANT_INDEX_BYTES, pause).await?;
+        json::decode(&bytes, pause).await
     }
 
     fn check_room(&self) -> Result<(), TenantIndexError> {
@@ -119,7 +122,7 @@ impl TenantIndex {
 async fn decompress(
     mut from: impl io::Read,
     max_bytes: usize,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Result<Vec<u8>, TenantIndexError> {
     let mut bytes = Vec::new();
     let mut piece = vec![0; BYTES_PER_PAUSE];

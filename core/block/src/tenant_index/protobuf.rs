@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost::{DecodeError, Message};
 use uuid::Uuid;
+use vivace_pause::Pause;
 
 use super::{BLOCKS_PER_PAUSE, CompactedBlockMeta, TenantIndex, TenantIndexError};
 use crate::dedicated_json;
@@ -71,10 +72,7 @@ struct Compacted {
     compacted_time: Option<Timestamp>,
 }
 
-pub(super) async fn encode(
-    index: &TenantIndex,
-    pause: &impl AsyncFn(),
-) -> Result<Vec<u8>, TenantIndexError> {
+pub(super) async fn encode(index: &TenantIndex, pause: Pause) -> Result<Vec<u8>, TenantIndexError> {
     let failed = TenantIndexError::Compress;
     let mut out = zstd::stream::write::Encoder::new(Vec::new(), ZSTD_LEVEL).map_err(failed)?;
     out.include_checksum(true).map_err(failed)?;
@@ -116,7 +114,7 @@ pub(super) async fn encode(
 
 pub(super) async fn decode(
     mut bytes: &[u8],
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Result<TenantIndex, TenantIndexError> {
     let mut index = TenantIndex {
         created_at: ZERO_TIME,

@@ -1,6 +1,5 @@
 //! Both forms against each other, against bytes as Tempo writes them, and against damage.
 
-use std::cell::Cell;
 use std::future::Future;
 use std::io::Write;
 use std::pin::pin;
@@ -8,6 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use proptest::prelude::*;
+use vivace_pause::never;
+use vivace_testkit::pauses;
 
 use super::*;
 use crate::ZERO_TIME;
@@ -33,11 +34,11 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn from_protobuf(bytes: &[u8]) -> Result<TenantIndex, TenantIndexError> {
-    finish(TenantIndex::from_protobuf(&zstd(bytes), async || {}))
+    finish(TenantIndex::from_protobuf(&zstd(bytes), never))
 }
 
 fn from_json(json: &str) -> Result<TenantIndex, TenantIndexError> {
-    finish(TenantIndex::from_json(&gzip(json.as_bytes()), async || {}))
+    finish(TenantIndex::from_json(&gzip(json.as_bytes()), never))
 }
 
 /// Field `number` of a message, with its length.
@@ -132,10 +133,10 @@ fn equal_dedicated_columns_are_read_as_one_list() {
             compacted_time: ZERO_TIME,
         }],
     };
-    let bytes = finish(index.to_protobuf(async || {})).unwrap();
-    let protobuf = finish(TenantIndex::from_protobuf(&bytes, async || {})).unwrap();
-    let bytes = finish(index.to_json(async || {})).unwrap();
-    let json = finish(TenantIndex::from_json(&bytes, async || {})).unwrap();
+    let bytes = finish(index.to_protobuf(never)).unwrap();
+    let protobuf = finish(TenantIndex::from_protobuf(&bytes, never)).unwrap();
+    let bytes = finish(index.to_json(never)).unwrap();
+    let json = finish(TenantIndex::from_json(&bytes, never)).unwrap();
     for read in [protobuf, json] {
         assert_eq!(read, index);
         let list = |at: usize| &read.meta[at].dedicated_columns;
@@ -179,11 +180,11 @@ fn fields_are_those_of_the_specification() {
     .concat();
     let compacted = [field(1, &meta), field(2, &start)].concat();
     let bytes = [field(1, &end), field(2, &meta), field(3, &compacted)].concat();
-    let written = finish(index.to_protobuf(async || {})).unwrap();
+    let written = finish(index.to_protobuf(never)).unwrap();
     assert_eq!(zstd::decode_all(&written[..]).unwrap(), bytes);
     assert_eq!(from_protobuf(&bytes).unwrap(), index);
 
-    let written = finish(index.to_json(async || {})).unwrap();
+    let written = finish(index.to_json(never)).unwrap();
     let mut text = String::new();
     let mut decoder = flate2::read::GzDecoder::new(&written[..]);
     io::Read::read_to_string(&mut decoder, &mut text).unwrap();
@@ -288,29 +289,20 @@ fn what_is_wrong_is_named() {
 #[test]
 fn what_is_cut_or_too_long_when_decompressed_is_refused() {
     let bytes = zstd(&field(4, &[0; 100_000]));
-    let cut = finish(TenantIndex::from_protobuf(
-        &bytes[..bytes.len() - 1],
-        async || {},
-    ));
+    let cut = finish(TenantIndex::from_protobuf(&bytes[..bytes.len() - 1], never));
     assert!(matches!(cut, Err(TenantIndexError::Decompress(_))));
     let bytes = gzip(br#"{"meta":[]}"#);
-    let cut = finish(TenantIndex::from_json(
-        &bytes[..bytes.len() - 1],
-        async || {},
-    ));
+    let cut = finish(TenantIndex::from_json(&bytes[..bytes.len() - 1], never));
     assert!(matches!(cut, Err(TenantIndexError::Decompress(_))));
-    let pauses = Cell::new(0);
     let max = 10 * BYTES_PER_PAUSE;
     for (len, fits) in [(max, true), (max + 1, false)] {
         let read = io::Read::take(io::repeat(0), len as u64);
-        let bytes = finish(decompress(read, max, &async || {
-            pauses.set(pauses.get() + 1)
-        }));
+        let bytes = finish(decompress(read, max, pauses::counted));
         match bytes {
             Ok(bytes) => assert!(fits && bytes.len() == len),
             Err(error) => assert!(!fits && matches!(error, TenantIndexError::TooLong)),
         }
-        assert_eq!(pauses.replace(0), 10);
+        assert_eq!(pauses::take(), 10);
     }
 }
 
@@ -318,29 +310,28 @@ fn what_is_cut_or_too_long_when_decompressed_is_refused() {
 fn long_lists_pause() {
     let meta = [field(1, b"vParquet4"), field(2, &[7; 16])].concat();
     let index = from_protobuf(&field(2, &meta).repeat(96)).unwrap();
-    let pauses = Cell::new(0);
-    let count = async || pauses.set(pauses.get() + 1);
+    let count = pauses::counted;
     let protobuf = finish(index.to_protobuf(count)).unwrap();
-    assert_eq!(pauses.replace(0), 6);
+    assert_eq!(pauses::take(), 6);
     assert_eq!(
         finish(TenantIndex::from_protobuf(&protobuf, count)).unwrap(),
         index
     );
     // One more for what was decompressed.
-    assert_eq!(pauses.replace(0), 7);
+    assert_eq!(pauses::take(), 7);
     let json = finish(index.to_json(count)).unwrap();
-    assert_eq!(pauses.replace(0), 6);
+    assert_eq!(pauses::take(), 6);
     assert_eq!(finish(TenantIndex::from_json(&json, count)).unwrap(), index);
-    assert!(pauses.get() >= 6);
+    assert!(pauses::take() >= 6);
 }
 
 proptest! {
     #[test]
     fn what_is_written_is_read_in_both_forms(index in index()) {
-        let protobuf = finish(index.to_protobuf(async || {})).unwrap();
-        let json = finish(index.to_json(async || {})).unwrap();
-        prop_assert_eq!(&finish(TenantIndex::from_protobuf(&protobuf, async || {})).unwrap(), &index);
-        prop_assert_eq!(&finish(TenantIndex::from_json(&json, async || {})).unwrap(), &index);
+        let protobuf = finish(index.to_protobuf(never)).unwrap();
+        let json = finish(index.to_json(never)).unwrap();
+        prop_assert_eq!(&finish(TenantIndex::from_protobuf(&protobuf, never)).unwrap(), &index);
+        prop_assert_eq!(&finish(TenantIndex::from_json(&json, never)).unwrap(), &index);
     }
 
     #[test]
@@ -356,22 +347,22 @@ proptest! {
             }
             bytes
         };
-        let protobuf = finish(index.to_protobuf(async || {})).unwrap();
-        let json = finish(index.to_json(async || {})).unwrap();
+        let protobuf = finish(index.to_protobuf(never)).unwrap();
+        let json = finish(index.to_json(never)).unwrap();
         let inner = zstd::decode_all(&protobuf[..]).unwrap();
         let mut text = Vec::new();
         io::Read::read_to_end(&mut flate2::read::GzDecoder::new(&json[..]), &mut text).unwrap();
         // Damage below and above the compression; what is read can be written again.
         for read in [
             from_protobuf(&change(inner)),
-            finish(TenantIndex::from_protobuf(&change(protobuf), async || {})),
+            finish(TenantIndex::from_protobuf(&change(protobuf), never)),
             from_protobuf(&bytes),
-            finish(TenantIndex::from_json(&gzip(&change(text)), async || {})),
-            finish(TenantIndex::from_json(&change(json), async || {})),
-            finish(TenantIndex::from_json(&gzip(&bytes), async || {})),
+            finish(TenantIndex::from_json(&gzip(&change(text)), never)),
+            finish(TenantIndex::from_json(&change(json), never)),
+            finish(TenantIndex::from_json(&gzip(&bytes), never)),
         ].into_iter().flatten() {
-            let json = finish(read.to_json(async || {})).unwrap();
-            prop_assert_eq!(finish(TenantIndex::from_json(&json, async || {})).unwrap(), read);
+            let json = finish(read.to_json(never)).unwrap();
+            prop_assert_eq!(finish(TenantIndex::from_json(&json, never)).unwrap(), read);
         }
     }
 }

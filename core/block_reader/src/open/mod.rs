@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vivace_block::{BlockMeta, Format, dedicated};
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
 
 use crate::error::{Corrupt, Malformed, ReadError};
@@ -46,10 +47,8 @@ pub struct OpenBlock {
 impl OpenBlock {
     /// Reads the footer and the page indexes: one request, or two when the indexes are larger
     /// than the meta lets expect.
-    pub async fn open<R: Ranges>(
-        meta: &BlockMeta,
-        ranges: &R,
-    ) -> Result<Self, ReadError<R::Error>> {
+    #[boxed]
+    pub async fn open(meta: &BlockMeta, ranges: &dyn Ranges) -> Result<Self, ReadError> {
         let file: Arc<str> = format!("{}/{}/data.parquet", meta.tenant_id, meta.block_id).into();
         let corrupt = |corrupt: Corrupt| ReadError::Corrupt {
             file: file.clone(),

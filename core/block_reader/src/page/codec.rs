@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
+use vivace_pause::Pause;
 use zstd::stream::raw::{Decoder, InBuffer, Operation as _, OutBuffer};
 
 use crate::error::Malformed;
@@ -87,7 +88,7 @@ impl Codec {
         self,
         bytes: &Bytes,
         len: usize,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Decoded<Bytes> {
         if self != Self::Zstd || len <= WHOLE_BYTES || len > MAX_PAGE_BYTES {
             return self.decompress(bytes, len);

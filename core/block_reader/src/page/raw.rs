@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use vivace_block::schema::Physical;
+use vivace_pause::Pause;
 
 use super::codec::Codec;
 use super::column::Shape;
@@ -227,7 +228,7 @@ pub(crate) async fn dictionary_with_pauses(
     bytes: &Bytes,
     codec: Codec,
     physical: Physical,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Decoded<Dictionary> {
     /// Entries between two pauses: some 100 us of work.
     const ENTRIES: usize = 16_384;

@@ -6,6 +6,7 @@ use vivace_model::{
     EventRow, LinkRow, Owner, ResourceId, ScopeId, SpanBatch, SpanBatchBuilder, SpanId, SpanRow,
     StringId, TraceId,
 };
+use vivace_pause::Pause;
 
 use super::cursor::Cursor;
 use super::group::Group;
@@ -64,7 +65,7 @@ impl<'a> Assembler<'a> {
     pub async fn next_trace(
         &mut self,
         id: Option<TraceId>,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<Option<SpanBatch>, Corrupt> {
         self.trace_id = self.read_trace_id(id)?;
         self.resources(pause).await?;
@@ -72,7 +73,7 @@ impl<'a> Assembler<'a> {
     }
 
     /// Adds the trace of the next row to the others since the last `batch`.
-    pub async fn add_trace(&mut self, pause: &impl AsyncFn()) -> Result<(), Corrupt> {
+    pub async fn add_trace(&mut self, pause: Pause) -> Result<(), Corrupt> {
         self.names.remember();
         self.trace_id = self.read_trace_id(None)?;
         self.resources(pause).await
@@ -189,7 +190,7 @@ impl<'a> Assembler<'a> {
         }
     }
 
-    async fn resources(&mut self, pause: &impl AsyncFn()) -> Result<(), Corrupt> {
+    async fn resources(&mut self, pause: Pause) -> Result<(), Corrupt> {
         let places = self.places;
         let driver = places.service_name;
         if !self.has_elements(driver, Group::Resources, &places.within_resources, 0)? {
@@ -214,12 +215,7 @@ impl<'a> Assembler<'a> {
         }
     }
 
-    async fn scopes(
-        &mut self,
-        resource: ResourceId,
-        rep: u8,
-        pause: &impl AsyncFn(),
-    ) -> Result<(), Corrupt> {
+    async fn scopes(&mut self, resource: ResourceId, rep: u8, pause: Pause) -> Result<(), Corrupt> {
         let places = self.places;
         let driver = places.scope_name;
         if !self.has_elements(driver, Group::Scopes, &places.within_scopes, rep)? {
@@ -246,7 +242,7 @@ impl<'a> Assembler<'a> {
         resource: ResourceId,
         scope: ScopeId,
         rep: u8,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Corrupt> {
         let places = self.places;
         let driver = places.span.span_id;

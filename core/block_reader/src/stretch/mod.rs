@@ -10,7 +10,9 @@ mod stretches;
 use std::ops::Range;
 use std::sync::Arc;
 
+use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
+use vivace_pause::Pause;
 
 use crate::chunk::{ColumnReader, KeptColumn};
 use crate::error::{Corrupt, Malformed};
@@ -78,11 +80,7 @@ impl<'a> Stretch<'a> {
     }
 
     /// The slots that leaves of a group have.
-    pub async fn slots(
-        &mut self,
-        group: Group,
-        pause: &impl AsyncFn(),
-    ) -> Result<Arc<Slots>, Corrupt> {
+    pub async fn slots(&mut self, group: Group, pause: Pause) -> Result<Arc<Slots>, Corrupt> {
         let above = std::iter::successors(Some(group), |group| group.parent());
         let above: Vec<Group> = above.collect();
         let mut found = Arc::new(Slots::of_rows(self.rows.len()));
@@ -102,7 +100,7 @@ impl<'a> Stretch<'a> {
         &mut self,
         group: Group,
         parent: &Slots,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<Slots, Corrupt> {
         let mut leaves = self.block.leaves.iter();
         let required =
@@ -118,11 +116,7 @@ impl<'a> Stretch<'a> {
     }
 
     /// What a leaf has of the rows. None: no value.
-    pub async fn column(
-        &mut self,
-        leaf: usize,
-        pause: &impl AsyncFn(),
-    ) -> Result<Option<Column>, Corrupt> {
+    pub async fn column(&mut self, leaf: usize, pause: Pause) -> Result<Option<Column>, Corrupt> {
         let Some(shape) = self.block.leaves.get(leaf) else {
             return Ok(None);
         };
@@ -158,12 +152,13 @@ impl<'a> Stretch<'a> {
 
     /// Adds the traces of some of the rows (ascending) to `out`. What is decoded for it is there for `column` as well.
     /// False: it takes more than `most` bytes, fewer rows may not. One row may take as much as any trace.
+    #[boxed]
     pub async fn traces(
         &mut self,
         rows: &[u32],
         most: usize,
         out: &mut Vec<SpanBatch>,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<bool, Corrupt> {
         let mut budget = match self.rows.len() {
             1 => Budget::of_trace(),
@@ -212,7 +207,7 @@ impl<'a> Stretch<'a> {
         self.rows.is_empty() || chunk.is_none_or(|chunk| chunk.all_null())
     }
 
-    async fn read(&mut self, leaf: usize, pause: &impl AsyncFn()) -> Result<RowColumn, Corrupt> {
+    async fn read(&mut self, leaf: usize, pause: Pause) -> Result<RowColumn, Corrupt> {
         match self.columns[leaf].take() {
             Some(column) => Ok(column),
             None => self.decode(leaf, &mut Budget::of_trace(), pause).await,
@@ -223,7 +218,7 @@ impl<'a> Stretch<'a> {
         &mut self,
         leaf: usize,
         budget: &mut Budget,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<RowColumn, Corrupt> {
         let absent = || Malformed::new("column is missing from the row group").at(0);
         let group = self.group.ok_or_else(absent)?;

@@ -1,5 +1,6 @@
 //! Through a block, with the ids of the next rows known ahead.
 
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
 
 use super::Stretch;
@@ -19,9 +20,9 @@ const TRACE_ID: usize = 0;
 const MOST_SHARE: f64 = 0.5;
 
 /// Goes through a block in stretches of rows, none over the end of a row group.
-pub struct Stretches<'a, R> {
+pub struct Stretches<'a> {
     block: &'a OpenBlock,
-    ranges: &'a R,
+    ranges: &'a dyn Ranges,
     /// Its part of the limits, which all blocks that are read side by side share.
     share: f64,
     group: usize,
@@ -39,7 +40,7 @@ pub struct Stretches<'a, R> {
 
 impl OpenBlock {
     /// All rows in the order of the file, which is that of their ids.
-    pub fn stretches<'a, R: Ranges>(&'a self, ranges: &'a R) -> Stretches<'a, R> {
+    pub fn stretches<'a>(&'a self, ranges: &'a dyn Ranges) -> Stretches<'a> {
         Stretches {
             block: self,
             ranges,
@@ -56,7 +57,7 @@ impl OpenBlock {
     }
 }
 
-impl<R: Ranges> Stretches<'_, R> {
+impl Stretches<'_> {
     /// For one of several blocks that are read side by side, and have `all` bytes together: their stretches and what is fetched for
     /// them take the same memory however many they are.
     #[must_use]
@@ -101,7 +102,8 @@ impl<R: Ranges> Stretches<'_, R> {
     }
 
     /// Reads the next rows, at most so many, and their ids.
-    pub async fn look_ahead(&mut self, most: u32) -> Result<(), ReadError<R::Error>> {
+    #[boxed]
+    pub async fn look_ahead(&mut self, most: u32) -> Result<(), ReadError> {
         let block = self.block;
         let group = loop {
             let Some(group) = block.groups.get(self.group) else {
@@ -126,7 +128,7 @@ impl<R: Ranges> Stretches<'_, R> {
     }
 
     /// A small row group is read whole, of a large one the pages of as many rows as would be one.
-    async fn fetch(&mut self, group: &RowGroup, end: u32) -> Result<(), ReadError<R::Error>> {
+    async fn fetch(&mut self, group: &RowGroup, end: u32) -> Result<(), ReadError> {
         if end <= self.fetched_to {
             return Ok(());
         }

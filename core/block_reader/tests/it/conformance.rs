@@ -2,6 +2,7 @@
 
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_model::TraceId;
+use vivace_pause::never;
 
 use crate::support::canonical::{answer, answer_of, spans};
 use crate::support::{Memory, conformance, now};
@@ -10,12 +11,8 @@ fn open(meta: &vivace_block::BlockMeta, ranges: &Memory) -> OpenBlock {
     now(OpenBlock::open(meta, ranges)).unwrap()
 }
 
-fn find(
-    block: &OpenBlock,
-    ranges: &impl Ranges,
-    id: TraceId,
-) -> Option<vivace_block_reader::Found> {
-    now(block.find_trace(id, ranges, async || {})).unwrap()
+fn find(block: &OpenBlock, ranges: &dyn Ranges, id: TraceId) -> Option<vivace_block_reader::Found> {
+    now(block.find_trace(id, ranges, never)).unwrap()
 }
 
 const FORMATS: [&str; 2] = ["vParquet4", "vParquet5"];

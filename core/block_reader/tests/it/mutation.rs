@@ -11,6 +11,7 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_block_writer::Options;
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::never;
 use vivace_testkit::fuzz_iterations;
 
 use crate::support::random::Random;
@@ -29,7 +30,7 @@ impl Sample {
         let block = now(OpenBlock::open(&meta, &file)).unwrap();
         let mut all = block.traces(&file);
         let mut traces = Vec::new();
-        while let Some(batch) = now(all.next(async || {})).unwrap() {
+        while let Some(batch) = now(all.next(never)).unwrap() {
             traces.push((batch.view().trace_run(0).0, batch));
         }
         Self {
@@ -48,17 +49,17 @@ impl Sample {
         let found = now(async {
             let block = OpenBlock::open(meta, &file).await?;
             assert!(block.memory_bytes() < 64 << 20);
-            let mut found = block.find_trace(*id, &file, async || {}).await?;
+            let mut found = block.find_trace(*id, &file, never).await?;
             if pick.is_multiple_of(5) {
                 let keeping = support::Keeping::new(&file);
-                block.find_trace(*id, &keeping, async || {}).await?;
-                found = block.find_trace(*id, &keeping, async || {}).await?;
+                block.find_trace(*id, &keeping, never).await?;
+                found = block.find_trace(*id, &keeping, never).await?;
             }
             if pick.is_multiple_of(16) {
                 let mut all = block.traces(&file);
-                while all.next(async || {}).await?.is_some() {}
+                while all.next(never).await?.is_some() {}
             }
-            Ok::<_, ReadError<_>>(found)
+            Ok::<_, ReadError>(found)
         });
         assert!(
             began.elapsed() < Duration::from_secs(10),

@@ -6,6 +6,7 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::TraceId;
+use vivace_pause::never;
 
 use crate::support::{Keeping, Memory, conformance, load, now, written};
 
@@ -41,7 +42,7 @@ fn most(meta: &BlockMeta, data: &Bytes, ids: &[TraceId]) -> Cost {
         let opened = (file.requests.get(), file.bytes_read.get());
         assert_eq!(block.opening_cost(), (opened.1, opened.0));
         let steps = file.steps.get();
-        let found = now(block.find_trace(*id, &file, async || {})).unwrap();
+        let found = now(block.find_trace(*id, &file, never)).unwrap();
         let found = found.unwrap();
         assert_eq!(found.batch.view().trace_run(0).0, *id);
         assert_eq!(found.requests, file.requests.get() - opened.0);
@@ -127,13 +128,9 @@ fn kept_pages_give_every_trace_without_a_request() {
         let file = Memory::new(data);
         let block = now(OpenBlock::open(&meta, &file)).unwrap();
         let (keeping, mut all) = (Keeping::new(&file), block.traces(&file));
-        while let Some(expected) = now(all.next(async || {})).unwrap() {
+        while let Some(expected) = now(all.next(never)).unwrap() {
             let id = expected.view().trace_run(0).0;
-            let find = || {
-                now(block.find_trace(id, &keeping, async || {}))
-                    .unwrap()
-                    .unwrap()
-            };
+            let find = || now(block.find_trace(id, &keeping, never)).unwrap().unwrap();
             let (first, second) = (find(), find());
             assert_eq!(first.batch.as_bytes(), expected.as_bytes(), "{id}");
             assert_eq!(second.batch.as_bytes(), expected.as_bytes(), "{id}");

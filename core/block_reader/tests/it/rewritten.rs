@@ -11,13 +11,14 @@ use vivace_block_reader::OpenBlock;
 use vivace_block_reader::limits::REQUEST_BYTES;
 use vivace_block_writer::Options;
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 
 use crate::support::{Keeping, Memory, conformance, load, now, rewrite, written};
 
 fn all(block: &OpenBlock, file: &Memory) -> Vec<SpanBatch> {
     let mut traces = block.traces(file);
     let mut out = Vec::new();
-    while let Some(batch) = now(traces.next(async || {})).unwrap() {
+    while let Some(batch) = now(traces.next(never)).unwrap() {
         out.push(batch);
     }
     out
@@ -92,14 +93,14 @@ fn every_encoding_page_version_and_page_size() {
                 let id = batch.view().trace_run(0).0;
                 // Its pages are read, then marked, then used as they are.
                 for _ in 0..3 {
-                    let kept = now(block.find_trace(id, &keeping, async || {})).expect(&name);
+                    let kept = now(block.find_trace(id, &keeping, never)).expect(&name);
                     assert_eq!(
                         kept.unwrap().batch.as_bytes(),
                         batch.as_bytes(),
                         "{name} {id}"
                     );
                 }
-                let found = now(block.find_trace(id, &file, async || {})).expect(&name);
+                let found = now(block.find_trace(id, &file, never)).expect(&name);
                 assert_eq!(
                     found.unwrap().batch.as_bytes(),
                     batch.as_bytes(),
@@ -140,9 +141,7 @@ fn parts_of_a_large_row_group() {
             let id = batch.view().trace_run(0).0;
             file.requests.set(0);
             let steps = file.steps.get();
-            let found = now(block.find_trace(id, &file, async || {}))
-                .unwrap()
-                .unwrap();
+            let found = now(block.find_trace(id, &file, never)).unwrap().unwrap();
             assert_eq!(found.batch.as_bytes(), batch.as_bytes(), "{id}");
             assert_eq!(found.requests, file.requests.get());
             let expected = match statistics {

@@ -7,6 +7,7 @@ use vivace_block::{Format, index::RowGroupIndex};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_pause::never;
 
 use crate::support::canonical::{answer_of, spans};
 use crate::support::random::Random;
@@ -39,16 +40,14 @@ fn check(format: Format, seed: u64, traces: u64, row_group_bytes: u64) {
     let mut all = block.traces(&file);
     for (id, _) in batch.view().trace_runs() {
         let expected = spans(&answer_of(&only(&batch, id)));
-        let found = now(block.find_trace(id, &file, async || {}))
-            .unwrap()
-            .unwrap();
+        let found = now(block.find_trace(id, &file, never)).unwrap().unwrap();
         assert_eq!(expected, spans(&answer_of(&found.batch)), "{format} {id}");
-        let next = now(all.next(async || {})).unwrap().unwrap();
+        let next = now(all.next(never)).unwrap().unwrap();
         assert_eq!(next.as_bytes(), found.batch.as_bytes(), "{format} {id}");
     }
-    assert!(now(all.next(async || {})).unwrap().is_none());
+    assert!(now(all.next(never)).unwrap().is_none());
     assert!(
-        now(block.find_trace(TraceId([7; 16]), &file, async || {}))
+        now(block.find_trace(TraceId([7; 16]), &file, never))
             .unwrap()
             .is_none()
     );

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::bounds::{Bound, Order};
 use super::press::{Kind, Press};
 use crate::EncodeError;
-use crate::pause::Pause;
 
 /// What the indexes say of a page.
 #[derive(Clone, Debug)]
@@ -71,13 +71,13 @@ impl Chunk {
     }
 
     /// Adds the page whose body is in the press. `facts.bytes` is filled in here.
-    pub(crate) async fn add<F: AsyncFn()>(
+    pub(crate) async fn add(
         &mut self,
         mut facts: PageFacts,
         kind: Kind,
         encoding: Encoding,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         let page = press.page(kind, pause).await?;
         self.uncompressed += page.uncompressed;
@@ -89,11 +89,11 @@ impl Chunk {
     }
 
     /// Takes the pages. With a dictionary its body is in the press and it has `entries`.
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
         entries: Option<u32>,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<Finished, EncodeError> {
         let dictionary = match entries {
             Some(entries) => {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use vivace_pause::Pacer;
 use zstd::zstd_safe::zstd_sys::ZSTD_EndDirective as Then;
 use zstd::zstd_safe::{
     self, CCtx, CParameter, InBuffer, OutBuffer, ResetDirective, Strategy, compress_bound,
@@ -9,7 +10,6 @@ use zstd::zstd_safe::{
 
 use crate::EncodeError;
 use crate::limits::COMPRESSED_AT_ONCE;
-use crate::pause::Pause;
 
 /// Room that zstd always has for what it writes.
 const ROOM: usize = 1 << 10;
@@ -79,12 +79,12 @@ impl Compressor {
 
     /// Appends the bytes as one frame. With streams of `stream` bytes each, which the bytes end with, blocks end with
     /// them: each has statistics of its own. Pauses between slices.
-    pub(crate) async fn frame<F: AsyncFn()>(
+    pub(crate) async fn frame(
         &mut self,
         bytes: &[u8],
         stream: usize,
         out: &mut Vec<u8>,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         out.reserve(compress_bound(bytes.len()));
         let context = &mut self.context;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parquet::basic::Encoding;
 use vivace_block_reader::{ByteArrays, BytesDictionary, Dictionary};
+use vivace_pause::Pacer;
 
 use super::bounds::{Bound, Order};
 use super::dictionary::OFTEN;
@@ -13,7 +14,6 @@ use super::sorted;
 use super::values::{Values, empty};
 use crate::encode::{self, Codes};
 use crate::limits::{FOUND_AT_ONCE, SORTED_IN_RUNS, STORED_AT_ONCE};
-use crate::pause::Pause;
 use crate::pool::Pool;
 
 #[derive(Default)]
@@ -90,7 +90,7 @@ impl CopiedTexts {
     /// Looks up the texts that were noted, once each.
     ///
     /// In the order of the dictionary, which is mostly sorted: so is what is new then, and need not be sorted again.
-    pub(crate) async fn look_up<F: AsyncFn()>(&mut self, pause: &mut Pause<F>) {
+    pub(crate) async fn look_up(&mut self, pause: &mut Pacer) {
         for known in &mut self.sources {
             let mut new = std::mem::take(&mut known.new);
             let Some(Dictionary::Bytes(texts)) = known.dictionary.as_deref() else {
@@ -172,7 +172,7 @@ impl Values for CopiedTexts {
     }
 
     /// Gives codes to the entries that are new in this page: first to those that come often, then to the others, sorted.
-    async fn prepare<F: AsyncFn()>(&mut self, _: &Pool<'_>, pause: &mut Pause<F>) {
+    async fn prepare(&mut self, _: &Pool<'_>, pause: &mut Pacer) {
         let mut new = Vec::new();
         for &entry in &self.values {
             let stored = &mut self.stored[entry as usize];
@@ -234,11 +234,11 @@ impl Values for CopiedTexts {
         self.page += 1;
     }
 
-    async fn take_dictionary<F: AsyncFn()>(
+    async fn take_dictionary(
         &mut self,
         _: &Pool<'_>,
         out: &mut Vec<u8>,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Option<u32> {
         let count = self.by_code.len() as u32;
         for entries in self.by_code.chunks(STORED_AT_ONCE) {

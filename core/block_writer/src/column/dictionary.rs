@@ -3,13 +3,13 @@
 
 use hashbrown::HashMap;
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::bounds::{Bound, Order};
 use super::sorted::{self, ByKey};
 use super::values::{Values, empty};
 use crate::encode::{self, Codes};
 use crate::limits::{SORTED_AT_ONCE, STORED_AT_ONCE};
-use crate::pause::Pause;
 use crate::pool::{Pool, Text};
 
 /// Codes of one page of the table from texts to codes.
@@ -102,7 +102,7 @@ impl Texts {
 
     /// Numbers the entries that are new in this page anew. Texts of the page that come often get the first codes, so
     /// that the upper bytes of codes are mostly 0; others are sorted, which is how a dictionary compresses best.
-    async fn sort_new<F: AsyncFn()>(&mut self, pool: &Pool<'_>, pause: &mut Pause<F>) {
+    async fn sort_new(&mut self, pool: &Pool<'_>, pause: &mut Pacer) {
         let before = self.before;
         let new = &self.entries[before..];
         if new.len() < 2 {
@@ -168,7 +168,7 @@ impl Values for Texts {
         self.codes.len()
     }
 
-    async fn prepare<F: AsyncFn()>(&mut self, pool: &Pool<'_>, pause: &mut Pause<F>) {
+    async fn prepare(&mut self, pool: &Pool<'_>, pause: &mut Pacer) {
         self.sort_new(pool, pause).await;
     }
 
@@ -200,11 +200,11 @@ impl Values for Texts {
         self.page += 1;
     }
 
-    async fn take_dictionary<F: AsyncFn()>(
+    async fn take_dictionary(
         &mut self,
         pool: &Pool<'_>,
         out: &mut Vec<u8>,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Option<u32> {
         let count = self.entries.len() as u32;
         self.before = 0;
@@ -297,11 +297,11 @@ impl Values for Numbered {
         (self.least, self.greatest) = (i64::MAX, i64::MIN);
     }
 
-    async fn take_dictionary<F: AsyncFn()>(
+    async fn take_dictionary(
         &mut self,
         _: &Pool<'_>,
         out: &mut Vec<u8>,
-        _: &mut Pause<F>,
+        _: &mut Pacer,
     ) -> Option<u32> {
         let count = self.numbers.len() as u32;
         for number in self.numbers.drain(..) {

@@ -4,9 +4,9 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
 use vivace_model::prefetch;
+use vivace_pause::Pacer;
 
 use super::byte_arrays::beginning;
-use crate::pause::Pause;
 
 /// Steps between asking for a place of the table and reading it. What a place leads to is asked for in half of them.
 const AHEAD: usize = 16;
@@ -114,7 +114,7 @@ impl Entries {
     }
 
     /// Makes room for so many more.
-    pub(crate) async fn reserve<F: AsyncFn()>(&mut self, more: usize, pause: &mut Pause<F>) {
+    pub(crate) async fn reserve(&mut self, more: usize, pause: &mut Pacer) {
         if let Some(old) = self.grow(more) {
             for places in old.chunks(MOVED_AT_ONCE) {
                 self.move_in(places);

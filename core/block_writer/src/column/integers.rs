@@ -1,11 +1,11 @@
 //! Integers of attributes: a dictionary where there are few different ones, all values where there are many.
 
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::bounds::{Bound, Order};
 use super::dictionary::Numbered;
 use super::values::{Layout, Numbers, Values};
-use crate::pause::Pause;
 use crate::pool::Pool;
 
 /// Values that are looked at to choose.
@@ -100,11 +100,11 @@ impl Values for Integers {
         self.numbered.clear();
     }
 
-    async fn take_dictionary<F: AsyncFn()>(
+    async fn take_dictionary(
         &mut self,
         pool: &Pool<'_>,
         out: &mut Vec<u8>,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Option<u32> {
         match self.chosen.take() {
             Some(Chosen::Dictionary) => self.numbered.take_dictionary(pool, out, pause).await,
@@ -118,7 +118,10 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Poll, Waker};
 
+    use vivace_pause::never;
+
     use super::*;
+    use crate::limits::SPANS_PER_PAUSE;
 
     /// Encodings of pages with these values, and the entries of the dictionary.
     fn encodings(integers: &mut Integers, pages: &[Vec<i64>]) -> (Vec<Encoding>, Option<u32>) {
@@ -131,7 +134,7 @@ mod tests {
             encoding
         };
         let encodings = pages.iter().map(encode).collect();
-        let mut pause = Pause::new(async || {});
+        let mut pause = Pacer::new(never, SPANS_PER_PAUSE);
         let taken = pin!(integers.take_dictionary(&pool, &mut out, &mut pause));
         let Poll::Ready(entries) = taken.poll(&mut Context::from_waker(Waker::noop())) else {
             panic!("it never waits");

@@ -1,13 +1,13 @@
 //! A leaf: values of the current page above a chunk of finished ones.
 
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::chunk::{Chunk, Finished, PageFacts};
 use super::levels::{Below, Levels, Shape};
 use super::press::{Kind, Press};
 use super::values::{Values, empty};
 use crate::EncodeError;
-use crate::pause::Pause;
 use crate::pool::Pool;
 
 pub(crate) struct Leaf<V> {
@@ -84,10 +84,10 @@ impl Presence {
 }
 
 /// What every end of a page needs.
-pub(crate) struct PageEnd<'p, 'b, F> {
+pub(crate) struct PageEnd<'p, 'b> {
     pub(crate) press: &'p mut Press,
     pub(crate) pool: &'p Pool<'b>,
-    pub(crate) pause: &'p mut Pause<F>,
+    pub(crate) pause: &'p mut Pacer,
     /// Rows of the page.
     pub(crate) rows: u32,
 }
@@ -106,21 +106,21 @@ impl<V: Values> Leaf<V> {
     }
 
     /// Ends the page of a required leaf.
-    pub(crate) async fn end_page<F: AsyncFn()>(
+    pub(crate) async fn end_page(
         &mut self,
         levels: &mut Levels,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         levels.append(end.press, end.pause).await?;
         self.add(levels.len(), end).await
     }
 
     /// Ends the page of an optional or repeated leaf.
-    pub(crate) async fn end_page_below<F: AsyncFn()>(
+    pub(crate) async fn end_page_below(
         &mut self,
         levels: &mut Levels,
         below: Below<'_>,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         let present = self.values.len();
         let slots = levels
@@ -129,11 +129,7 @@ impl<V: Values> Leaf<V> {
         self.add(slots, end).await
     }
 
-    async fn add<F: AsyncFn()>(
-        &mut self,
-        slots: usize,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn add(&mut self, slots: usize, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.values.prepare(end.pool, end.pause).await;
         let encoding: Encoding = self.values.encode(end.pool, &mut end.press.body);
         end.pause.now().await;
@@ -159,9 +155,9 @@ impl<V: Values> Leaf<V> {
     }
 
     /// Takes the chunk of the row group.
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<Finished, EncodeError> {
         let body = &mut end.press.body;
         let entries = (self.values).take_dictionary(end.pool, body, end.pause);

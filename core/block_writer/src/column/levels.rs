@@ -1,11 +1,12 @@
 //! Levels of the leaves that hang at one place of the tree.
 
+use vivace_pause::Pacer;
+
 use super::compressor::What;
 use super::press::{Frame, Press};
 use crate::EncodeError;
 use crate::encode;
 use crate::limits::FRAMED_BYTES;
-use crate::pause::Pause;
 
 /// What the value of an attribute is, or that there is none.
 pub(crate) type Shape = u8;
@@ -52,11 +53,11 @@ impl Kept {
     }
 
     /// Appends the levels to a page. What stands behind bytes of the body belongs to the body.
-    async fn append<F: AsyncFn()>(
+    async fn append(
         &mut self,
         what: What,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         if self.bytes.len() < FRAMED_BYTES || !press.body.is_empty() {
             press.body.extend_from_slice(&self.bytes);
@@ -118,10 +119,10 @@ impl Levels {
     }
 
     /// Appends the levels of the required leaves.
-    pub(crate) async fn append<F: AsyncFn()>(
+    pub(crate) async fn append(
         &mut self,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         if self.max_rep == 0 {
             return Ok(());
@@ -135,11 +136,11 @@ impl Levels {
     }
 
     /// Appends the repetition levels for a leaf that has no others.
-    async fn append_rep<F: AsyncFn()>(
+    async fn append_rep(
         &mut self,
         max_rep: u8,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         let width = |max: u8| encode::width_of(max.into());
         let kept = if width(max_rep) == width(self.max_rep) {
@@ -156,12 +157,12 @@ impl Levels {
     /// Appends the levels of a leaf that has a value where `shapes` says `shape`: one level below, `repeated` or
     /// optional. `more` has the slots with more than one value, in order, and how many more. Returns the number of
     /// slots of the leaf.
-    pub(crate) async fn append_below<F: AsyncFn()>(
+    pub(crate) async fn append_below(
         &mut self,
         below: Below<'_>,
         present: usize,
         press: &mut Press,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<usize, EncodeError> {
         let max_rep = self.max_rep + u8::from(below.repeated);
         let more: Vec<_> = below

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::compressor::{Compressor, What};
 use super::values::empty;
 use crate::EncodeError;
 use crate::encode::varint;
-use crate::pause::Pause;
 
 /// Field types of the compact protocol of Thrift.
 const FALSE: u8 = 2;
@@ -89,12 +89,12 @@ impl Press {
     }
 
     /// Compresses the beginning of a page's body.
-    pub(crate) async fn frame<F: AsyncFn()>(
+    pub(crate) async fn frame(
         &mut self,
         bytes: &[u8],
         what: What,
         out: &mut Frame,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), EncodeError> {
         out.clear();
         out.len = bytes.len();
@@ -113,10 +113,10 @@ impl Press {
     }
 
     /// A page of the frames and the body, which are empty afterwards. Pauses after every slice.
-    pub(crate) async fn page<F: AsyncFn()>(
+    pub(crate) async fn page(
         &mut self,
         kind: Kind,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<Page, EncodeError> {
         let len = self.framed + self.body.len();
         if i32::try_from(len).is_err() {

@@ -1,11 +1,11 @@
 //! Values of the current page of a leaf.
 
 use parquet::basic::Encoding;
+use vivace_pause::Pacer;
 
 use super::bounds::{Bound, Order};
 use crate::encode;
 use crate::limits::{KEPT_BYTES, STREAM_BYTES};
-use crate::pause::Pause;
 use crate::pool::Pool;
 
 /// The values of one leaf's current page.
@@ -21,7 +21,7 @@ pub(crate) trait Values {
     }
 
     /// Whatever has to be done before values are encoded and takes so long that others should run meanwhile.
-    async fn prepare<F: AsyncFn()>(&mut self, _pool: &Pool<'_>, _pause: &mut Pause<F>) {}
+    async fn prepare(&mut self, _pool: &Pool<'_>, _pause: &mut Pacer) {}
 
     /// Appends the values to the body of a page.
     fn encode(&mut self, pool: &Pool<'_>, out: &mut Vec<u8>) -> Encoding;
@@ -54,11 +54,11 @@ pub(crate) trait Values {
 
     /// Appends the body of the dictionary page and says how many entries it has; none without a dictionary. Forgets
     /// the dictionary.
-    async fn take_dictionary<F: AsyncFn()>(
+    async fn take_dictionary(
         &mut self,
         _pool: &Pool<'_>,
         _out: &mut Vec<u8>,
-        _pause: &mut Pause<F>,
+        _pause: &mut Pacer,
     ) -> Option<u32> {
         None
     }

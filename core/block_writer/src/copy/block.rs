@@ -1,7 +1,9 @@
 //! A block of rows that others have.
 
 use vivace_block_reader::{Group, Stretch};
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
+use vivace_pause::{Pacer, Pause};
 
 use super::Layout;
 use super::group::{CopiedGroup, Early, slots_of};
@@ -9,8 +11,8 @@ use super::shared::{Row, Shared};
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
 use crate::file::{DataFile, Sums};
+use crate::limits::SPANS_PER_PAUSE;
 use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS};
-use crate::pause::Pause;
 use crate::pool::Pool;
 use crate::table::Estimate;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
@@ -27,9 +29,9 @@ pub struct CopiedRow {
 ///
 /// Leaves are filled one after the other, so that of a large trace no more than one is in memory as it is. Besides, memory is needed for
 /// one encoded row group with its dictionaries, one page of each leaf, and the footer.
-pub struct BlockCopier<'w, S> {
+pub struct BlockCopier<'w> {
     options: &'w Options,
-    file: DataFile<'w, S>,
+    file: DataFile<'w>,
     layout: Layout,
     /// In the order in which they are filled: what a row has once follows from its spans.
     groups: Vec<CopiedGroup>,
@@ -46,12 +48,16 @@ pub struct BlockCopier<'w, S> {
     sums: Sums,
 }
 
-impl<'w, S: Sink> BlockCopier<'w, S> {
+impl<'w> BlockCopier<'w> {
     /// `traces`: how many there will be, or more; the bloom filters have that size.
     ///
     /// # Errors
     /// If blocks of this format are not written.
-    pub fn new(options: &'w Options, traces: u64, sink: &'w mut S) -> Result<Self, EncodeError> {
+    pub fn new(
+        options: &'w Options,
+        traces: u64,
+        sink: &'w mut dyn Sink,
+    ) -> Result<Self, EncodeError> {
         let (file, leaves) = DataFile::new(options, traces, sink)?;
         let layout = Layout::new(leaves);
         let (of_rows, others): (Vec<Group>, Vec<Group>) =
@@ -80,12 +86,13 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
     /// # Errors
     /// If a column can't be read, or a row does not come behind those that were copied earlier. The block can't be finished then, nor after
     /// any other error.
+    #[boxed]
     pub async fn copy(
         &mut self,
         sources: &mut [Stretch<'_>],
         rows: &[CopiedRow],
-        pause: impl AsyncFn(),
-    ) -> Result<(), CopyError<S::Error>> {
+        pause: Pause,
+    ) -> Result<(), CopyError> {
         for alike in rows.chunk_by(|a, b| a.id == b.id) {
             let next = alike[0].id;
             if let Some(last) = self.last.replace(next).filter(|last| *last >= next) {
@@ -93,7 +100,7 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
             }
             self.file.add_row(next);
         }
-        let mut pause = Pause::new(pause);
+        let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
         let (mut shared, rows) = Shared::read(sources, rows, &self.layout, &mut pause).await?;
         self.sums.duplicates += shared.duplicates;
         let is_large = has_large_row(sources, &rows, &shared, &mut pause).await?;
@@ -129,10 +136,7 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
         Ok(())
     }
 
-    async fn end_row_group<F: AsyncFn()>(
-        &mut self,
-        pause: &mut Pause<F>,
-    ) -> Result<(), WriteError<S::Error>> {
+    async fn end_row_group(&mut self, pause: &mut Pacer) -> Result<(), WriteError> {
         let Some(last) = self.last.filter(|_| self.file.rows_of_group() > 0) else {
             return Ok(());
         };
@@ -158,8 +162,10 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
     ///
     /// # Errors
     /// If nothing was copied.
-    pub async fn finish(mut self, pause: impl AsyncFn()) -> Result<Built, WriteError<S::Error>> {
-        self.end_row_group(&mut Pause::new(pause)).await?;
+    #[boxed]
+    pub async fn finish(mut self, pause: Pause) -> Result<Built, WriteError> {
+        self.end_row_group(&mut Pacer::new(pause, SPANS_PER_PAUSE))
+            .await?;
         self.file.finish(&self.sums).await
     }
 
@@ -171,12 +177,12 @@ impl<'w, S: Sink> BlockCopier<'w, S> {
 
 /// Whether a row is so large that it ends its row group: then one leaf after the other can be ended, and no more than one dictionary is
 /// in memory.
-async fn has_large_row<F: AsyncFn(), E>(
+async fn has_large_row(
     sources: &mut [Stretch<'_>],
     rows: &[Row],
     shared: &Shared,
-    pause: &mut Pause<F>,
-) -> Result<bool, CopyError<E>> {
+    pause: &mut Pacer,
+) -> Result<bool, CopyError> {
     let slots = slots_of(sources, Group::Spans, pause).await?;
     Ok(rows.iter().any(|row| {
         let spans = match *row {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use vivace_block::schema::{Column as Meaning, Schema};
 use vivace_block_reader::{Column, Group, Slots, Stretch};
+use vivace_pause::Pacer;
 
 use super::gather::Gather;
 use super::leaf::CopiedLeaf;
@@ -13,7 +14,6 @@ use crate::EncodeError;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
 use crate::limits::{COPIED_PAGE_OWNERS, PAGE_ROWS, PAGE_SLOTS};
-use crate::pause::Pause;
 
 pub(super) struct CopiedGroup {
     pub(super) group: Group,
@@ -58,14 +58,14 @@ impl CopiedGroup {
 
     /// Adds rows to all leaves, one after the other. Returns how many owners they have. With `early` each leaf is ended before the next
     /// one is filled.
-    pub(super) async fn copy<F: AsyncFn(), E>(
+    pub(super) async fn copy(
         &mut self,
         sources: &mut [Stretch<'_>],
         rows: &[Row],
         shared: &mut Shared,
         mut early: Option<Early<'_>>,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<u64, CopyError<E>> {
+        end: &mut PageEnd<'_, '_>,
+    ) -> Result<u64, CopyError> {
         let mut slots = slots_of(sources, self.group, end.pause).await?;
         let (mut starts, mut made) = (Vec::new(), None);
         if !shared.is_empty() {
@@ -138,12 +138,12 @@ impl CopiedGroup {
     }
 
     /// The bytes that rows have in leaves whose values decide where pages end, by source, and what these leaves have.
-    async fn weigh<F: AsyncFn(), E>(
+    async fn weigh(
         &self,
         sources: &mut [Stretch<'_>],
         slots: &[Arc<Slots>],
-        pause: &mut Pause<F>,
-    ) -> Result<(Vec<Weights>, Vec<Columns>), CopyError<E>> {
+        pause: &mut Pacer,
+    ) -> Result<(Vec<Weights>, Vec<Columns>), CopyError> {
         let mut weights = vec![Weights::new(); sources.len()];
         let mut heavy = Vec::new();
         for member in self.leaves.iter().filter(|member| member.leaf.is_heavy()) {
@@ -158,10 +158,7 @@ impl CopiedGroup {
         Ok((weights, heavy))
     }
 
-    pub(super) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(super) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.page.rows > 0 {
             for member in &mut self.leaves {
                 member.leaf.end_page(&mut self.page, end).await?;
@@ -172,9 +169,9 @@ impl CopiedGroup {
     }
 
     /// Takes the chunks; the last page must be ended.
-    pub(super) async fn take<F: AsyncFn()>(
+    pub(super) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         for member in &mut self.leaves {
@@ -190,11 +187,11 @@ impl CopiedGroup {
 }
 
 /// The slots that each source has for the leaves of a group.
-pub(super) async fn slots_of<F: AsyncFn(), E>(
+pub(super) async fn slots_of(
     sources: &mut [Stretch<'_>],
     group: Group,
-    pause: &mut Pause<F>,
-) -> Result<Vec<Arc<Slots>>, CopyError<E>> {
+    pause: &mut Pacer,
+) -> Result<Vec<Arc<Slots>>, CopyError> {
     let mut slots = Vec::with_capacity(sources.len());
     for source in sources {
         let of_source = source.slots(group, pause.given()).await;
@@ -205,12 +202,12 @@ pub(super) async fn slots_of<F: AsyncFn(), E>(
 }
 
 /// What each source has of a leaf, if it is not known already.
-async fn columns<F: AsyncFn(), E>(
+async fn columns(
     sources: &mut [Stretch<'_>],
     position: usize,
     mut known: Columns,
-    pause: &mut Pause<F>,
-) -> Result<Columns, CopyError<E>> {
+    pause: &mut Pacer,
+) -> Result<Columns, CopyError> {
     known.resize_with(sources.len(), || None);
     for (source, known) in sources.iter_mut().zip(&mut known) {
         if known.is_some() {

@@ -126,12 +126,12 @@ impl CopiedLeaf {
     }
 
     /// Adds what pages get, and ends those that are full. `columns` by source.
-    pub(super) async fn copy<F: AsyncFn()>(
+    pub(super) async fn copy(
         &mut self,
         pages: &mut [Page],
         gather: Option<&Gather>,
         columns: &[Option<Column>],
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         match gather.filter(|_| columns.iter().any(Option::is_some)) {
             Some(gather) => each!(self, filled => filled.gather(pages, gather, columns, end).await),
@@ -139,17 +139,17 @@ impl CopiedLeaf {
         }
     }
 
-    pub(super) async fn end_page<F: AsyncFn()>(
+    pub(super) async fn end_page(
         &mut self,
         page: &mut Page,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         each!(self, filled => filled.end_page(page, end).await)
     }
 
-    pub(super) async fn take<F: AsyncFn()>(
+    pub(super) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<Finished, EncodeError> {
         each!(self, filled => filled.leaf.take(end).await)
     }
@@ -160,11 +160,11 @@ impl CopiedLeaf {
 }
 
 impl<V: Copies> Filled<V> {
-    async fn copy<F: AsyncFn()>(
+    async fn copy(
         &mut self,
         pages: &mut [Page],
         columns: &[Option<Column>],
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         let mut sources = Vec::with_capacity(columns.len());
         for (number, column) in columns.iter().enumerate() {
@@ -211,12 +211,12 @@ impl<V: Copies> Filled<V> {
     }
 
     /// As `copy`, by index.
-    async fn gather<F: AsyncFn()>(
+    async fn gather(
         &mut self,
         pages: &mut [Page],
         gather: &Gather,
         columns: &[Option<Column>],
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         let values = &mut self.leaf.values;
         let mut all =
@@ -275,10 +275,10 @@ impl<V: Copies> Filled<V> {
         }
     }
 
-    async fn end_page<F: AsyncFn()>(
+    async fn end_page(
         &mut self,
         page: &mut Page,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         end.rows = page.rows;
         if self.repeated == Repeated::Once {

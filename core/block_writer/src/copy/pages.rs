@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block_reader::{Column, Group, Slots};
+use vivace_pause::Pacer;
 
 use super::shared::{Row, Shared, Starts, Unit};
 use crate::column::Levels;
 use crate::limits::{PAGE_BYTES, UNITS_AT_ONCE};
-use crate::pause::Pause;
 
 /// Rows that follow each other in one source.
 #[derive(Debug)]
@@ -48,12 +48,12 @@ impl Page {
     }
 
     /// Adds rows to this page and to others behind it, of `most` slots each.
-    pub(super) async fn fill<F: AsyncFn()>(
+    pub(super) async fn fill(
         self,
         rows: &[Row],
         input: &Input<'_>,
         most: usize,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Vec<Self> {
         let level = self.levels.max_rep;
         let mut pages = vec![self];

@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use vivace_block_reader::{Column, Dictionary, Values as Read};
+use vivace_pause::Pacer;
 
 use crate::column::{
     Booleans, ByteArrays, CopiedTexts, Doubles, Integers, Numbered, Numbers, Values,
 };
-use crate::pause::Pause;
 
 /// Values that come from another block. A column always has the type that the schema gives its leaf.
 pub(super) trait Copies: Values {
@@ -24,7 +24,7 @@ pub(super) trait Copies: Values {
     fn expect(&mut self, _source: usize, _column: &Column, _range: Range<usize>) {}
 
     /// Looks up what is expected.
-    async fn look_up<F: AsyncFn()>(&mut self, _pause: &mut Pause<F>) {}
+    async fn look_up(&mut self, _pause: &mut Pacer) {}
 
     fn copy(&mut self, source: usize, column: &Column, range: Range<usize>);
 
@@ -140,7 +140,7 @@ impl Copies for CopiedTexts {
         }
     }
 
-    async fn look_up<F: AsyncFn()>(&mut self, pause: &mut Pause<F>) {
+    async fn look_up(&mut self, pause: &mut Pacer) {
         self.look_up(pause).await;
     }
 

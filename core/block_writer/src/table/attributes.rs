@@ -157,10 +157,7 @@ impl Attributes {
         ATTRIBUTE + ELEMENT * more as u64
     }
 
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.rows += 1;
         let slots = self.levels.len() + self.presence.extra();
         if slots < PAGE_SLOTS && self.unsupported.values.bytes() < PAGE_BYTES {
@@ -169,10 +166,7 @@ impl Attributes {
         self.end_page(end).await
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.rows == 0 {
             return Ok(());
         }
@@ -198,9 +192,9 @@ impl Attributes {
     }
 
     /// Takes the chunks; the last page must be ended.
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         out.push(self.key.take(end).await?);

@@ -86,10 +86,7 @@ impl<'b> Events<'b> {
         cost
     }
 
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
         if self.levels.len() < PAGE_OWNERS && self.slots.bytes() < PAGE_BYTES {
@@ -98,18 +95,12 @@ impl<'b> Events<'b> {
         self.end_own_page(end).await
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_page(end).await?;
         self.end_own_page(end).await
     }
 
-    async fn end_own_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn end_own_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.rows == 0 {
             return Ok(());
         }
@@ -123,9 +114,9 @@ impl<'b> Events<'b> {
         Ok(())
     }
 
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         out.push(self.time_since_start.take(end).await?);

@@ -82,10 +82,7 @@ impl Links {
         cost
     }
 
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
         let bytes = self.trace_id.values.bytes() + self.span_id.values.bytes();
@@ -95,18 +92,12 @@ impl Links {
         self.end_own_page(end).await
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_page(end).await?;
         self.end_own_page(end).await
     }
 
-    async fn end_own_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn end_own_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.rows == 0 {
             return Ok(());
         }
@@ -120,9 +111,9 @@ impl Links {
         Ok(())
     }
 
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         out.push(self.trace_id.take(end).await?);

@@ -105,10 +105,7 @@ impl Rows {
         }
     }
 
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.levels.len() >= PAGE_ROWS {
             self.end_own_page(end).await?;
         }
@@ -119,18 +116,12 @@ impl Rows {
         Ok(())
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.end_own_page(end).await?;
         self.stats.end_page(end).await
     }
 
-    async fn end_own_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn end_own_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.levels.len() == 0 {
             return Ok(());
         }
@@ -149,9 +140,9 @@ impl Rows {
         Ok(())
     }
 
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         for leaf in [&mut self.trace_id, &mut self.trace_id_text] {
@@ -204,10 +195,7 @@ impl AsRef<[u8]> for Digits {
 }
 
 impl Stats {
-    async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.rows == 0 {
             return Ok(());
         }

@@ -173,10 +173,10 @@ impl<'b> Slots<'b> {
         self.slots.iter().map(bytes).sum()
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
+    pub(crate) async fn end_page(
         &mut self,
         levels: &mut Levels,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
         for slot in &mut self.slots {
             let below = slot.presence.below(THERE, slot.repeated);
@@ -190,9 +190,9 @@ impl<'b> Slots<'b> {
         Ok(())
     }
 
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         for slot in &mut self.slots {

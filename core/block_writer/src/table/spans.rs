@@ -169,10 +169,7 @@ impl<'b> Spans<'b> {
         self.levels.max_rep
     }
 
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.events.end_row(end).await?;
         self.links.end_row(end).await?;
@@ -183,20 +180,14 @@ impl<'b> Spans<'b> {
         self.end_own_page(end).await
     }
 
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_page(end).await?;
         self.events.end_page(end).await?;
         self.links.end_page(end).await?;
         self.end_own_page(end).await
     }
 
-    async fn end_own_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    async fn end_own_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         if self.rows == 0 {
             return Ok(());
         }
@@ -231,9 +222,9 @@ impl<'b> Spans<'b> {
         Ok(())
     }
 
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
         out: &mut Vec<Finished>,
     ) -> Result<(), EncodeError> {
         out.push(self.span_id.take(end).await?);

@@ -5,6 +5,7 @@ use vivace_block::dedicated::{Assigned, Scope};
 use vivace_block::nested::Nested;
 use vivace_block::schema::{Column, Schema};
 use vivace_model::TraceId;
+use vivace_pause::Pacer;
 
 use super::estimate::Estimate;
 use super::resources::Resources;
@@ -14,7 +15,6 @@ use super::slots::{Slots, columns_of};
 use super::spans::Spans;
 use crate::EncodeError;
 use crate::column::{Finished, PageEnd};
-use crate::pause::Pause;
 use crate::pool::{Pool, Text};
 use crate::trace::{Contexts, Gathered, Groups, Scalar, Source};
 
@@ -104,11 +104,7 @@ impl<'b> Tables<'b> {
     }
 
     /// Adds a row. Returns its estimated bytes and its facts.
-    pub(crate) async fn push<F: AsyncFn()>(
-        &mut self,
-        row: Row<'_, 'b>,
-        pause: &mut Pause<F>,
-    ) -> (u64, RowFacts) {
+    pub(crate) async fn push(&mut self, row: Row<'_, 'b>, pause: &mut Pacer) -> (u64, RowFacts) {
         let mut cost = self.estimate.row();
         let mut facts = RowFacts::default();
         self.stats.clear();
@@ -207,10 +203,7 @@ impl<'b> Tables<'b> {
     }
 
     /// Ends the pages that are full.
-    pub(crate) async fn end_row<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.rows.end_row(end).await?;
         self.resources.end_row(end).await?;
         self.scopes.end_row(end).await?;
@@ -218,10 +211,7 @@ impl<'b> Tables<'b> {
     }
 
     /// Ends all pages.
-    pub(crate) async fn end_page<F: AsyncFn()>(
-        &mut self,
-        end: &mut PageEnd<'_, '_, F>,
-    ) -> Result<(), EncodeError> {
+    pub(crate) async fn end_page(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.rows.end_page(end).await?;
         self.resources.end_page(end).await?;
         self.scopes.end_page(end).await?;
@@ -229,9 +219,9 @@ impl<'b> Tables<'b> {
     }
 
     /// Takes the chunks of the row group, in the order of the schema. The pages must be ended.
-    pub(crate) async fn take<F: AsyncFn()>(
+    pub(crate) async fn take(
         &mut self,
-        end: &mut PageEnd<'_, '_, F>,
+        end: &mut PageEnd<'_, '_>,
     ) -> Result<Vec<Finished>, EncodeError> {
         let mut chunks = Vec::new();
         self.rows.take(end, &mut chunks).await?;

@@ -6,13 +6,13 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use vivace_model::{ScopeView, ValueView};
+use vivace_pause::Pacer;
 
 use super::attribute::{Attribute, Scalar};
 use super::gather::Placed;
 use super::group::ContextsOf;
 use super::order::KeyOrder;
 use super::source::Source;
-use crate::pause::Pause;
 use crate::pool::{Pool, Text};
 
 /// A resource as it is stored.
@@ -74,11 +74,11 @@ struct Known {
 }
 
 impl<'b> Contexts<'b> {
-    pub(crate) async fn find<F: AsyncFn()>(
+    pub(crate) async fn find(
         sources: &[Source<'b>],
         pool: &Pool<'b>,
         service_name: Text,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Self {
         let mut found = Self {
             resources: Vec::new(),

@@ -1,15 +1,17 @@
 //! Writing a block: allocations for leaves, pages and row groups, none for a span.
 
-use std::convert::Infallible;
 use std::future::Future;
+use std::io;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_allocations::{batch, measure};
 use vivace_block::Format;
 use vivace_block_writer::{Options, Sink, write_block};
+use vivace_pause::never;
 
 const SPANS_PER_TRACE: u64 = 10;
 
@@ -27,10 +29,9 @@ fn now<T>(work: impl Future<Output = T>) -> T {
 /// Takes everything and keeps nothing.
 struct Nowhere;
 
+#[async_trait(?Send)]
 impl Sink for Nowhere {
-    type Error = Infallible;
-
-    async fn append(&mut self, _bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, _bytes: Bytes) -> io::Result<()> {
         Ok(())
     }
 }
@@ -38,8 +39,7 @@ impl Sink for Nowhere {
 fn allocations(format: Format, traces: u64) -> u64 {
     let batches = [batch(traces, SPANS_PER_TRACE)];
     let options = Options::new(format, "tenant", Uuid::from_u128(7));
-    let (built, measured) =
-        measure(|| now(write_block(&batches, &options, &mut Nowhere, async || {})));
+    let (built, measured) = measure(|| now(write_block(&batches, &options, &mut Nowhere, never)));
     let built = built.unwrap();
     assert_eq!(built.meta.total_objects, traces);
     assert_eq!(built.meta.total_records, 1);

@@ -1,13 +1,16 @@
 //! Making batches and blocks.
 
+use std::io;
 use std::path::PathBuf;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::dedicated::{ColumnOption, DedicatedColumn, Kind, Scope, default_columns};
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_test_data::conformance as recorded;
 
@@ -24,12 +27,11 @@ pub struct File {
     pub fails_at: Option<usize>,
 }
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = String;
-
-    async fn append(&mut self, bytes: Bytes) -> std::result::Result<(), String> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         if self.fails_at == Some(self.appends) {
-            return Err("the disk is full".to_owned());
+            return Err(io::Error::other("the disk is full"));
         }
         self.appends += 1;
         self.bytes.extend_from_slice(&bytes);
@@ -69,7 +71,7 @@ pub fn many_columns() -> Vec<DedicatedColumn> {
 
 pub fn write(batches: &[SpanBatch], options: &Options) -> (Built, Bytes) {
     let mut file = File::default();
-    let built = finish(write_block(batches, options, &mut file, async || {}));
+    let built = finish(write_block(batches, options, &mut file, never));
     (built.unwrap(), Bytes::from(file.bytes))
 }
 

@@ -4,6 +4,8 @@ use chrono::{DateTime, Utc};
 use parquet::schema::types::Type;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_writer::{EncodeError, Options, WriteError, write_block};
+use vivace_pause::never;
+use vivace_testkit::pauses;
 
 use crate::common::{self, File as Sink, conformance, finish, options, write};
 use crate::file::File;
@@ -121,7 +123,7 @@ fn equal_batches_make_equal_bytes_whatever_their_order() {
 fn a_sink_that_fails_ends_the_block() {
     let batches = conformance();
     let (mut whole, options) = (Sink::default(), options(Format::VParquet5));
-    finish(write_block(&batches, &options, &mut whole, async || {})).unwrap();
+    finish(write_block(&batches, &options, &mut whole, never)).unwrap();
     // Pages at least once, and the footer.
     assert!(whole.appends >= 2);
     for fails_at in 0..whole.appends {
@@ -129,8 +131,10 @@ fn a_sink_that_fails_ends_the_block() {
             fails_at: Some(fails_at),
             ..Sink::default()
         };
-        let error = finish(write_block(&batches, &options, &mut sink, async || {})).unwrap_err();
-        assert!(matches!(&error, WriteError::Sink(text) if text == "the disk is full"));
+        let error = finish(write_block(&batches, &options, &mut sink, never)).unwrap_err();
+        assert!(
+            matches!(&error, WriteError::Sink(cause) if cause.to_string() == "the disk is full")
+        );
         assert_eq!(sink.appends, fails_at);
     }
 }
@@ -142,7 +146,7 @@ fn what_can_not_be_written_is_refused() {
         &[],
         &options(Format::VParquet5),
         &mut sink,
-        async || {},
+        never,
     ));
     assert!(matches!(error, Err(WriteError::Encode(EncodeError::Empty))));
     let batches = conformance();
@@ -150,7 +154,7 @@ fn what_can_not_be_written_is_refused() {
         format: Format::VParquet3,
         ..options(Format::VParquet5)
     };
-    let error = finish(write_block(&batches, &old, &mut sink, async || {}));
+    let error = finish(write_block(&batches, &old, &mut sink, never));
     assert!(matches!(
         error,
         Err(WriteError::Encode(EncodeError::Format(Format::VParquet3)))
@@ -160,10 +164,8 @@ fn what_can_not_be_written_is_refused() {
 
 #[test]
 fn pauses_come_often() {
-    use std::cell::Cell;
-    let pauses = Cell::new(0_u64);
     let mut sink = Sink::default();
-    let pause = async || pauses.set(pauses.get() + 1);
+    let pause = pauses::counted;
     finish(write_block(
         &conformance(),
         &options(Format::VParquet5),
@@ -172,5 +174,6 @@ fn pauses_come_often() {
     ))
     .unwrap();
     // Every 64 spans, and every page.
-    assert!(pauses.get() > SPANS / 64 + 92, "{}", pauses.get());
+    let count = pauses::take();
+    assert!(count > SPANS / 64 + 92, "{count}");
 }

@@ -1,11 +1,12 @@
 //! Copying rows: allocations for leaves, pages and windows, none for a span, also where several blocks share a trace.
 
-use std::convert::Infallible;
 use std::future::Future;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_allocations::{batch, measure};
@@ -13,6 +14,7 @@ use vivace_block::Format;
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::{BlockCopier, CopiedRow, Options, Sink, write_block};
 use vivace_model::SpanBatchBuilder;
+use vivace_pause::never;
 
 const SPANS_PER_TRACE: u64 = 10;
 
@@ -30,19 +32,17 @@ fn now<T>(work: impl Future<Output = T>) -> T {
 #[derive(Default)]
 struct Memory(BytesMut);
 
+#[async_trait(?Send)]
 impl Sink for Memory {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Memory {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let range = range.start as usize..(range.end as usize).min(self.0.len());
         Ok(Bytes::copy_from_slice(&self.0[range]))
     }
@@ -60,7 +60,7 @@ fn allocations(traces: u64) -> u64 {
         builder.append_row_ranges(&view, rows).unwrap();
         let mut file = Memory::default();
         let batches = [builder.finish().unwrap()];
-        let built = now(write_block(&batches, &options, &mut file, async || {})).unwrap();
+        let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
         (now(OpenBlock::open(&built.meta, &file)).unwrap(), file)
     });
     let mut sources = halves.each_ref().map(|(block, file)| block.stretches(file));
@@ -79,8 +79,8 @@ fn allocations(traces: u64) -> u64 {
     let (built, measured) = measure(|| {
         let mut copier = BlockCopier::new(&options, traces, &mut out).unwrap();
         let mut stretches = sources.each_mut().map(|source| source.stretch(u32::MAX));
-        now(copier.copy(&mut stretches, &rows, async || {})).unwrap();
-        now(copier.finish(async || {})).unwrap()
+        now(copier.copy(&mut stretches, &rows, never)).unwrap();
+        now(copier.finish(never)).unwrap()
     });
     assert_eq!(built.spans, traces * SPANS_PER_TRACE);
     assert_eq!(built.meta.total_objects, traces);

@@ -2,8 +2,9 @@
 
 use vivace_block::WellKnown;
 use vivace_model::{StringId, View};
+use vivace_pause::Pacer;
 
-use super::pause::{Pause, parts};
+use super::pause::parts;
 use super::text::find_string;
 use super::values::{Place, Values, owner_of};
 use crate::cells::{CellKind, Cells, Kinds, is_told};
@@ -16,11 +17,11 @@ use crate::table::AttributeTable;
 const KEYS_AT_ONCE: usize = 32;
 
 /// The column of one key.
-pub(super) async fn column<P: AsyncFn()>(
+pub(super) async fn column(
     view: &View<'_>,
     strings: &Strings,
     (level, key): (Level, &str),
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Cells {
     let Some(owner) = owner_of(level) else {
         return Cells::nil(level, view.trace_count() as u32);
@@ -103,12 +104,12 @@ struct Scanned {
     is_repeated: bool,
 }
 
-async fn scan<P: AsyncFn()>(
+async fn scan(
     view: &View<'_>,
     id: u32,
     values: &mut Values<'_>,
     level: Level,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Scanned {
     let mut scanned = Scanned::default();
     let Some(kind) = owner_of(level) else {
@@ -168,11 +169,11 @@ fn fill(found: Found, owners: usize, missing: CellKind) -> Parts {
 }
 
 /// All attributes of a level.
-pub(super) async fn table<P: AsyncFn()>(
+pub(super) async fn table(
     view: &View<'_>,
     strings: &Strings,
     level: Level,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> AttributeTable {
     let mut table = AttributeTable {
         level,
@@ -216,11 +217,7 @@ pub(super) async fn table<P: AsyncFn()>(
 }
 
 /// Keys of a level that have values, sorted, each once.
-pub(super) async fn keys<P: AsyncFn()>(
-    view: &View<'_>,
-    level: Level,
-    pause: &mut Pause<P>,
-) -> Vec<Box<str>> {
+pub(super) async fn keys(view: &View<'_>, level: Level, pause: &mut Pacer) -> Vec<Box<str>> {
     let Some(kind) = owner_of(level) else {
         return Vec::new();
     };

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use vivace_block::nested::Nested;
 use vivace_model::View;
+use vivace_pause::Pacer;
 use vivace_traceql::Intrinsic;
 
-use super::pause::{Pause, dense, parts};
+use super::pause::{dense, parts};
 use super::text::{HexTexts, id_of};
 use super::traces::TraceFacts;
 use crate::cells::{CellKind, Cells, Kinds, known_kind, known_status, lasting};
@@ -58,11 +59,11 @@ pub(crate) fn numbers(column: &Column, kind: CellKind, bits: Vec<u64>) -> Cells 
 
 /// A column that needs nothing but the batch, and the memory of strings made for it. None: the column `needs` something, or is no
 /// intrinsic.
-pub(super) async fn plain<P: AsyncFn()>(
+pub(super) async fn plain(
     view: &View<'_>,
     strings: &Strings,
     column: &Column,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Option<(Cells, usize)> {
     let intrinsic = match column {
         Column::SpanStart => {
@@ -114,10 +115,10 @@ pub(super) async fn plain<P: AsyncFn()>(
     Some((cells(column, kind, bits, strings), 0))
 }
 
-async fn of_span<P: AsyncFn()>(
+async fn of_span(
     view: &View<'_>,
     intrinsic: Intrinsic,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Option<(CellKind, Vec<u64>)> {
     let spans = view.span_count();
     Some(match intrinsic {
@@ -176,11 +177,11 @@ fn last_8(id: &[u8]) -> u64 {
         .fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-pub(crate) async fn hex<I: AsRef<[u8]>, P: AsyncFn()>(
+pub(crate) async fn hex<I: AsRef<[u8]>>(
     column: &Column,
     len: usize,
     id: impl Fn(usize) -> I,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> (Cells, usize) {
     let mut texts = HexTexts::default();
     for part in parts(len) {
@@ -195,7 +196,7 @@ pub(crate) async fn hex<I: AsRef<[u8]>, P: AsyncFn()>(
     (cells(column, CellKind::String, bits, strings), memory)
 }
 
-async fn since_start<P: AsyncFn()>(view: &View<'_>, pause: &mut Pause<P>) -> Vec<u64> {
+async fn since_start(view: &View<'_>, pause: &mut Pacer) -> Vec<u64> {
     let (starts, times) = (view.start_unix_nanos(), view.event_times_unix_nano());
     let firsts = view.event_starts();
     let mut bits = Vec::with_capacity(times.len());

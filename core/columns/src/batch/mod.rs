@@ -9,14 +9,16 @@ pub(crate) mod traces;
 mod values;
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 
+use async_trait::async_trait;
 use vivace_model::{SpanBatch, TraceId, View};
+use vivace_pause::{Pacer, Pause};
 use vivace_traceql::Field;
 
 use self::intrinsics::Needs;
-use self::pause::Pause;
+use self::pause::CELLS_PER_PAUSE;
 use self::traces::{Doubles, TraceFacts};
+use crate::LoadError;
 use crate::bitmap::Bitmap;
 use crate::cells::Cells;
 use crate::chunk::{Chunk, ServiceStats};
@@ -25,13 +27,15 @@ use crate::shape::{Members, Shape};
 use crate::strings::Strings;
 use crate::table::AttributeTable;
 
-/// The traces of a batch; trace, span, resource, scope, event and link numbers are those of the batch. `P` is called after every
+/// The traces of a batch; trace, span, resource, scope, event and link numbers are those of the batch. `pause` is called after every
 /// 20,000 cells that were made, and may wait.
 ///
 /// What a trace has once, its statistics and the numbers of its tree are those that a block of the batch would have: spans that are
 /// there twice (with the same id and kind) count once. As spans they stay twice; both have the same numbers then.
-pub struct BatchChunk<P> {
-    batch: SpanBatch,
+pub struct BatchChunk<'b> {
+    batch: &'b SpanBatch,
+    /// Kept, because making one looks up every column of the batch.
+    view: View<'b>,
     strings: Strings,
     shape: Shape,
     columns: HashMap<Column, Cells>,
@@ -43,16 +47,18 @@ pub struct BatchChunk<P> {
     facts: Option<Vec<TraceFacts>>,
     /// Bytes of strings that were made for columns.
     own_strings: usize,
-    pause: Pause<P>,
+    pause: Pacer,
 }
 
-impl<P: AsyncFn()> BatchChunk<P> {
+impl<'b> BatchChunk<'b> {
     /// Copies which trace, resource and scope spans have; everything else is made when it is asked for.
-    pub fn new(batch: &SpanBatch, pause: P) -> Self {
+    pub fn new(batch: &'b SpanBatch, pause: Pause) -> Self {
+        let view = batch.view();
         Self {
             strings: Strings::of_batch(batch),
-            shape: shape_of(&batch.view()),
-            batch: batch.clone(),
+            shape: shape_of(&view),
+            batch,
+            view,
             columns: HashMap::new(),
             tables: HashMap::new(),
             events: None,
@@ -61,19 +67,19 @@ impl<P: AsyncFn()> BatchChunk<P> {
             doubles: None,
             facts: None,
             own_strings: 0,
-            pause: Pause::new(pause),
+            pause: Pacer::new(pause, CELLS_PER_PAUSE),
         }
     }
 
     async fn make(&mut self, column: &Column) {
-        let view = self.batch.view();
+        let view = &self.view;
         let (strings, pause) = (&self.strings, &mut self.pause);
         let made = match column {
             Column::Attribute(level, key) => {
-                let cells = attributes::column(&view, strings, (*level, key), pause).await;
+                let cells = attributes::column(view, strings, (*level, key), pause).await;
                 Some((cells, 0))
             }
-            _ => intrinsics::plain(&view, strings, column, pause).await,
+            _ => intrinsics::plain(view, strings, column, pause).await,
         };
         if let Some((cells, own_strings)) = made {
             self.own_strings += own_strings;
@@ -85,10 +91,10 @@ impl<P: AsyncFn()> BatchChunk<P> {
         if columns.is_empty() {
             return;
         }
-        let view = self.batch.view();
+        let view = &self.view;
         if self.facts.is_none() {
-            let doubles = doubles_of(&mut self.doubles, &view, &mut self.pause).await;
-            self.facts = Some(traces::facts(&view, doubles, &mut self.pause).await);
+            let doubles = doubles_of(&mut self.doubles, view, &mut self.pause).await;
+            self.facts = Some(traces::facts(view, doubles, &mut self.pause).await);
         }
         let facts = self.facts.as_deref().unwrap_or_default();
         for column in columns {
@@ -103,9 +109,9 @@ impl<P: AsyncFn()> BatchChunk<P> {
         if columns.is_empty() {
             return;
         }
-        let view = self.batch.view();
-        let doubles = doubles_of(&mut self.doubles, &view, &mut self.pause).await;
-        let nested = nested::nested(&view, doubles, keep, &mut self.pause).await;
+        let view = &self.view;
+        let doubles = doubles_of(&mut self.doubles, view, &mut self.pause).await;
+        let nested = nested::nested(view, doubles, keep, &mut self.pause).await;
         for column in columns {
             let cells = intrinsics::of_nested(&nested, column);
             self.pause.after(cells.len()).await;
@@ -114,10 +120,10 @@ impl<P: AsyncFn()> BatchChunk<P> {
     }
 }
 
-async fn doubles_of<'d, P: AsyncFn()>(
+async fn doubles_of<'d>(
     known: &'d mut Option<Doubles>,
     view: &View<'_>,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> &'d Doubles {
     if known.is_none() {
         *known = Some(Doubles::find(view, pause).await);
@@ -136,14 +142,13 @@ fn shape_of(view: &View<'_>) -> Shape {
     }
 }
 
-impl<P: AsyncFn()> Chunk for BatchChunk<P> {
-    type Error = Infallible;
-
+#[async_trait(?Send)]
+impl Chunk for BatchChunk<'_> {
     fn shape(&self) -> &Shape {
         &self.shape
     }
 
-    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let (mut of_traces, mut nested) = (Vec::new(), Vec::new());
         for column in columns {
             if self.columns.contains_key(column) {
@@ -168,20 +173,20 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         self.columns.get(column)
     }
 
-    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, Infallible> {
+    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, LoadError> {
         let Column::Attribute(level, key) = column else {
             return Ok(None);
         };
-        let view = self.batch.view();
+        let view = &self.view;
         let has_none =
-            !attributes::is_service_name(*level, key) && text::find_string(&view, key).is_none();
+            !attributes::is_service_name(*level, key) && text::find_string(view, key).is_none();
         self.pause.after(view.string_count()).await;
         Ok(has_none.then(Strings::none))
     }
 
-    async fn load_events(&mut self) -> Result<(), Infallible> {
+    async fn load_events(&mut self) -> Result<(), LoadError> {
         if self.events.is_none() {
-            let starts = self.batch.view().event_starts().iter().collect();
+            let starts = self.view.event_starts().iter().collect();
             self.events = Some(Members { starts });
             self.pause.after(self.shape.spans() as usize).await;
         }
@@ -192,9 +197,9 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         self.events.as_ref()
     }
 
-    async fn load_links(&mut self) -> Result<(), Infallible> {
+    async fn load_links(&mut self) -> Result<(), LoadError> {
         if self.links.is_none() {
-            let starts = self.batch.view().link_starts().iter().collect();
+            let starts = self.view.link_starts().iter().collect();
             self.links = Some(Members { starts });
             self.pause.after(self.shape.spans() as usize).await;
         }
@@ -205,9 +210,9 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         self.links.as_ref()
     }
 
-    async fn load_trace_ids(&mut self) -> Result<(), Infallible> {
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError> {
         if self.trace_ids.is_none() {
-            let ids = self.batch.view().trace_ids().iter().map(TraceId).collect();
+            let ids = self.view.trace_ids().iter().map(TraceId).collect();
             self.trace_ids = Some(ids);
             self.pause.after(self.shape.traces() as usize).await;
         }
@@ -218,18 +223,18 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         self.trace_ids.as_deref()
     }
 
-    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, Infallible> {
+    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, LoadError> {
         let rows = self.shape.spans_of(trace);
         let rows = rows.start as usize..rows.end as usize;
-        let view = self.batch.view();
-        let doubles = doubles_of(&mut self.doubles, &view, &mut self.pause).await;
-        Ok(traces::service_stats(&view, rows, doubles, &mut self.pause).await)
+        let view = &self.view;
+        let doubles = doubles_of(&mut self.doubles, view, &mut self.pause).await;
+        Ok(traces::service_stats(view, rows, doubles, &mut self.pause).await)
     }
 
-    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), LoadError> {
         if !self.tables.contains_key(&level) {
-            let view = self.batch.view();
-            let table = attributes::table(&view, &self.strings, level, &mut self.pause).await;
+            let view = &self.view;
+            let table = attributes::table(view, &self.strings, level, &mut self.pause).await;
             self.tables.insert(level, table);
         }
         Ok(())
@@ -239,8 +244,8 @@ impl<P: AsyncFn()> Chunk for BatchChunk<P> {
         self.tables.get(&level)
     }
 
-    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, Infallible> {
-        Ok(attributes::keys(&self.batch.view(), level, &mut self.pause).await)
+    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, LoadError> {
+        Ok(attributes::keys(&self.view, level, &mut self.pause).await)
     }
 
     /// None: a batch has all attributes in one place.

@@ -2,17 +2,17 @@
 
 use vivace_block::nested::{Child, Nested, NestedSets};
 use vivace_model::View;
+use vivace_pause::Pacer;
 
-use super::pause::Pause;
 use super::traces::Doubles;
 use crate::bitmap::Bitmap;
 
 /// By span; those of traces that are not in `keep` have no numbers. A span that is there twice has the numbers of the one that counts.
-pub(super) async fn nested<P: AsyncFn()>(
+pub(super) async fn nested(
     view: &View<'_>,
     doubles: &Doubles,
     keep: Option<&Bitmap>,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Vec<Nested> {
     let mut all = vec![Nested::default(); view.span_count()];
     let mut places = Places::default();

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use vivace_block::WellKnown;
 use vivace_model::{StringId, TraceId, ValueType, View};
+use vivace_pause::Pacer;
 
-use super::pause::Pause;
 use super::text::find_string;
 use crate::chunk::ServiceStats;
 
@@ -26,7 +26,7 @@ pub(super) struct Doubles {
 }
 
 impl Doubles {
-    pub(super) async fn find<P: AsyncFn()>(view: &View<'_>, pause: &mut Pause<P>) -> Self {
+    pub(super) async fn find(view: &View<'_>, pause: &mut Pacer) -> Self {
         let mut doubles = Self::default();
         let mut by_id = Vec::new();
         for (_, rows) in view.trace_runs() {
@@ -98,10 +98,10 @@ pub(crate) struct TraceFacts {
 }
 
 /// By trace.
-pub(super) async fn facts<P: AsyncFn()>(
+pub(super) async fn facts(
     view: &View<'_>,
     doubles: &Doubles,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Vec<TraceFacts> {
     let services = Services::new(view);
     let child_links = ChildLinks::find(view);
@@ -260,11 +260,11 @@ fn text((kind, bits): (u32, u64)) -> Option<u32> {
 }
 
 /// Spans and errors of a trace by service, sorted by service (block-format.md §3.7).
-pub(super) async fn service_stats<P: AsyncFn()>(
+pub(super) async fn service_stats(
     view: &View<'_>,
     rows: Range<usize>,
     doubles: &Doubles,
-    pause: &mut Pause<P>,
+    pause: &mut Pacer,
 ) -> Vec<ServiceStats> {
     let (resources, statuses) = (view.resource_indexes(), view.status_codes());
     let count = rows.len();

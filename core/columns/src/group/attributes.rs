@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use vivace_block::WellKnown;
-use vivace_block_reader::{DefLevels, Dictionary, Ranges, RepLevels, Values, Wanted};
+use vivace_block_reader::{DefLevels, Dictionary, RepLevels, Values, Wanted};
 
 use super::error::LoadError;
 use super::limits::{KEYS_AT_ONCE, SLOTS_PER_PAUSE};
@@ -75,11 +75,7 @@ impl LevelAttributes {
     }
 
     /// Whether the row group has no attribute with this key on this level, as far as that is known without reading more.
-    pub fn is_known_to_lack<R: Ranges, P: AsyncFn()>(
-        &self,
-        source: &Source<R, P>,
-        key: &str,
-    ) -> bool {
+    pub fn is_known_to_lack(&self, source: &Source<'_>, key: &str) -> bool {
         let dictionary = source.known_dictionary(self.leaves.key);
         dictionary.is_some_and(|dictionary| !has(dictionary, key))
     }
@@ -114,11 +110,11 @@ impl LevelAttributes {
     }
 
     /// Decodes the keys, unless that was done for these owners and perhaps more.
-    async fn read_keys<R: Ranges, P: AsyncFn()>(
+    async fn read_keys(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         wanted: &Extent,
-    ) -> Result<Extent, LoadError<R::Error>> {
+    ) -> Result<Extent, LoadError> {
         if let Some(extent) = &self.extent
             && self.covers(&wanted.traces)
         {
@@ -175,22 +171,22 @@ impl LevelAttributes {
         Ok(wanted.clone())
     }
 
-    fn hold<R: Ranges, P: AsyncFn()>(
+    fn hold(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         leaf: usize,
         bytes: usize,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         source.hold(leaf, bytes)?;
         self.held += bytes;
         Ok(())
     }
 
-    async fn read_is_array<R: Ranges, P: AsyncFn()>(
+    async fn read_is_array(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         rows: &Range<u32>,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         if self.is_array.is_some() {
             return Ok(());
         }
@@ -208,12 +204,12 @@ impl LevelAttributes {
     }
 
     /// Decodes the values of a type.
-    async fn read_values<R: Ranges, P: AsyncFn()>(
+    async fn read_values(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         kind: usize,
         rows: &Range<u32>,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         let (Some(&leaf), Some(None)) = (self.leaves.values.get(kind), self.values.get(kind))
         else {
             return Ok(());
@@ -260,7 +256,7 @@ impl LevelAttributes {
     }
 
     /// Whether each attribute of the row group has a value that queries see, by the statistics of its chunks.
-    pub fn all_have_values<R: Ranges, P: AsyncFn()>(&self, source: &Source<R, P>) -> bool {
+    pub fn all_have_values(&self, source: &Source<'_>) -> bool {
         // Each attribute takes one slot of `Key`; beside it, a leaf has a null slot for those without a value there.
         let slots = source.slots_of(self.leaves.key);
         let with_value = |leaf: &usize| slots.checked_sub(source.nulls_of(*leaf)?);
@@ -269,11 +265,11 @@ impl LevelAttributes {
     }
 
     /// The keys that have a value which `is_told`.
-    pub async fn told_keys<R: Ranges, P: AsyncFn()>(
+    pub async fn told_keys(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         wanted: &Extent,
-    ) -> Result<Vec<Box<str>>, LoadError<R::Error>> {
+    ) -> Result<Vec<Box<str>>, LoadError> {
         self.read_all(source, wanted).await?;
         let Some(keys) = &self.keys else {
             return Ok(Vec::new());
@@ -296,11 +292,11 @@ impl LevelAttributes {
     }
 
     /// Decodes everything of the level, for `value`.
-    pub async fn read_all<R: Ranges, P: AsyncFn()>(
+    pub async fn read_all(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         wanted: &Extent,
-    ) -> Result<Extent, LoadError<R::Error>> {
+    ) -> Result<Extent, LoadError> {
         let extent = self.read_keys(source, wanted).await?;
         self.read_is_array(source, &extent.rows).await?;
         for kind in 0..KINDS.len() {
@@ -369,10 +365,7 @@ impl LevelAttributes {
     }
 
     /// After `read_all`: the first value of each slot of `Key`, leaf by leaf, which is much faster than `value` for each.
-    pub async fn first_values<R: Ranges, P: AsyncFn()>(
-        &self,
-        source: &mut Source<R, P>,
-    ) -> Vec<(CellKind, u64)> {
+    pub async fn first_values(&self, source: &mut Source<'_>) -> Vec<(CellKind, u64)> {
         let count = self.keys.as_ref().map_or(0, |keys| keys.slots);
         let mut firsts = vec![(CellKind::Nil, 0); count];
         // The first leaf with a value counts.
@@ -409,12 +402,12 @@ impl LevelAttributes {
     }
 
     /// The column of a key.
-    pub async fn cells<R: Ranges, P: AsyncFn()>(
+    pub async fn cells(
         &mut self,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
         key: &str,
         wanted: &Extent,
-    ) -> Result<Cells, LoadError<R::Error>> {
+    ) -> Result<Cells, LoadError> {
         let nil = || Ok(Cells::nil(wanted.level, wanted.total));
         if self.is_known_to_lack(source, key) {
             return nil();
@@ -492,11 +485,7 @@ impl LevelAttributes {
 }
 
 /// Attributes with a key, and the owner of each.
-async fn scan<R: Ranges, P: AsyncFn()>(
-    keys: &Keys,
-    code: u32,
-    source: &mut Source<R, P>,
-) -> (Vec<u32>, Vec<u32>) {
+async fn scan(keys: &Keys, code: u32, source: &mut Source<'_>) -> (Vec<u32>, Vec<u32>) {
     let (mut at, mut attributes) = (Vec::new(), Vec::new());
     let mut owner = 0_usize;
     let mut ends = keys.starts.get(1..).unwrap_or_default().iter();

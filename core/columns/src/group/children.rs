@@ -1,7 +1,6 @@
 //! Numbers of children for blocks that don't have them (block-format.md §3.6).
 
 use vivace_block::nested::{Child, NestedSets};
-use vivace_block_reader::Ranges;
 
 use super::source::{LeafData, Source};
 use crate::shape::Shape;
@@ -24,11 +23,11 @@ fn key(id: &[u8]) -> u64 {
 
 impl Tree {
     /// One number for each span of `traces`, whose first span `ids` and the others begin with. None: they don't have as many.
-    pub async fn child_counts<R: Ranges, P: AsyncFn()>(
+    pub async fn child_counts(
         &self,
         shape: &Shape,
         traces: std::ops::Range<u32>,
-        source: &mut Source<R, P>,
+        source: &mut Source<'_>,
     ) -> Option<Vec<u64>> {
         let first = shape.spans_of(traces.start).start as usize;
         let last = shape.trace_starts.get(traces.end as usize).copied()? as usize;

@@ -3,6 +3,7 @@
 use vivace_block::Format;
 use vivace_block::schema::Physical;
 use vivace_block_reader::{Fetched, OpenBlock, Part, Ranges, ReadError};
+use vivace_boxed::boxed;
 
 use super::direct::{Make, leaf_of};
 use super::places::{AttributeLeaves, named_leaves};
@@ -11,12 +12,13 @@ use crate::strings::Strings;
 
 /// Dictionaries whose strings together are exactly the values of a column in a row group, and their stored bytes. None: only the
 /// rows can tell. That is so for numbers, for strings without a dictionary, and for attributes that share a column with others.
-pub async fn dictionary_values<R: Ranges>(
+#[boxed]
+pub async fn dictionary_values(
     block: &OpenBlock,
     row_group: usize,
     column: &Column,
-    ranges: &R,
-) -> Result<Option<(Vec<Strings>, u64)>, ReadError<R::Error>> {
+    ranges: &dyn Ranges,
+) -> Result<Option<(Vec<Strings>, u64)>, ReadError> {
     let (Some(group), Some((mut own, keys))) =
         (block.row_groups().get(row_group), leaves(block, column))
     else {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use thiserror::Error;
 use vivace_block_reader::ReadError;
 
-/// `file` is tenant/block/object.
+/// `file` is tenant/block/object. A `BatchChunk` or `JoinedChunk` never fails.
 #[derive(Debug, Error)]
-pub enum LoadError<E: std::error::Error + 'static> {
+pub enum LoadError {
     #[error(transparent)]
-    Read(#[from] ReadError<E>),
+    Read(#[from] ReadError),
     /// Trace by id still works for such a block.
     #[error("{file}: search in vParquet3 is not supported")]
     Version3 { file: Arc<str> },
@@ -44,15 +44,21 @@ pub enum LoadError<E: std::error::Error + 'static> {
         column: Box<str>,
         limit: usize,
     },
+    /// A chunk of a rollup was asked for something in which the spans of a series may differ.
+    #[error("the query reads a field that is not a dimension of the rollup")]
+    NotADimension,
 }
 
-impl<E: std::error::Error + 'static> LoadError<E> {
+impl LoadError {
     /// Whether another try may help: when the bytes did not come, or there was no memory.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Read(error) => error.is_retryable(),
             Self::NoRoom { .. } => true,
-            Self::Version3 { .. } | Self::NoRows { .. } | Self::TooMuch { .. } => false,
+            Self::Version3 { .. }
+            | Self::NoRows { .. }
+            | Self::TooMuch { .. }
+            | Self::NotADimension => false,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use vivace_block::schema::Column as Leaf;
-use vivace_block_reader::{DefLevels, Part, Ranges, RepLevels, Values, Wanted};
+use vivace_block_reader::{DefLevels, Part, RepLevels, Values, Wanted};
 
 use super::error::LoadError;
 use super::limits::{SHAPE_BYTES_PER_SPAN, SLOTS_PER_PAUSE};
@@ -29,9 +29,7 @@ const FEW_SPANS: usize = 8;
 
 impl Layout {
     /// Version 5 says how many spans each scope has; of version 4 the levels of a leaf of spans are counted.
-    pub async fn load<R: Ranges, P: AsyncFn()>(
-        source: &mut Source<R, P>,
-    ) -> Result<Self, LoadError<R::Error>> {
+    pub async fn load(source: &mut Source<'_>) -> Result<Self, LoadError> {
         let find = |column| source.block.find(Part::Column(column));
         let (leaf, is_counted) = match (find(Leaf::ScopeSpanCount), find(Leaf::StatusCode)) {
             (Some(leaf), _) => (leaf, true),
@@ -131,11 +129,7 @@ enum Failed {
 }
 
 impl Failed {
-    fn error<R: Ranges, P: AsyncFn()>(
-        self,
-        source: &Source<R, P>,
-        leaf: usize,
-    ) -> LoadError<R::Error> {
+    fn error(self, source: &Source<'_>, leaf: usize) -> LoadError {
         match self {
             Self::Corrupt(reason) => source.corrupt(leaf, reason),
             Self::TooMuch => source.too_much(leaf),

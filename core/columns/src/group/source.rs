@@ -9,6 +9,7 @@ use vivace_block_reader::{
     Budget, ColumnPage, Corrupt, Dictionary, Fetched, Leaf, OpenBlock, PageAt, Ranges, ReadError,
     RowGroup, Values, Wanted,
 };
+use vivace_pause::Pause;
 
 use super::error::LoadError;
 use super::limits::{BYTES_PER_SLOT, SLOTS_PER_PAUSE};
@@ -16,13 +17,13 @@ use super::parts::LeafRows;
 use super::room::Room;
 
 /// The rows of a chunk, and what is held of them.
-pub(super) struct Source<R, P> {
+pub(super) struct Source<'r> {
     pub block: Arc<OpenBlock>,
     file: Arc<str>,
     group: usize,
     pub rows: Range<u32>,
-    ranges: R,
-    pub pause: P,
+    ranges: &'r dyn Ranges,
+    pub pause: Pause,
     fetched: Fetched,
     /// What was looked at, whether it was fetched or another query had left it decoded. A leaf may be there several times.
     looked_at: Vec<LeafRows>,
@@ -44,15 +45,15 @@ pub(super) struct LeafData {
     pub dictionary: Option<Arc<Dictionary>>,
 }
 
-impl<R: Ranges, P: AsyncFn()> Source<R, P> {
+impl<'r> Source<'r> {
     pub fn new(
         block: Arc<OpenBlock>,
         group: usize,
         rows: Range<u32>,
-        ranges: R,
+        ranges: &'r dyn Ranges,
         (limit, room): (usize, Rc<dyn Room>),
-        pause: P,
-    ) -> Result<Self, LoadError<R::Error>> {
+        pause: Pause,
+    ) -> Result<Self, LoadError> {
         let source = Self {
             file: block.file().into(),
             block,
@@ -79,7 +80,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         }
     }
 
-    fn no_rows(&self) -> LoadError<R::Error> {
+    fn no_rows(&self) -> LoadError {
         let groups = self.block.row_groups();
         LoadError::NoRows {
             file: self.file.clone(),
@@ -91,13 +92,13 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         }
     }
 
-    pub fn version3(&self) -> LoadError<R::Error> {
+    pub fn version3(&self) -> LoadError {
         LoadError::Version3 {
             file: self.file.clone(),
         }
     }
 
-    pub fn too_much(&self, leaf: usize) -> LoadError<R::Error> {
+    pub fn too_much(&self, leaf: usize) -> LoadError {
         LoadError::TooMuch {
             file: self.file.clone(),
             group: self.group,
@@ -109,7 +110,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// A leaf that is not as its neighbours say.
-    pub fn corrupt(&self, leaf: usize, reason: &'static str) -> LoadError<R::Error> {
+    pub fn corrupt(&self, leaf: usize, reason: &'static str) -> LoadError {
         let group = self.block.row_groups().get(self.group);
         let chunk = group.and_then(|group| group.chunks.get(leaf));
         let corrupt = Corrupt {
@@ -120,7 +121,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         self.corrupt_at(corrupt)
     }
 
-    fn corrupt_at(&self, corrupt: Corrupt) -> LoadError<R::Error> {
+    fn corrupt_at(&self, corrupt: Corrupt) -> LoadError {
         LoadError::Read(ReadError::Corrupt {
             file: self.file.clone(),
             corrupt,
@@ -191,7 +192,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// Counts what is kept from now on, `leaf` being what it was made of.
-    pub fn hold(&mut self, leaf: usize, bytes: usize) -> Result<(), LoadError<R::Error>> {
+    pub fn hold(&mut self, leaf: usize, bytes: usize) -> Result<(), LoadError> {
         if bytes > self.left() {
             return Err(self.too_much(leaf));
         }
@@ -200,7 +201,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         Ok(())
     }
 
-    fn take(&self, leaf: usize, bytes: usize) -> Result<(), LoadError<R::Error>> {
+    fn take(&self, leaf: usize, bytes: usize) -> Result<(), LoadError> {
         match self.room.take(bytes) {
             true => Ok(()),
             false => Err(LoadError::NoRoom {
@@ -218,7 +219,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// Counts what another query has decoded and this one keeps from being dropped.
-    pub fn share(&self, leaf: usize, bytes: usize) -> Result<(), LoadError<R::Error>> {
+    pub fn share(&self, leaf: usize, bytes: usize) -> Result<(), LoadError> {
         self.take(leaf, bytes)
     }
 
@@ -228,7 +229,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// Takes what decoding some rows of a leaf needs for the moment, about.
-    fn pass(&mut self, leaf: usize, rows: &Range<u32>) -> Result<(), LoadError<R::Error>> {
+    fn pass(&mut self, leaf: usize, rows: &Range<u32>) -> Result<(), LoadError> {
         let group = self.block.row_groups().get(self.group);
         let chunk = group.and_then(|group| Some((group, group.chunks.get(leaf)?)));
         let Some((group, chunk)) = chunk else {
@@ -252,20 +253,13 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// Reads what is not there yet of rows of some leaves, in as few requests as possible.
-    pub async fn fetch(
-        &mut self,
-        leaves: &[usize],
-        rows: Range<u32>,
-    ) -> Result<(), LoadError<R::Error>> {
+    pub async fn fetch(&mut self, leaves: &[usize], rows: Range<u32>) -> Result<(), LoadError> {
         let parts: Vec<_> = leaves.iter().map(|&leaf| (leaf, rows.clone())).collect();
         self.fetch_parts(&parts).await
     }
 
     /// The same with rows of their own for each leaf; no rows stand for the dictionary alone.
-    pub async fn fetch_parts(
-        &mut self,
-        parts: &[(usize, Range<u32>)],
-    ) -> Result<(), LoadError<R::Error>> {
+    pub async fn fetch_parts(&mut self, parts: &[(usize, Range<u32>)]) -> Result<(), LoadError> {
         let block = self.block.clone();
         let group = block.row_groups().get(self.group);
         let group = group.ok_or_else(|| self.no_rows())?;
@@ -285,7 +279,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         }
         let fetched = &mut self.fetched;
         block
-            .fetch_parts(group, parts, &self.ranges, fetched)
+            .fetch_parts(group, parts, self.ranges, fetched)
             .await?;
         match (parts.last(), self.memory_bytes() > self.limit) {
             (Some((leaf, _)), true) => Err(self.too_much(*leaf)),
@@ -299,7 +293,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         leaf: usize,
         rows: Range<u32>,
         wanted: Wanted,
-    ) -> Result<LeafData, LoadError<R::Error>> {
+    ) -> Result<LeafData, LoadError> {
         self.pass(leaf, &rows)?;
         let block = self.block.clone();
         let group = block.row_groups().get(self.group);
@@ -309,7 +303,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
             column.ok_or_else(|| self.corrupt(leaf, "column is missing from the row group"))?;
         let mut budget = Budget::new(self.left());
         let read = column
-            .read_wanted(rows, wanted, &mut budget, &self.pause)
+            .read_wanted(rows, wanted, &mut budget, self.pause)
             .await;
         let mut page = match read {
             Ok(page) => page,
@@ -354,10 +348,10 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
         &mut self,
         leaf: usize,
         dictionary: &Arc<Dictionary>,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         self.hold(leaf, dictionary.memory_bytes())?;
         self.dictionaries.insert(leaf, dictionary.clone());
-        self.fetched.leave_pages(&self.ranges);
+        self.fetched.leave_pages(self.ranges);
         Ok(())
     }
 
@@ -381,7 +375,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 
     /// Decodes dictionaries that were fetched.
-    pub fn read_dictionaries(&mut self, leaves: &[usize]) -> Result<(), LoadError<R::Error>> {
+    pub fn read_dictionaries(&mut self, leaves: &[usize]) -> Result<(), LoadError> {
         let block = self.block.clone();
         let group = block.row_groups().get(self.group);
         let group = group.ok_or_else(|| self.no_rows())?;
@@ -401,7 +395,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     pub async fn dictionaries(
         &mut self,
         leaves: &[usize],
-    ) -> Result<Vec<Option<Arc<Dictionary>>>, LoadError<R::Error>> {
+    ) -> Result<Vec<Option<Arc<Dictionary>>>, LoadError> {
         let unread = self.unread_dictionaries(leaves);
         let start = self.rows.start;
         // No rows: nothing but the dictionaries.
@@ -412,7 +406,7 @@ impl<R: Ranges, P: AsyncFn()> Source<R, P> {
     }
 }
 
-impl<R, P> Drop for Source<R, P> {
+impl Drop for Source<'_> {
     fn drop(&mut self) {
         self.room.give_back(self.passing);
     }

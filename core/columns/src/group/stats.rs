@@ -1,7 +1,7 @@
 //! Spans and errors of each trace by service.
 
 use vivace_block::schema::Column as Leaf;
-use vivace_block_reader::{DefLevels, Part, Ranges, RepLevels, Wanted};
+use vivace_block_reader::{DefLevels, Part, RepLevels, Wanted};
 
 use super::error::LoadError;
 use super::owners::Levels;
@@ -18,9 +18,7 @@ pub(super) struct Stats {
 }
 
 impl Stats {
-    pub async fn load<R: Ranges, P: AsyncFn()>(
-        source: &mut Source<R, P>,
-    ) -> Result<Self, LoadError<R::Error>> {
+    pub async fn load(source: &mut Source<'_>) -> Result<Self, LoadError> {
         let find = |column| source.block.find(Part::Column(column));
         let leaves = (
             find(Leaf::StatsServiceName),

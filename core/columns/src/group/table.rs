@@ -1,7 +1,5 @@
 //! All attributes of a level that have no leaf of their own.
 
-use vivace_block_reader::Ranges;
-
 use super::attributes::LevelAttributes;
 use super::error::LoadError;
 use super::limits::SLOTS_PER_PAUSE;
@@ -12,12 +10,12 @@ use crate::strings::Strings;
 use crate::table::AttributeTable;
 
 /// The leaves of the level must have been fetched for the wanted traces.
-pub(super) async fn load<R: Ranges, P: AsyncFn()>(
-    source: &mut Source<R, P>,
+pub(super) async fn load(
+    source: &mut Source<'_>,
     attributes: &mut LevelAttributes,
     wanted: &Extent,
     is_named: impl Fn(&[u8]) -> bool,
-) -> Result<AttributeTable, LoadError<R::Error>> {
+) -> Result<AttributeTable, LoadError> {
     let extent = attributes.read_all(source, wanted).await?;
     let mut table = AttributeTable {
         level: extent.level,

@@ -1,19 +1,21 @@
 //! `Chunk` over what was taken out of others.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::convert::Infallible;
 use std::mem::take;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use vivace_block::nested::Nested;
 use vivace_model::TraceId;
+use vivace_pause::{Pacer, Pause};
 use vivace_traceql::{Field, Intrinsic, Status};
 
 use super::derived::{Trees, arrange, root, texts, times};
 use super::take::Taken;
 use super::{ByLevel, NAME, Span, service};
+use crate::LoadError;
 use crate::batch::intrinsics::{Needs, cells, hex, needs, numbers, of_nested, of_traces};
-use crate::batch::pause::{Pause, dense, parts};
+use crate::batch::pause::{CELLS_PER_PAUSE, dense, parts};
 use crate::bitmap::Bitmap;
 use crate::cells::{CellKind, Cells, is_told};
 use crate::chunk::{Chunk, ServiceStats};
@@ -27,8 +29,8 @@ use crate::table::AttributeTable;
 /// Sorting or numbering a span takes about as long as making so many cells.
 const CELLS_PER_SPAN: usize = 8;
 
-/// Whole traces, each span once and in the order of starts. What was not `Looked` at is nil. `P` is called between pieces of work.
-pub struct JoinedChunk<P> {
+/// Whole traces, each span once and in the order of starts. What was not `Looked` at is nil. `pause` is called between pieces of work.
+pub struct JoinedChunk {
     ids: Vec<TraceId>,
     shape: Shape,
     spans: Vec<Span>,
@@ -40,11 +42,11 @@ pub struct JoinedChunk<P> {
     taken_bytes: usize,
     columns: HashMap<Column, Cells>,
     tables: ByLevel<Option<AttributeTable>>,
-    pause: Pause<P>,
+    pause: Pacer,
 }
 
-impl<P: AsyncFn()> JoinedChunk<P> {
-    pub(super) async fn new(ids: &[TraceId], taken: Taken, pause: P) -> Self {
+impl JoinedChunk {
+    pub(super) async fn new(ids: &[TraceId], taken: Taken, pause: Pause) -> Self {
         let mut chunk = Self {
             ids: Vec::with_capacity(ids.len()),
             shape: Shape::default(),
@@ -55,7 +57,7 @@ impl<P: AsyncFn()> JoinedChunk<P> {
             taken,
             columns: HashMap::new(),
             tables: ByLevel::default(),
-            pause: Pause::new(pause),
+            pause: Pacer::new(pause, CELLS_PER_PAUSE),
         };
         chunk.arrange(ids).await;
         let order: Vec<u32> = chunk.spans.iter().map(|span| span.number).collect();
@@ -205,14 +207,13 @@ fn kept(traces: u32, keep: Option<&Bitmap>) -> impl Iterator<Item = u32> {
     (0..traces).filter(move |trace| keep.is_none_or(|keep| keep.contains(*trace)))
 }
 
-impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
-    type Error = Infallible;
-
+#[async_trait(?Send)]
+impl Chunk for JoinedChunk {
     fn shape(&self) -> &Shape {
         &self.shape
     }
 
-    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let (mut facts, mut trees) = (Vec::new(), Vec::new());
         for column in columns {
             if self.columns.contains_key(column) {
@@ -265,11 +266,11 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         self.columns.get(column)
     }
 
-    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, Infallible> {
+    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, LoadError> {
         Ok(None)
     }
 
-    async fn load_events(&mut self) -> Result<(), Infallible> {
+    async fn load_events(&mut self) -> Result<(), LoadError> {
         self.arrange_members(Level::Event);
         Ok(())
     }
@@ -278,7 +279,7 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         self.members[Level::Event as usize].as_ref()
     }
 
-    async fn load_links(&mut self) -> Result<(), Infallible> {
+    async fn load_links(&mut self) -> Result<(), LoadError> {
         self.arrange_members(Level::Link);
         Ok(())
     }
@@ -287,7 +288,7 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         self.members[Level::Link as usize].as_ref()
     }
 
-    async fn load_trace_ids(&mut self) -> Result<(), Infallible> {
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -295,7 +296,7 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         Some(&self.ids)
     }
 
-    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, Infallible> {
+    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, LoadError> {
         let column = service();
         self.load_taken(&column).await;
         let services = &self.columns[&column];
@@ -318,7 +319,7 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         Ok(stats.collect())
     }
 
-    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), LoadError> {
         if self.tables[level as usize].is_none() {
             self.arrange_members(level);
             let taken = self.taken.tables.iter_mut().find(|(of, _)| *of == level);
@@ -337,7 +338,7 @@ impl<P: AsyncFn()> Chunk for JoinedChunk<P> {
         self.tables[level as usize].as_ref()
     }
 
-    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, Infallible> {
+    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, LoadError> {
         self.load_table(level, None).await?;
         let told = self.table(level).into_iter().flat_map(|table| {
             let rows =

@@ -2,12 +2,15 @@
 
 use std::cell::RefCell;
 
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 use vivace_traceql::Intrinsic;
 
 use super::chunk::JoinedChunk;
 use super::values::{FromCells, FromTable, Values};
 use super::{ByLevel, NAME, OF_SPANS, Span, service};
+use crate::LoadError;
 use crate::batch::intrinsics::needs;
 use crate::batch::traces::{CHILD_OF, REFERENCE_TYPE};
 use crate::bitmap::Bitmap;
@@ -105,14 +108,15 @@ impl<'i> Joining<'i> {
     /// Takes what a chunk has of the traces. Of spans with one id and kind that of the lowest `place` stays. `for_all`: columns are loaded
     /// for all traces of the chunk, as others will be asked for next. `among`: only these spans of the chunk; nothing of the
     /// others gets into the joined chunk, not even through what is computed for whole traces.
-    pub async fn add<C: Chunk>(
+    #[boxed]
+    pub async fn add(
         &self,
         place: u32,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
         for_all: bool,
-        pause: &impl AsyncFn(),
-    ) -> Result<(), C::Error> {
+        pause: Pause,
+    ) -> Result<(), LoadError> {
         chunk.load_trace_ids().await?;
         let traces: Vec<_> = in_both(chunk.trace_ids().unwrap_or_default(), self.ids).collect();
         if traces.is_empty() {
@@ -159,7 +163,7 @@ impl<'i> Joining<'i> {
         tables.contains(&level) || columns.iter().any(|column| column.level() == level)
     }
 
-    async fn load<C: Chunk>(&self, chunk: &mut C, keep: Option<&Bitmap>) -> Result<(), C::Error> {
+    async fn load(&self, chunk: &mut dyn Chunk, keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let mut columns = [&OF_SPANS[..], &self.looked.columns].concat();
         for &level in &self.looked.tables {
             columns.extend(chunk.named(level).iter().flat_map(Column::of_field));
@@ -184,7 +188,7 @@ impl<'i> Joining<'i> {
         Ok(())
     }
 
-    fn tables_of<'c, C: Chunk>(&self, chunk: &'c C, spans: usize) -> Vec<FromTable<'c>> {
+    fn tables_of<'c>(&self, chunk: &'c dyn Chunk, spans: usize) -> Vec<FromTable<'c>> {
         let mut taken = self.taken.borrow_mut();
         let tables = taken.tables.iter_mut().map_while(|(level, values)| {
             let mut named = Vec::new();
@@ -204,11 +208,11 @@ impl<'i> Joining<'i> {
     }
 
     /// `spans` of the chunk, each with the new number of its trace.
-    fn take_spans<C: Chunk>(
+    fn take_spans(
         &self,
         taken: &mut Taken,
         place: u32,
-        chunk: &C,
+        chunk: &dyn Chunk,
         columns: [&Cells; 6],
         spans: &[(u32, u32)],
     ) {
@@ -247,10 +251,10 @@ impl<'i> Joining<'i> {
     }
 
     /// Notes who belongs to the spans; `owners` become those of the chunk that are taken with them.
-    fn take_owners<C: Chunk>(
+    fn take_owners(
         &self,
         taken: &mut Taken,
-        chunk: &C,
+        chunk: &dyn Chunk,
         spans: &[(u32, u32)],
         owners: &mut ByLevel<Vec<u32>>,
     ) {
@@ -294,7 +298,8 @@ impl<'i> Joining<'i> {
     }
 
     /// The traces that have spans.
-    pub async fn finish<P: AsyncFn()>(self, pause: P) -> JoinedChunk<P> {
+    #[boxed]
+    pub async fn finish(self, pause: Pause) -> JoinedChunk {
         JoinedChunk::new(self.ids, self.taken.into_inner(), pause).await
     }
 }

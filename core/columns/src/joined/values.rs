@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use crate::batch::pause::{Pause, parts};
+use vivace_pause::Pacer;
+
+use crate::batch::pause::parts;
 use crate::cells::{CellKind, Cells, Kinds};
 use crate::column::Level;
 use crate::group::kinds_of;
@@ -153,11 +155,11 @@ impl Values {
     }
 
     /// `order` has the owners that stay, in their new order; None: all stay where they are.
-    pub async fn into_table<P: AsyncFn()>(
+    pub async fn into_table(
         self,
         level: Level,
         order: Option<&[u32]>,
-        pause: &mut Pause<P>,
+        pause: &mut Pacer,
     ) -> AttributeTable {
         let (strings, elements) = self.pool.finish();
         let mut table = AttributeTable {
@@ -200,12 +202,7 @@ impl Values {
     }
 
     /// The same for a column.
-    pub async fn into_cells<P: AsyncFn()>(
-        self,
-        level: Level,
-        order: Option<&[u32]>,
-        pause: &mut Pause<P>,
-    ) -> Cells {
+    pub async fn into_cells(self, level: Level, order: Option<&[u32]>, pause: &mut Pacer) -> Cells {
         let count = order.map_or(self.ends.len(), <[u32]>::len);
         let AttributeTable {
             mut owners,

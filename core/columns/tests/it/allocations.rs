@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use vivace_allocations::{batch, measure};
 use vivace_columns::{BatchChunk, Chunk as _, Column, Level};
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 /// Runs a future that never waits.
@@ -42,7 +43,7 @@ fn columns_of_a_batch_are_made_without_an_allocation_per_span() {
     let allocations = |traces| {
         let batch = batch(traces, 10);
         let (chunk, measured) = measure(|| {
-            let mut chunk = BatchChunk::new(&batch, async || {});
+            let mut chunk = BatchChunk::new(&batch, never);
             now(chunk.load(&columns, None)).unwrap();
             now(chunk.load_trace_ids()).unwrap();
             now(chunk.load_events()).unwrap();
@@ -66,7 +67,7 @@ fn trees_and_traces_are_made_without_an_allocation_per_span() {
     let allocations = |traces| {
         let batch = batch(traces, 10);
         let (_chunk, measured) = measure(|| {
-            let mut chunk = BatchChunk::new(&batch, async || {});
+            let mut chunk = BatchChunk::new(&batch, never);
             now(chunk.load(&columns, None)).unwrap();
             chunk
         });

@@ -1,8 +1,9 @@
 //! Blocks in memory, merged, and what is compared of them.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
+use std::io;
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
@@ -10,6 +11,7 @@ use vivace_block_reader::OpenBlock;
 use vivace_block_writer::{Options, Sink};
 use vivace_compactor::{Error, Input, Merged, merge, output_options};
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::never;
 
 use crate::support::canonical::{answer_of, spans};
 use crate::support::{Memory, now, rewrite, written};
@@ -17,10 +19,9 @@ use crate::support::{Memory, now, rewrite, written};
 #[derive(Default)]
 struct Buffer(BytesMut);
 
+#[async_trait(?Send)]
 impl Sink for Buffer {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -43,7 +44,7 @@ pub fn merged(blocks: &[Block], without: &HashSet<TraceId>) -> Option<(Block, u6
 pub fn try_merge(
     blocks: &[Block],
     without: &HashSet<TraceId>,
-) -> Result<Option<(Block, u64)>, Error<Infallible, Infallible>> {
+) -> Result<Option<(Block, u64)>, Error> {
     let files: Vec<_> = blocks
         .iter()
         .map(|(_, data)| Memory::new(data.clone()))
@@ -64,7 +65,7 @@ pub fn try_merge(
     let mut options = Options::new(format, "tenant", Uuid::nil());
     options.dedicated = dedicated;
     let mut sink = Buffer::default();
-    let merged = now(merge(&inputs, &options, without, &mut sink, async || {}))?;
+    let merged = now(merge(&inputs, &options, without, &mut sink, never))?;
     let Merged { built, duplicates } = merged;
     Ok(built.map(|built| {
         assert_eq!(built.meta.size, sink.0.len() as u64);
@@ -77,7 +78,7 @@ pub fn traces((meta, data): &Block) -> Vec<(TraceId, Vec<String>)> {
     let block = now(OpenBlock::open(meta, &file)).unwrap();
     let mut all = block.traces(&file);
     let mut found = Vec::new();
-    while let Some(batch) = now(all.next(async || {})).unwrap() {
+    while let Some(batch) = now(all.next(never)).unwrap() {
         found.push((batch.view().trace_run(0).0, spans(&answer_of(&batch))));
     }
     assert_eq!(found.len() as u64, meta.total_objects);

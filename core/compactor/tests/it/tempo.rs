@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_test_data::conformance;
 
 use crate::common::{Block, merged};
@@ -31,7 +32,7 @@ fn batches((meta, data): &Block) -> Vec<SpanBatch> {
     let file = Memory::new(data.clone());
     let block = now(OpenBlock::open(meta, &file)).unwrap();
     let mut all = block.traces(&file);
-    std::iter::from_fn(|| now(all.next(async || {})).unwrap()).collect()
+    std::iter::from_fn(|| now(all.next(never)).unwrap()).collect()
 }
 
 /// Every trace of the merged block is what the inputs have of it together.

@@ -1,14 +1,16 @@
 //! Many inputs at once, which share the memory for stretches and for what is fetched.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block::Format;
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::limits::ROW_GROUP_SPANS;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
+use vivace_pause::never;
 
 use crate::common::{leaves, merged, written_block};
 use crate::support::random::Random;
@@ -37,14 +39,13 @@ fn thirty_two_blocks_that_share_their_traces_become_the_block_of_all_spans() {
 /// A store whose requests cost nothing: no byte between two pages is read.
 struct Exact<'m>(&'m Memory);
 
+#[async_trait(?Send)]
 impl Ranges for Exact<'_> {
-    type Error = Infallible;
-
     fn request_bytes(&self) -> u64 {
         0
     }
 
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.0.read(range).await
     }
 }
@@ -70,7 +71,7 @@ fn a_block_with_a_small_share_is_fetched_page_by_page() {
             }
             let mut stretch = rows.stretch(count);
             for (leaf, values) in values.iter_mut().enumerate() {
-                if let Some(column) = now(stretch.column(leaf, &async || {})).unwrap() {
+                if let Some(column) = now(stretch.column(leaf, never)).unwrap() {
                     let value = |at| (column.text(at).to_vec(), column.values.int(at));
                     values.extend((0..column.values.len()).map(value));
                 }

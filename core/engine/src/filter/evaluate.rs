@@ -3,7 +3,9 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use vivace_boxed::boxed;
 use vivace_columns::{Bitmap, Cells, Chunk, Column, Level, Selection};
+use vivace_pause::Pause;
 use vivace_traceql::{Compare, Field};
 
 use super::compile::{Filter, Needs, Node};
@@ -29,13 +31,14 @@ pub enum Passing {
 }
 
 /// Spans of `among` for which the filter holds.
-pub async fn select<C: Chunk>(
+#[boxed]
+pub async fn select(
     filter: &Filter,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     among: &Bitmap,
     keep: &mut Keep,
-    pause: &impl AsyncFn(),
-) -> Result<Selection, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Selection, EngineError> {
     let (domain, rows) = match passing(filter, chunk, among, keep, pause).await? {
         Passing::Spans(spans) => return Ok(Selection::of(spans)),
         Passing::Members(domain, rows) => (domain, rows),
@@ -57,13 +60,13 @@ pub async fn select<C: Chunk>(
 }
 
 /// Rows of spans of `among` for which the filter holds. Loads columns only while there is something left to decide.
-pub async fn passing<C: Chunk>(
+pub async fn passing(
     filter: &Filter,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     among: &Bitmap,
     keep: &mut Keep,
-    pause: &impl AsyncFn(),
-) -> Result<Passing, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Passing, EngineError> {
     let mut left = among.clone();
     let mut of_members: Vec<&Node> = Vec::new();
     let mut needs = Needs::default();
@@ -123,15 +126,15 @@ pub async fn passing<C: Chunk>(
 type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The truth of a node for the rows of `among`; of other rows it says nothing.
-fn evaluate<'a, C: Chunk>(
+fn evaluate<'a>(
     node: &'a Node,
-    chunk: &'a mut C,
+    chunk: &'a mut dyn Chunk,
     domain: &'a Domain,
     among: &'a Bitmap,
     keep: &'a Keep,
     want_no: bool,
-    pause: &'a impl AsyncFn(),
-) -> Local<'a, Result<Truth, EngineError<C::Error>>> {
+    pause: Pause,
+) -> Local<'a, Result<Truth, EngineError>> {
     Box::pin(async move {
         let rows = domain.rows();
         Ok(match node {
@@ -183,21 +186,17 @@ fn evaluate<'a, C: Chunk>(
     })
 }
 
-async fn load<C: Chunk>(
-    chunk: &mut C,
-    columns: &[Column],
-    keep: &Keep,
-) -> Result<(), EngineError<C::Error>> {
+async fn load(chunk: &mut dyn Chunk, columns: &[Column], keep: &Keep) -> Result<(), EngineError> {
     let loaded = chunk.load(columns, keep.traces());
     loaded.await.map_err(EngineError::Load)
 }
 
 /// Whether some text that the column may have passes; true when that is not known.
-async fn may_pass<C: Chunk>(
+async fn may_pass(
     test: &Test,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     column: &Column,
-) -> Result<bool, EngineError<C::Error>> {
+) -> Result<bool, EngineError> {
     let is_regex = matches!(test.literal, Literal::Regex(_));
     let is_text = matches!(test.literal, Literal::Text(_) | Literal::Texts(_)) || is_regex;
     if !is_text || !matches!(test.op, Compare::Equal | Compare::Regex) {
@@ -220,19 +219,19 @@ async fn may_pass<C: Chunk>(
     Ok(numbers.any(|number| test.accepts_text(strings.get(number))))
 }
 
-async fn compare<C: Chunk>(
+async fn compare(
     field: &Field,
     test: &Test,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     domain: &Domain,
     keep: &Keep,
     want_no: bool,
-) -> Result<Truth, EngineError<C::Error>> {
+) -> Result<Truth, EngineError> {
     let columns = Column::of_field(field);
     if !want_no {
         if let [column] = &columns[..]
             && let level @ (Level::Span | Level::Resource) = column.level()
-            && let Some(owners) = chunk.filter_cached(column, |cells, len| test.range(cells, len))
+            && let Some(owners) = chunk.filter_cached(column, &|cells, len| test.range(cells, len))
         {
             let yes = domain.broadcast(chunk.shape(), level, &owners);
             return Ok(Truth { yes, no: None });
@@ -250,13 +249,13 @@ async fn compare<C: Chunk>(
     Ok(first_of(&columns, chunk, domain, want_no, over))
 }
 
-async fn truthy<C: Chunk>(
+async fn truthy(
     field: &Field,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     domain: &Domain,
     keep: &Keep,
     want_no: bool,
-) -> Result<Truth, EngineError<C::Error>> {
+) -> Result<Truth, EngineError> {
     let columns = Column::of_field(field);
     load(chunk, &columns, keep).await?;
     let with = |cells: &Cells, wanted: bool| {
@@ -276,9 +275,9 @@ async fn truthy<C: Chunk>(
 }
 
 /// The truth by the first column that has a value for a row.
-fn first_of<C: Chunk>(
+fn first_of(
     columns: &[Column],
-    chunk: &C,
+    chunk: &dyn Chunk,
     domain: &Domain,
     want_no: bool,
     over: impl Fn(&Cells) -> Truth,
@@ -326,12 +325,12 @@ fn with_owner(domain: &Domain, level: Level) -> Bitmap {
 }
 
 /// Rows on which some column has a value.
-async fn exists<C: Chunk>(
+async fn exists(
     field: &Field,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     domain: &Domain,
     keep: &Keep,
-) -> Result<Truth, EngineError<C::Error>> {
+) -> Result<Truth, EngineError> {
     let columns = Column::of_field(field);
     load(chunk, &columns, keep).await?;
     let mut yes = Bitmap::empty(domain.rows());
@@ -347,12 +346,12 @@ async fn exists<C: Chunk>(
 }
 
 /// Rows on which some column has not even the key: `.x = nil` is true where the span or the resource lacks it (accident 5).
-async fn lacks<C: Chunk>(
+async fn lacks(
     field: &Field,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     domain: &Domain,
     keep: &Keep,
-) -> Result<Truth, EngineError<C::Error>> {
+) -> Result<Truth, EngineError> {
     let columns = Column::of_field(field);
     load(chunk, &columns, keep).await?;
     let mut yes = Bitmap::empty(domain.rows());
@@ -373,15 +372,15 @@ async fn lacks<C: Chunk>(
     Ok(Truth { yes, no: Some(no) })
 }
 
-async fn run_general<C: Chunk>(
+async fn run_general(
     general: &General,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     domain: &Domain,
     among: &Bitmap,
     keep: &Keep,
     want_no: bool,
-    pause: &impl AsyncFn(),
-) -> Result<Truth, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Truth, EngineError> {
     let columns: Vec<Column> = general.columns().collect();
     load(chunk, &columns, keep).await?;
     let rows = Rows::new(chunk, &general.fields, domain);

@@ -281,12 +281,12 @@ pub struct Rows<'c> {
 
 impl<'c> Rows<'c> {
     /// Rows of a filter: conditions on events hold for no span without events.
-    pub fn new<C: Chunk>(chunk: &'c C, fields: &[Field], domain: &'c Domain) -> Self {
+    pub fn new(chunk: &'c dyn Chunk, fields: &[Field], domain: &'c Domain) -> Self {
         Self::at(chunk, fields, Place::Domain(domain))
     }
 
     /// Rows are spans. Events and links must be loaded if a field is one of theirs.
-    pub fn of_spans<C: Chunk>(chunk: &'c C, fields: &[Field], selection: &'c Selection) -> Self {
+    pub fn of_spans(chunk: &'c dyn Chunk, fields: &[Field], selection: &'c Selection) -> Self {
         let place = Place::Chosen {
             selection,
             events: chunk.events(),
@@ -295,7 +295,7 @@ impl<'c> Rows<'c> {
         Self::at(chunk, fields, place)
     }
 
-    fn at<C: Chunk>(chunk: &'c C, fields: &[Field], place: Place<'c>) -> Self {
+    fn at(chunk: &'c dyn Chunk, fields: &[Field], place: Place<'c>) -> Self {
         let columns = |field: &Field| -> (Vec<&'c Cells>, Val<'c>) {
             let names = Column::of_field(field);
             let cells = names.iter().filter_map(|name| chunk.cells(name)).collect();

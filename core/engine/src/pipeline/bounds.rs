@@ -19,11 +19,11 @@ pub(super) struct SpanBound {
 
 impl SpanBound {
     /// Loads the column of the first `by` for the traces of `candidates`, if it tightens the bound.
-    pub async fn load<C: Chunk>(
+    pub async fn load(
         plan: &Plan,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         candidates: &Bitmap,
-    ) -> Result<Self, EngineError<C::Error>> {
+    ) -> Result<Self, EngineError> {
         let is_filter = |step: &&Step| matches!(step, Step::Set(SetExpr::Filter(_)));
         let expr = match plan.steps.iter().find(|step| !is_filter(step)) {
             Some(Step::By { expr, .. }) if plan.least_spans > 1 && !candidates.is_empty() => {

@@ -3,8 +3,10 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use vivace_boxed::boxed;
 use vivace_columns::{Bitmap, Chunk, Column, Level, Selection};
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 use vivace_traceql::{Intrinsic, Static};
 
 use super::bounds::SpanBound;
@@ -51,12 +53,13 @@ pub struct Matches {
 }
 
 /// Runs the plan over a chunk.
-pub async fn find<C: Chunk>(
+#[boxed]
+pub async fn find(
     plan: &Plan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     scope: &Scope<'_>,
-    pause: &impl AsyncFn(),
-) -> Result<Matches, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Matches, EngineError> {
     let mut among = match scope.among {
         Some(among) => among.clone(),
         None => Bitmap::full(chunk.shape().spans()),
@@ -108,8 +111,8 @@ pub async fn find<C: Chunk>(
 }
 
 /// The traces of some spans that have parts elsewhere.
-fn apart<'a, C: Chunk>(
-    chunk: &'a C,
+fn apart<'a>(
+    chunk: &'a dyn Chunk,
     spans: &'a Bitmap,
     is_elsewhere: &'a dyn Fn(TraceId) -> bool,
 ) -> impl Iterator<Item = (u32, TraceId)> + 'a {
@@ -121,9 +124,9 @@ fn apart<'a, C: Chunk>(
 }
 
 /// Takes traces with parts elsewhere out of the candidates. Tells the parts that had one, or all if a trace may match though none of its parts does.
-fn set_apart<C: Chunk>(
+fn set_apart(
     plan: &Plan,
-    chunk: &C,
+    chunk: &dyn Chunk,
     scope: &Scope<'_>,
     candidates: &mut Bitmap,
     met: impl Fn(u32) -> Met,
@@ -148,10 +151,10 @@ fn set_apart<C: Chunk>(
 }
 
 /// Spans of traces that overlap a time.
-async fn overlapping<C: Chunk>(
-    chunk: &mut C,
+async fn overlapping(
+    chunk: &mut dyn Chunk,
     window: &RangeInclusive<u64>,
-) -> Result<Bitmap, EngineError<C::Error>> {
+) -> Result<Bitmap, EngineError> {
     let columns = [Column::TraceStart, Column::TraceEnd];
     chunk
         .load(&columns, None)
@@ -191,12 +194,12 @@ pub(super) struct First {
     pub(super) candidates: Bitmap,
 }
 
-async fn first_candidates<C: Chunk>(
+async fn first_candidates(
     plan: &Plan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     among: Bitmap,
-    pause: &impl AsyncFn(),
-) -> Result<First, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<First, EngineError> {
     let mut keep = Keep::all();
     keep.set(chunk, &among);
     let mut selections: Vec<Option<Selection>> = vec![None; plan.filters.len()];
@@ -231,14 +234,14 @@ async fn first_candidates<C: Chunk>(
 
 /// What `{}` means beside a structural operator: spans with nested set numbers, and those that another condition of the query
 /// meets (traceql.md §5.3 R6, accident 6).
-async fn numbered<C: Chunk>(
+async fn numbered(
     plan: &Plan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     among: &Bitmap,
     met: &Bitmap,
     keep: &mut Keep,
-    pause: &impl AsyncFn(),
-) -> Result<Bitmap, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Bitmap, EngineError> {
     let left = Column::Intrinsic(Intrinsic::NestedSetLeft);
     let loaded = chunk.load(std::slice::from_ref(&left), keep.traces()).await;
     loaded.map_err(EngineError::Load)?;
@@ -261,15 +264,15 @@ async fn numbered<C: Chunk>(
     Ok(spans)
 }
 
-async fn complex<C: Chunk>(
+async fn complex(
     plan: &Plan,
-    chunk: &mut C,
+    chunk: &mut dyn Chunk,
     first: First,
     candidates: Bitmap,
     bound: &SpanBound,
     enough: Option<usize>,
-    pause: &impl AsyncFn(),
-) -> Result<Matches, EngineError<C::Error>> {
+    pause: Pause,
+) -> Result<Matches, EngineError> {
     let mut keep = Keep::all();
     keep.set(chunk, &candidates);
     let mut selection = Selection::of(Bitmap::empty(candidates.len()));

@@ -1,12 +1,13 @@
 //! Searches: some allocations for a chunk, none for a span.
 
-use std::convert::Infallible;
 use std::future::Future;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_allocations::{batch, measure};
@@ -16,6 +17,7 @@ use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::{BatchChunk, Chunk, ChunkMemory, GroupChunk};
 use vivace_engine::{Dedicated, Plan, Scope, find};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_traceql::parse;
 
 /// Conditions alone, and what each looks at.
@@ -56,19 +58,17 @@ struct File {
     bytes: Bytes,
 }
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.written.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.bytes.slice(range.start as usize..range.end as usize))
     }
 }
@@ -77,7 +77,7 @@ fn block(batch: SpanBatch) -> (Arc<OpenBlock>, File) {
     let mut file = File::default();
     let options = Options::new(Format::VParquet5, "tenant", Uuid::from_u128(7));
     let batches = [batch];
-    let built = now(write_block(&batches, &options, &mut file, async || {})).unwrap();
+    let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
     file.bytes = file.written.split().freeze();
     let open = now(OpenBlock::open(&built.meta, &file)).unwrap();
     (Arc::new(open), file)
@@ -89,8 +89,8 @@ fn plan(query: &str) -> Plan {
 }
 
 /// Spans that pass, and allocations of the search.
-fn search(plan: &Plan, chunk: &mut impl Chunk) -> (u64, u64) {
-    let (found, measured) = measure(|| now(find(plan, chunk, &Scope::default(), &async || {})));
+fn search(plan: &Plan, chunk: &mut dyn Chunk) -> (u64, u64) {
+    let (found, measured) = measure(|| now(find(plan, chunk, &Scope::default(), never)));
     let spans = found.unwrap().selection.spans.iter().count() as u64;
     assert!(spans > 0);
     (spans, measured.allocations)
@@ -105,20 +105,13 @@ fn of_chunk(plan: &Plan, mut chunk: impl Chunk) -> [u64; 2] {
 }
 
 fn of_batch(plan: &Plan, batch: &SpanBatch) -> [u64; 2] {
-    of_chunk(plan, BatchChunk::new(batch, async || {}))
+    of_chunk(plan, BatchChunk::new(batch, never))
 }
 
 fn of_block(plan: &Plan, batch: SpanBatch) -> [u64; 2] {
     let (open, file) = block(batch);
     let rows = 0..open.row_groups()[0].rows;
-    let chunk = GroupChunk::open(
-        open,
-        0,
-        rows,
-        &file,
-        ChunkMemory::alone(1 << 30),
-        async || {},
-    );
+    let chunk = GroupChunk::open(open, 0, rows, &file, ChunkMemory::alone(1 << 30), never);
     of_chunk(plan, now(chunk).unwrap())
 }
 

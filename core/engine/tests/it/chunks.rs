@@ -1,12 +1,13 @@
 //! The same spans as live data and as blocks.
 
 use std::cell::Cell;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::Format;
@@ -15,6 +16,7 @@ use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 use crate::data::{Data, Trace};
@@ -38,19 +40,17 @@ pub struct File {
     reads: Cell<u32>,
 }
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.written.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.reads.set(self.reads.get() + 1);
         Ok(self.bytes.slice(range.start as usize..range.end as usize))
     }
@@ -78,14 +78,14 @@ impl Block {
         options.dedicated = dedicated_columns();
         options.zstd_level = 1;
         let batches = std::slice::from_ref(batch);
-        let built = now(write_block(batches, &options, &mut file, async || {})).unwrap();
+        let built = now(write_block(batches, &options, &mut file, never)).unwrap();
         file.bytes = file.written.split().freeze();
         let open = Arc::new(now(OpenBlock::open(&built.meta, &file)).unwrap());
         assert_eq!(open.row_groups().len(), 1);
         Self { open, file }
     }
 
-    pub fn chunk(&self) -> GroupChunk<&File, impl AsyncFn()> {
+    pub fn chunk(&self) -> GroupChunk<'_> {
         let rows = 0..self.open.row_groups()[0].rows;
         let (block, file) = (self.open.clone(), &self.file);
         now(GroupChunk::open(
@@ -94,14 +94,14 @@ impl Block {
             rows,
             file,
             ChunkMemory::alone(1 << 30),
-            async || {},
+            never,
         ))
         .unwrap()
     }
 }
 
 /// The traces with their spans in the order of a chunk.
-pub fn in_order_of<C: Chunk>(data: &Data, mut chunk: C) -> Data {
+pub fn in_order_of(data: &Data, mut chunk: impl Chunk) -> Data {
     let columns = [Intrinsic::SpanId, Intrinsic::Kind].map(Column::Intrinsic);
     now(chunk.load(&columns, None)).unwrap();
     now(chunk.load_trace_ids()).unwrap();

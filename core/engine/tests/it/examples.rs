@@ -6,11 +6,12 @@ use std::collections::HashSet;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Level};
 use vivace_engine::{AnswerOptions, EngineError, Plan, QueryError, TraceResult, answer, find};
+use vivace_pause::never;
 use vivace_traceql::{Query, Static, parse, validate};
 
 use crate::chunks::{Block, now};
 use crate::data::{Attributes, Data, Event, Hidden, Link, Scope, Span, Trace, Value};
-use crate::properties::{Asked, Places, check, dedicated, no_pause};
+use crate::properties::{Asked, Places, check, dedicated};
 
 pub fn text(text: &str) -> Value {
     Value::Text(text.to_owned())
@@ -76,8 +77,8 @@ fn parsed(query: &str) -> Query {
     query
 }
 
-fn run<C: Chunk>(plan: &Plan, mut chunk: C) -> Result<Vec<TraceResult>, QueryError> {
-    let matches = match now(find(plan, &mut chunk, &Default::default(), &no_pause)) {
+fn run(plan: &Plan, mut chunk: impl Chunk) -> Result<Vec<TraceResult>, QueryError> {
+    let matches = match now(find(plan, &mut chunk, &Default::default(), never)) {
         Ok(matches) => matches,
         Err(EngineError::Query(error)) => return Err(error),
         Err(other) => panic!("{other}"),
@@ -86,7 +87,7 @@ fn run<C: Chunk>(plan: &Plan, mut chunk: C) -> Result<Vec<TraceResult>, QueryErr
         spans_per_set: 0,
         ..AnswerOptions::default()
     };
-    Ok(now(answer(plan, &mut chunk, matches, options, None, &no_pause)).unwrap())
+    Ok(now(answer(plan, &mut chunk, matches, options, None, never)).unwrap())
 }
 
 /// Answers of all places.
@@ -101,7 +102,7 @@ fn everywhere(
     let batch = data.batch();
     let block = |format| run(&plan, Block::write(&batch, format).chunk());
     [
-        run(&plan, BatchChunk::new(&batch, async || {})),
+        run(&plan, BatchChunk::new(&batch, never)),
         block(Format::VParquet5),
         block(Format::VParquet4),
     ]

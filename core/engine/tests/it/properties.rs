@@ -10,6 +10,7 @@ use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Level};
 use vivace_engine::{AnswerOptions, Dedicated, Order, Place, Plan, TraceResult, answer, find};
 use vivace_model::TraceId;
+use vivace_pause::never;
 use vivace_traceql::Pipeline;
 
 use crate::answers::trace_result;
@@ -21,8 +22,6 @@ use crate::pipeline::{Query, Run, Set};
 use crate::queries::pipeline;
 use crate::tree::Tree;
 use crate::value::Fails;
-
-pub async fn no_pause() {}
 
 fn attributes_in_order(mut traces: Vec<TraceResult>) -> Vec<TraceResult> {
     for span in (traces.iter_mut())
@@ -76,12 +75,12 @@ pub fn dedicated(of: &HashSet<(Level, String)>) -> Dedicated {
 type Found = (Vec<(u32, Vec<Set>)>, Vec<TraceResult>);
 
 /// What the engine says in the terms of the evaluator. None: it reports an error of the query.
-fn found<C: Chunk>(plan: &Plan, mut chunk: C, asked: &Asked) -> Option<Found> {
+fn found(plan: &Plan, mut chunk: impl Chunk, asked: &Asked) -> Option<Found> {
     let scope = vivace_engine::Scope {
         window: asked.window.clone(),
         ..Default::default()
     };
-    let matches = now(find(plan, &mut chunk, &scope, &no_pause));
+    let matches = now(find(plan, &mut chunk, &scope, never));
     let matches = match matches {
         Ok(matches) => matches,
         Err(vivace_engine::EngineError::Query(_)) => return None,
@@ -126,7 +125,7 @@ fn found<C: Chunk>(plan: &Plan, mut chunk: C, asked: &Asked) -> Option<Found> {
         matches,
         options,
         asked.until,
-        &no_pause,
+        never,
     ))
     .unwrap();
     Some((sets, attributes_in_order(traces)))
@@ -146,7 +145,7 @@ impl Places {
         let blocks =
             [Format::VParquet5, Format::VParquet4].map(|format| Block::write(&batch, format));
         Self {
-            live: in_order_of(data, BatchChunk::new(&batch, async || {})),
+            live: in_order_of(data, BatchChunk::new(&batch, never)),
             stored: [0, 1].map(|number: usize| in_order_of(data, blocks[number].chunk())),
             batch,
             blocks,
@@ -175,7 +174,7 @@ pub fn check(
     for place in ["live", "vParquet5", "vParquet4"] {
         let (data, found) = match place {
             "live" => {
-                let chunk = BatchChunk::new(&places.batch, async || {});
+                let chunk = BatchChunk::new(&places.batch, never);
                 (&places.live, found(&plan, chunk, asked))
             }
             "vParquet5" => {
@@ -335,13 +334,13 @@ fn told(plan: &Plan, data: &Data, asked: &Asked) -> Vec<vivace_engine::Part> {
     let Some(batch) = (!data.traces.is_empty()).then(|| data.batch()) else {
         return Vec::new();
     };
-    let mut chunk = BatchChunk::new(&batch, async || {});
+    let mut chunk = BatchChunk::new(&batch, never);
     let scope = vivace_engine::Scope {
         window: asked.window.clone(),
         elsewhere: Some(&|_| true),
         ..Default::default()
     };
-    match now(find(plan, &mut chunk, &scope, &no_pause)) {
+    match now(find(plan, &mut chunk, &scope, never)) {
         Ok(matches) => {
             assert!(matches.selection.spans.is_empty());
             assert!(matches.sets.is_none_or(|sets| sets.is_empty()));
@@ -381,7 +380,7 @@ fn traces_in_pieces_are_told_if_they_match_as_a_whole() {
     let strategy = (data(), vec(pipeline(), 1..=QUERIES), turns, asked());
     let outcome = TestRunner::new(config).run(&strategy, |(data, pipelines, turns, asked)| {
         let batch = data.batch();
-        let whole = in_order_of(&data, BatchChunk::new(&batch, async || {}));
+        let whole = in_order_of(&data, BatchChunk::new(&batch, never));
         let contexts = contexts(&whole);
         let fragments = [true, false].map(|is_in| fragment(&data, &turns, is_in));
         for pipeline in &pipelines {

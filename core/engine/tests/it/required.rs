@@ -7,11 +7,11 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use vivace_columns::{BatchChunk, CellKind, Cells, Chunk, elements_of};
 use vivace_engine::{Dedicated, Needle, Plan, Required, Scope, find};
+use vivace_pause::never;
 use vivace_traceql::fold::int_with_float;
 
 use crate::chunks::now;
 use crate::generate::data;
-use crate::properties::no_pause;
 use crate::queries::pipeline;
 
 fn is_needle(cells: &Cells, (kind, bits): (CellKind, u64), needle: &Needle) -> bool {
@@ -30,7 +30,7 @@ fn is_needle(cells: &Cells, (kind, bits): (CellKind, u64), needle: &Needle) -> b
 }
 
 /// What an index without false positives says.
-fn holds(required: &Required, chunk: &mut impl Chunk) -> bool {
+fn holds(required: &Required, chunk: &mut dyn Chunk) -> bool {
     let (column, needle) = match required {
         Required::All(parts) => return parts.iter().all(|part| holds(part, chunk)),
         Required::Any(parts) => return parts.iter().any(|part| holds(part, chunk)),
@@ -56,7 +56,7 @@ fn what_lacks_the_required_values_has_no_match_and_no_error() {
         // Few spans lack more.
         data.traces.truncate(1);
         let batch = data.batch();
-        let chunk = || BatchChunk::new(&batch, async || {});
+        let chunk = || BatchChunk::new(&batch, never);
         for pipeline in pipelines {
             let plan = Plan::new(&pipeline, &[], &Dedicated::default()).unwrap();
             for has_parts in [false, true] {
@@ -65,7 +65,7 @@ fn what_lacks_the_required_values_has_no_match_and_no_error() {
                     continue;
                 }
                 pruned.update(|pruned| pruned + 1);
-                let found = now(find(&plan, &mut chunk(), &Scope::default(), &no_pause));
+                let found = now(find(&plan, &mut chunk(), &Scope::default(), never));
                 let is_empty = found.is_ok_and(|found| found.selection.spans.is_empty());
                 prop_assert!(is_empty, "{pipeline:?}");
             }

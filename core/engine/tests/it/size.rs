@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use vivace_columns::BatchChunk;
 use vivace_engine::{Plan, find};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_traceql::{parse, validate};
 
 use crate::chunks::now;
 use crate::data::{Trace, Value};
 use crate::examples::{attributes, data, span, text};
-use crate::properties::no_pause;
 
 const SPANS: u64 = 10_000;
 const TERMS: usize = 10_000;
@@ -49,8 +49,8 @@ fn run(batch: &SpanBatch, query: &str) -> u32 {
     let query = parse(query).unwrap();
     validate(&query).unwrap();
     let plan = Plan::new(query.search_pipeline().unwrap(), &[], &Default::default()).unwrap();
-    let mut chunk = BatchChunk::new(batch, async || {});
-    let found = now(find(&plan, &mut chunk, &Default::default(), &no_pause)).unwrap();
+    let mut chunk = BatchChunk::new(batch, never);
+    let found = now(find(&plan, &mut chunk, &Default::default(), never)).unwrap();
     let took = started.elapsed();
     println!("{took:?}");
     assert!(took < PATIENCE, "{took:?}");

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Level};
 use vivace_engine::{FoundTags, Tag, tag_filters, tag_names, tag_values};
+use vivace_pause::never;
 use vivace_traceql::{BinaryOp, Condition, Expr, Field, Scope, Static};
 
 use crate::chunks::{Block, in_order_of, now};
@@ -14,7 +15,7 @@ use crate::data::{Attributes, Value};
 use crate::expression::{Reading, evaluate, looks_at};
 use crate::fields::{Context, Members, Row, Slot, of_member, of_members};
 use crate::generate::data;
-use crate::properties::{contexts, no_pause};
+use crate::properties::contexts;
 use crate::queries::{condition_of_tags, field};
 use crate::value::V;
 
@@ -217,7 +218,7 @@ fn tag(value: &V) -> Tag {
 }
 
 /// Spans of all traces but one.
-fn among<C: Chunk>(chunk: &mut C, left_out: Option<[u8; 16]>) -> Option<Bitmap> {
+fn among(chunk: &mut dyn Chunk, left_out: Option<[u8; 16]>) -> Option<Bitmap> {
     let left_out = left_out?;
     now(chunk.load_trace_ids()).unwrap();
     let ids = chunk.trace_ids().unwrap();
@@ -249,7 +250,7 @@ fn check<C: Chunk>(
         (filters, of_values.as_ref()),
         &mut parts,
         found_values,
-        &no_pause,
+        never,
     );
     now(work).unwrap();
     let expected = values(contexts, field, groups);
@@ -266,7 +267,7 @@ fn check<C: Chunk>(
         filters,
         of_names.as_ref(),
         &mut found,
-        &no_pause,
+        never,
     );
     now(work).unwrap();
     let (must, mut may) = names(contexts, groups);
@@ -327,7 +328,7 @@ proptest! {
         let contexts = contexts(&storage);
         let expected = (&contexts[..], left_out);
         for field in &fields {
-            check(|| BatchChunk::new(&batch, async || {}), expected, field, groups)?;
+            check(|| BatchChunk::new(&batch, never), expected, field, groups)?;
             for block in &blocks {
                 check(|| block.chunk(), expected, field, groups)?;
             }

@@ -55,11 +55,11 @@ pub struct RollupAdder<'a> {
 impl MetricsPlan {
     /// `series` has one span for each series of a rollup, and `selection` those that the leaf's pipeline matches. `weights`: their
     /// sampling weights.
-    pub fn rollup_adder<'a, C: Chunk>(
+    pub fn rollup_adder<'a>(
         &self,
         leaf_index: usize,
         partials: &'a mut Partials,
-        series: &'a C,
+        series: &'a dyn Chunk,
         selection: &'a Selection,
         weights: &[f64],
     ) -> Result<RollupAdder<'a>, ObserveError> {

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use vivace_allocations::{batch, measure};
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
+use vivace_pause::never;
 use vivace_query_metrics::{MetricsPlan, MetricsRequest};
 use vivace_traceql::parse;
 
@@ -44,12 +45,13 @@ fn allocations(query: &str, traces: u64) -> [u64; 2] {
         max_series: 0,
     };
     let plan = MetricsPlan::new(&parse(query).unwrap(), request, false).unwrap();
-    let mut chunk = BatchChunk::new(&batch(traces, 10), async || {});
+    let batch = batch(traces, 10);
+    let mut chunk = BatchChunk::new(&batch, never);
     now(chunk.load(&plan.leaves()[0].columns(), None)).unwrap();
     let selection = Selection::of(Bitmap::full(chunk.shape().spans()));
     let mut partials = plan.new_partials();
     let counts = [0, 1].map(|_| {
-        let counting = plan.observe(0, &mut partials, &chunk, &selection, 1.0, &async || {});
+        let counting = plan.observe(0, &mut partials, &chunk, &selection, 1.0, never);
         let (done, measured) = measure(|| now(counting));
         done.unwrap();
         measured.allocations

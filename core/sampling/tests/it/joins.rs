@@ -6,7 +6,8 @@ use vivace_engine::{Dedicated, Plan, Scope, find};
 use vivace_model::{
     EventRow, Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId,
 };
-use vivace_sampling::{Candidate, Code, block_on};
+use vivace_pause::{block_on, never};
+use vivace_sampling::{Candidate, Code};
 use vivace_testkit::{fuzz_iterations, span_row};
 
 use crate::support::*;
@@ -87,8 +88,8 @@ fn observed(sampler: &mut Sampler, batches: &[SpanBatch]) -> Vec<Candidate> {
 }
 
 fn resolved(sampler: &mut Sampler, batches: &[SpanBatch]) -> Vec<Candidate> {
-    let (mut all, pause) = (observed(sampler, batches), async || ());
-    block_on(sampler.rules.resolve_all(&mut all, batches.iter(), &pause));
+    let (mut all, pause) = (observed(sampler, batches), never);
+    block_on(sampler.rules.resolve_all(&mut all, batches.iter(), pause));
     assert!(!(all.iter()).any(|one| sampler.rules.needs_spans(&one.summary)));
     all
 }
@@ -104,9 +105,10 @@ fn are_kept(policies: &[Value], batches: &[SpanBatch]) -> Vec<bool> {
 fn search(query: &str, trace: &[Node]) -> Option<bool> {
     let query = vivace_traceql::parse(query).unwrap();
     let plan = Plan::new(query.search_pipeline().unwrap(), &[], &Dedicated::default()).unwrap();
-    let (pause, scope) = (async || (), Scope::default());
-    let mut chunk = BatchChunk::new(&batch_of(trace), async || ());
-    let matches = block_on(find(&plan, &mut chunk, &scope, &pause)).ok()?;
+    let (pause, scope) = (never, Scope::default());
+    let batch = batch_of(trace);
+    let mut chunk = BatchChunk::new(&batch, never);
+    let matches = block_on(find(&plan, &mut chunk, &scope, pause)).ok()?;
     Some(!matches.selection.spans.is_empty())
 }
 

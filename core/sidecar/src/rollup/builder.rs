@@ -1,6 +1,7 @@
 //! Feeds the spans of a block into the table.
 
 use vivace_columns::{CellKind, Cells, Chunk, Column, Level};
+use vivace_pause::Pause;
 use vivace_query_metrics::adjusted_count;
 use vivace_traceql::Intrinsic;
 
@@ -49,12 +50,12 @@ impl SectionBuilder for RollupBuilder {
         columns.extend(kept.map(|(column, _)| column));
     }
 
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         _: &ChunkAt,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         _: &mut Sections,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Failure> {
         let first_row = self.rows;
         self.rows = self.rows.saturating_add(chunk.shape().traces());
@@ -66,7 +67,7 @@ impl SectionBuilder for RollupBuilder {
         Ok(())
     }
 
-    async fn finish(self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn finish(self, out: &mut Sections, pause: Pause) {
         if let Some(table) = self.table
             && let Some((summary, pages)) = encode(table, pause).await
         {
@@ -81,11 +82,11 @@ impl SectionBuilder for RollupBuilder {
 }
 
 /// None: no rollup can hold these spans.
-async fn add_chunk<C: Chunk>(
+async fn add_chunk(
     table: &mut Table,
-    chunk: &C,
+    chunk: &dyn Chunk,
     first_row: u32,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Option<()> {
     let mut codes: [Vec<u16>; 4] = Default::default();
     for (number, column) in text_columns().iter().enumerate() {
@@ -141,7 +142,7 @@ async fn add_chunk<C: Chunk>(
 }
 
 /// The code of each span's value. None: there are too many values, or one is not a single string.
-fn text_codes<C: Chunk>(chunk: &C, cells: &Cells, texts: &mut Texts) -> Option<Vec<u16>> {
+fn text_codes(chunk: &dyn Chunk, cells: &Cells, texts: &mut Texts) -> Option<Vec<u16>> {
     if !cells.hidden.is_empty() {
         return None;
     }

@@ -4,6 +4,7 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
+use vivace_pause::Pause;
 
 use super::limits::PAUSE_EVERY;
 
@@ -146,7 +147,7 @@ impl CellTable {
     }
 
     /// Changes all keys, and merges the cells that then have the same.
-    pub async fn regroup(&mut self, change: impl Fn(&mut Key), pause: &impl AsyncFn()) {
+    pub async fn regroup(&mut self, change: impl Fn(&mut Key), pause: Pause) {
         self.index.clear();
         self.len = 0;
         for (number, slab) in std::mem::take(&mut self.slabs).into_iter().enumerate() {

@@ -2,20 +2,15 @@
 
 use std::sync::Arc;
 
-use thiserror::Error;
+use async_trait::async_trait;
 use vivace_columns::{
-    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Kinds, Level, Members, ServiceStats,
-    Shape, Strings,
+    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Kinds, Level, LoadError, Members,
+    ServiceStats, Shape, Strings,
 };
 use vivace_model::TraceId;
 use vivace_traceql::{Field, Intrinsic};
 
 use super::series::{Dimensions, Series, text_columns};
-
-/// Something was asked of a [`SeriesChunk`] in which the spans of a series may differ.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("the query reads a field that is not a dimension of the rollup")]
-pub struct NotADimension;
 
 pub(super) struct SeriesColumns {
     shape: Shape,
@@ -84,16 +79,15 @@ impl SeriesColumns {
 /// Span `n` stands for series `n`. Its duration is capped at 2 ns, and its `nestedSetParent` is -1 or 0.
 pub struct SeriesChunk<'s>(pub(super) &'s SeriesColumns);
 
+#[async_trait(?Send)]
 impl Chunk for SeriesChunk<'_> {
-    type Error = NotADimension;
-
     fn shape(&self) -> &Shape {
         &self.0.shape
     }
 
-    async fn load(&mut self, columns: &[Column], _: Option<&Bitmap>) -> Result<(), NotADimension> {
+    async fn load(&mut self, columns: &[Column], _: Option<&Bitmap>) -> Result<(), LoadError> {
         let has_all = columns.iter().all(|column| self.cells(column).is_some());
-        has_all.then_some(()).ok_or(NotADimension)
+        has_all.then_some(()).ok_or(LoadError::NotADimension)
     }
 
     fn cells(&self, column: &Column) -> Option<&Cells> {
@@ -101,48 +95,48 @@ impl Chunk for SeriesChunk<'_> {
         columns.find_map(|(known, cells)| (known == column).then_some(cells))
     }
 
-    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, NotADimension> {
+    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, LoadError> {
         Ok(None)
     }
 
-    async fn load_events(&mut self) -> Result<(), NotADimension> {
-        Err(NotADimension)
+    async fn load_events(&mut self) -> Result<(), LoadError> {
+        Err(LoadError::NotADimension)
     }
 
     fn events(&self) -> Option<&Members> {
         None
     }
 
-    async fn load_links(&mut self) -> Result<(), NotADimension> {
-        Err(NotADimension)
+    async fn load_links(&mut self) -> Result<(), LoadError> {
+        Err(LoadError::NotADimension)
     }
 
     fn links(&self) -> Option<&Members> {
         None
     }
 
-    async fn load_trace_ids(&mut self) -> Result<(), NotADimension> {
-        Err(NotADimension)
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError> {
+        Err(LoadError::NotADimension)
     }
 
     fn trace_ids(&self) -> Option<&[TraceId]> {
         None
     }
 
-    async fn service_stats(&mut self, _: u32) -> Result<Vec<ServiceStats>, NotADimension> {
-        Err(NotADimension)
+    async fn service_stats(&mut self, _: u32) -> Result<Vec<ServiceStats>, LoadError> {
+        Err(LoadError::NotADimension)
     }
 
-    async fn load_table(&mut self, _: Level, _: Option<&Bitmap>) -> Result<(), NotADimension> {
-        Err(NotADimension)
+    async fn load_table(&mut self, _: Level, _: Option<&Bitmap>) -> Result<(), LoadError> {
+        Err(LoadError::NotADimension)
     }
 
     fn table(&self, _: Level) -> Option<&AttributeTable> {
         None
     }
 
-    async fn keys(&mut self, _: Level) -> Result<Vec<Box<str>>, NotADimension> {
-        Err(NotADimension)
+    async fn keys(&mut self, _: Level) -> Result<Vec<Box<str>>, LoadError> {
+        Err(LoadError::NotADimension)
     }
 
     fn named(&self, _: Level) -> Vec<Field> {

@@ -1,5 +1,7 @@
 //! Chooses the tiers and streams that fit into a block's budget, and encodes them.
 
+use vivace_pause::Pause;
+
 use super::lanes::Packer;
 use super::limits::{
     BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_TIER_RATIO, PAGE_CELLS, PAUSE_EVERY, SERIES,
@@ -27,7 +29,7 @@ pub(super) struct EncodedTier {
 /// The summary and the pages. None: nothing fits.
 ///
 /// Each stream is stored at the finest resolution at which it fits. Coarser tiers follow where they make long ranges much cheaper.
-pub(super) async fn encode(mut table: Table, pause: &impl AsyncFn()) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(super) async fn encode(mut table: Table, pause: Pause) -> Option<(Vec<u8>, Vec<u8>)> {
     let mut packer = Packer::new()?;
     let typical = typical_buckets(&table, pause).await;
     let mut head = Vec::new();
@@ -99,7 +101,7 @@ impl EncodedTier {
 }
 
 /// The mean bucket of each series.
-async fn typical_buckets(table: &Table, pause: &impl AsyncFn()) -> Vec<u8> {
+async fn typical_buckets(table: &Table, pause: Pause) -> Vec<u8> {
     let mut sums = vec![(0, 0); table.series.len()];
     for (number, cell) in table.cells.iter().enumerate() {
         let (sum, spans) = &mut sums[usize::from(cell.key.series)];
@@ -121,7 +123,7 @@ async fn encode_tier(
     streams: [Option<Vec<u8>>; 4],
     rows_budget: usize,
     packer: &mut Packer,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> Option<EncodedTier> {
     let order = sorted_cells(table, pause).await;
     let cell_of = |key: &u64| table.cells.get(*key as usize & ((1 << CELL_BITS) - 1));
@@ -172,7 +174,7 @@ async fn encode_tier(
 }
 
 /// The sort keys of all cells, ascending.
-async fn sorted_cells(table: &Table, pause: &impl AsyncFn()) -> Vec<u64> {
+async fn sorted_cells(table: &Table, pause: Pause) -> Vec<u64> {
     let mut order = Vec::with_capacity(table.cells.len());
     order.extend(table.cells.iter().zip(0..).map(|(cell, number)| {
         u64::from(cell.key.interval) << 32 | u64::from(cell.key.series) << CELL_BITS | number

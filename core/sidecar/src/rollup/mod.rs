@@ -20,7 +20,7 @@ mod table;
 mod tests;
 
 pub use builder::RollupBuilder;
-pub use chunk::{NotADimension, SeriesChunk};
+pub use chunk::SeriesChunk;
 pub use page::{PageCells, Stream};
 pub use series::Dimensions;
 pub use summary::{Page, Summary, Tier};

@@ -1,6 +1,7 @@
 //! Series and cells while a block is read, and how they are kept within their limits.
 
 use foldhash::{HashMap, HashSet};
+use vivace_pause::Pause;
 
 use super::NANOS_PER_SECOND;
 use super::cells::{CellTable, Key};
@@ -109,7 +110,7 @@ impl Table {
     }
 
     /// Gives up detail until the table is not full. None: there is none left to give up.
-    pub async fn make_room(&mut self, pause: &impl AsyncFn()) -> Option<()> {
+    pub async fn make_room(&mut self, pause: Pause) -> Option<()> {
         while self.series.len() >= SERIES {
             // If no dimension helps alone, some vary together.
             let mut present = EXPENDABLE.into_iter();
@@ -135,7 +136,7 @@ impl Table {
         })
     }
 
-    pub async fn drop_dimension(&mut self, dropped: Dimensions, pause: &impl AsyncFn()) {
+    pub async fn drop_dimension(&mut self, dropped: Dimensions, pause: Pause) {
         if !self.dimensions.contains(dropped) {
             return;
         }
@@ -157,7 +158,7 @@ impl Table {
     }
 
     /// Moves to the next resolution. None: there is none.
-    pub async fn coarsen(&mut self, pause: &impl AsyncFn()) -> Option<()> {
+    pub async fn coarsen(&mut self, pause: Pause) -> Option<()> {
         let factor = RESOLUTIONS.get(self.resolution + 1)? / self.seconds();
         self.resolution += 1;
         let change = |key: &mut Key| key.interval = key.interval.div_ceil(factor);

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use fastrand::Rng;
+use vivace_pause::never;
 
 use super::cells::NO_ROW;
 use super::encode::encode;
@@ -50,7 +51,7 @@ fn traffic(spans: u32, seconds: u64, operations: u16) -> impl Iterator<Item = Sp
 
 /// The summary and the pages. Series are numbered as their operation and status first appear.
 fn build(spans: impl Iterator<Item = Span>) -> Option<(Vec<u8>, Vec<u8>)> {
-    let (mut table, pause) = (Table::new(), &async || {});
+    let (mut table, pause) = (Table::new(), never);
     let mut names = Vec::new();
     for span in spans {
         if table.is_full() {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use vivace_block::WellKnown;
 use vivace_block_reader::{OpenBlock, Ranges};
-use vivace_columns::{CellKind, Chunk, Column, Level, Strings, elements_of, spans_in};
+use vivace_columns::{CellKind, Chunk, Column, Level, LoadError, Strings, elements_of, spans_in};
 use vivace_engine::{Tag, number_tag, text_tag};
+use vivace_pause::Pause;
 use vivace_traceql::Intrinsic;
 
 use super::encoding::{INTRINSICS, LEVELS, compress, field_record, name_records};
@@ -175,12 +176,12 @@ impl TagsBuilder {
         }
     }
 
-    async fn add_columns<C: Chunk>(
+    async fn add_columns(
         &mut self,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         mut columns: Vec<Column>,
-        pause: &impl AsyncFn(),
-    ) -> Result<(), C::Error> {
+        pause: Pause,
+    ) -> Result<(), LoadError> {
         columns.retain(|column| self.field(column.clone()).is_some());
         chunk.load(&columns, None).await?;
         for column in columns {
@@ -207,7 +208,7 @@ impl TagsBuilder {
     }
 
     /// Attributes without a column of their own.
-    async fn add_table(&mut self, chunk: &impl Chunk, level: Level, pause: &impl AsyncFn()) {
+    async fn add_table(&mut self, chunk: &dyn Chunk, level: Level, pause: Pause) {
         let Some(table) = chunk.table(level) else {
             return;
         };
@@ -241,7 +242,7 @@ impl TagsBuilder {
     }
 
     /// The record of each low-cardinality field: those that are asked for most come first, then the smallest.
-    async fn records(&mut self, pause: &impl AsyncFn()) -> Vec<Vec<u8>> {
+    async fn records(&mut self, pause: Pause) -> Vec<Vec<u8>> {
         let mut records = Vec::new();
         for (column, field) in std::mem::take(&mut self.numbers) {
             let Some(distinct) = self.fields[field].take() else {
@@ -262,12 +263,12 @@ impl TagsBuilder {
 }
 
 impl SectionBuilder for TagsBuilder {
-    async fn start_row_group<R: Ranges>(
+    async fn start_row_group(
         &mut self,
         block: &Arc<OpenBlock>,
         row_group: usize,
-        _: &R,
-        _: &impl AsyncFn(),
+        _: &dyn Ranges,
+        _: Pause,
     ) -> Result<(), Failure> {
         self.row_group = row_group as u32;
         if row_group == 0 {
@@ -278,12 +279,12 @@ impl SectionBuilder for TagsBuilder {
         Ok(())
     }
 
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         _: &ChunkAt,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         _: &mut Sections,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Failure> {
         let service = Column::Attribute(Level::Resource, WellKnown::ServiceName.attribute().into());
         let mut columns = Vec::from(INTRINSICS.map(Column::Intrinsic));
@@ -314,7 +315,7 @@ impl SectionBuilder for TagsBuilder {
         Ok(self.add_columns(chunk, columns, pause).await?)
     }
 
-    async fn finish(mut self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn finish(mut self, out: &mut Sections, pause: Pause) {
         if self.has_too_many_names() {
             return;
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_columns::Chunk;
+use vivace_pause::Pause;
 
 use super::collector::{Collector, RANGES};
 use super::filter::{BUCKETS, Coding};
@@ -42,7 +43,7 @@ impl Filter {
         at: ChunkAt,
         budget_bytes: u64,
         mut terms: [Vec<Term>; RANGES],
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Self {
         let mut counts = [0; CLASSES];
         for terms in &mut terms {
@@ -84,7 +85,7 @@ impl Filter {
 pub(super) async fn interleave(
     filters: Vec<Filter>,
     section: SectionId,
-    pause: &impl AsyncFn(),
+    pause: Pause,
 ) -> (Segment, Vec<u8>) {
     let size: usize = filters.iter().map(Filter::bytes).sum();
     let pages = size.div_ceil(PAGE_BYTES).next_power_of_two();
@@ -114,7 +115,7 @@ pub(super) async fn interleave(
 }
 
 impl ValuesBuilder {
-    async fn end_granule(&mut self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn end_granule(&mut self, out: &mut Sections, pause: Pause) {
         let Some((at, spans)) = self.open.take() else {
             return;
         };
@@ -129,7 +130,7 @@ impl ValuesBuilder {
         }
     }
 
-    async fn end_segment(&mut self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn end_segment(&mut self, out: &mut Sections, pause: Pause) {
         if self.filters.is_empty() {
             return;
         }
@@ -146,12 +147,12 @@ impl ValuesBuilder {
 }
 
 impl SectionBuilder for ValuesBuilder {
-    async fn start_row_group<R: Ranges>(
+    async fn start_row_group(
         &mut self,
         block: &Arc<OpenBlock>,
         row_group: usize,
-        _: &R,
-        _: &impl AsyncFn(),
+        _: &dyn Ranges,
+        _: Pause,
     ) -> Result<(), Failure> {
         let group = &block.row_groups()[row_group];
         let bytes = group.chunks.iter().map(|chunk| chunk.bytes);
@@ -159,12 +160,12 @@ impl SectionBuilder for ValuesBuilder {
         Ok(())
     }
 
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         at: &ChunkAt,
-        chunk: &mut C,
+        chunk: &mut dyn Chunk,
         out: &mut Sections,
-        pause: &impl AsyncFn(),
+        pause: Pause,
     ) -> Result<(), Failure> {
         self.collector.add_chunk(chunk, pause).await?;
         let (granule, spans) = self.open.get_or_insert_with(|| (at.clone(), 0));
@@ -176,11 +177,11 @@ impl SectionBuilder for ValuesBuilder {
         Ok(())
     }
 
-    async fn end_row_group(&mut self, _: usize, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn end_row_group(&mut self, _: usize, out: &mut Sections, pause: Pause) {
         self.end_granule(out, pause).await;
     }
 
-    async fn finish(mut self, out: &mut Sections, pause: &impl AsyncFn()) {
+    async fn finish(mut self, out: &mut Sections, pause: Pause) {
         self.end_segment(out, pause).await;
         out.push_inline(INDEX, &self.index);
     }

@@ -1,6 +1,9 @@
 //! Hashes the values of chunks.
 
-use vivace_columns::{AttributeTable, CellKind, Cells, Chunk, Column, Level, Strings, elements_of};
+use vivace_columns::{
+    AttributeTable, CellKind, Cells, Chunk, Column, Level, LoadError, Strings, elements_of,
+};
+use vivace_pause::Pause;
 
 use super::filter::page_of;
 use super::limits::{RECENT_VALUES, VALUES_PER_PAUSE};
@@ -45,11 +48,11 @@ impl Collector {
     }
 
     /// Adds everything that is indexed: generic attributes, attributes with columns of their own, and intrinsics.
-    pub async fn add_chunk<C: Chunk>(
+    pub async fn add_chunk(
         &mut self,
-        chunk: &mut C,
-        pause: &impl AsyncFn(),
-    ) -> Result<(), C::Error> {
+        chunk: &mut dyn Chunk,
+        pause: Pause,
+    ) -> Result<(), LoadError> {
         let mut columns = Vec::from(INTRINSICS.map(Column::Intrinsic));
         for level in LEVELS {
             chunk.load_table(level, None).await?;
@@ -67,7 +70,7 @@ impl Collector {
         Ok(())
     }
 
-    async fn add_table(&mut self, table: &AttributeTable, pause: &impl AsyncFn()) {
+    async fn add_table(&mut self, table: &AttributeTable, pause: Pause) {
         let names = (0..table.key_strings.len() as u64).map(|key| table.key_strings.get(key));
         let keys = names.map(|name| Key::of_attribute(table.level, name));
         let mut source = self.begin(&table.strings, keys.collect(), table.bits.len());
@@ -82,7 +85,7 @@ impl Collector {
         }
     }
 
-    async fn add_cells(&mut self, key: Key, cells: &Cells, pause: &impl AsyncFn()) {
+    async fn add_cells(&mut self, key: Key, cells: &Cells, pause: Pause) {
         let mut source = self.begin(&cells.strings, Vec::from([key]), cells.len());
         for (step, bits) in cells.bits.chunks(VALUES_PER_PAUSE).enumerate() {
             for (&bits, cell) in bits.iter().zip(step * VALUES_PER_PAUSE..) {

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, Waker};
 
 use vivace_columns::{Column, Level};
 use vivace_engine::{Needle, Required};
+use vivace_pause::never;
 use vivace_testkit::fuzz_iterations;
 use vivace_traceql::Intrinsic;
 
@@ -39,11 +40,11 @@ fn encode(granules: &[(u64, Vec<Term>)]) -> (Vec<u8>, Vec<u8>) {
             ChunkAt { row_group, rows },
             spans * BYTES_PER_SPAN + 256,
             ranges,
-            &async || {},
+            never,
         ))
     };
     let filters = granules.iter().enumerate().map(filter).collect();
-    let (segment, pages) = now(interleave(filters, pages_of(0), &async || {}));
+    let (segment, pages) = now(interleave(filters, pages_of(0), never));
     let mut index = Vec::new();
     segment.encode(&mut index);
     (index, pages)

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use vivace_block::BlockMeta;
 use vivace_columns::{Chunk, Room};
+use vivace_pause::{Pause, never};
 use vivace_sidecar::limits::{INLINE_BYTES, OBJECT_BYTES, PAGE_BYTES};
 use vivace_sidecar::{
     ChunkAt, Directory, Failure, Kind, SectionBuilder, SectionId, Sections, build,
@@ -42,18 +43,18 @@ impl Given {
 }
 
 impl SectionBuilder for Given {
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         _: &ChunkAt,
-        _: &mut C,
+        _: &mut dyn Chunk,
         out: &mut Sections,
-        _: &impl AsyncFn(),
+        _: Pause,
     ) -> Result<(), Failure> {
         self.emit(0, out);
         Ok(())
     }
 
-    async fn finish(mut self, out: &mut Sections, _: &impl AsyncFn()) {
+    async fn finish(mut self, out: &mut Sections, _: Pause) {
         self.emit(1, out);
     }
 
@@ -180,7 +181,7 @@ fn a_failed_build_writes_no_directory_and_all_memory_is_given_back() {
     let mut block = Block::of_tempo("vParquet5");
     let run = |block: &Block, bytes: usize| {
         let (mut objects, budget) = (Vec::<(u32, Bytes)>::new(), Rc::new(Budget(bytes.into())));
-        let pause = &async || {};
+        let pause = never;
         let built = now(build(
             &block.meta,
             block,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use vivace_columns::OwnLimit;
+use vivace_pause::never;
 
 use crate::support::{Block, Sidecar, now};
 
@@ -33,7 +34,7 @@ fn format_1() {
 #[ignore = "writes tests/data/new, to be renamed and kept when a format or section version is added"]
 fn write_fixture() {
     let (block, mut objects) = (Block::of_tempo("vParquet5"), Vec::new());
-    let (room, pause) = (Rc::new(OwnLimit), &async || {});
+    let (room, pause) = (Rc::new(OwnLimit), never);
     let built = vivace_sidecar::build(&block.meta, &block, &mut objects, room, pause);
     now(built).unwrap();
     std::fs::create_dir_all(path("new", 0).parent().unwrap()).unwrap();

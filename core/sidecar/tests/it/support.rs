@@ -1,11 +1,12 @@
 //! Blocks and sidecars in memory.
 
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
@@ -13,6 +14,7 @@ use vivace_block_reader::Ranges;
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_sidecar::{Decode, Directory, SectionBuilder, SectionId, build_with};
 
 /// Runs a future that never waits.
@@ -30,10 +32,9 @@ pub struct Block {
 
 struct File(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -46,7 +47,7 @@ impl Block {
             ..Options::new(format, "tenant", Uuid::from_u128(1))
         };
         let mut file = File(Vec::new());
-        let built = now(write_block(batches, &options, &mut file, async || {}));
+        let built = now(write_block(batches, &options, &mut file, never));
         Self {
             meta: built.unwrap().meta,
             data: file.0.into(),
@@ -67,17 +68,16 @@ impl Block {
     }
 
     pub fn sidecar(&self, builder: impl SectionBuilder) -> Sidecar {
-        let (mut objects, room, pause) = (Vec::new(), Rc::new(OwnLimit), &async || {});
+        let (mut objects, room, pause) = (Vec::new(), Rc::new(OwnLimit), never);
         let built = build_with(builder, &self.meta, self, &mut objects, room, pause);
         now(built).unwrap();
         Sidecar::parse(objects, &self.meta)
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Block {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let within = |offset: u64| (offset as usize).min(self.data.len());
         Ok(self.data.slice(within(range.start)..within(range.end)))
     }

@@ -10,6 +10,7 @@ use vivace_block_reader::OpenBlock;
 use vivace_columns::{Bitmap, Chunk as _, ChunkMemory, Column, GroupChunk, Level};
 use vivace_engine::{FoundTags, tag_names, tag_values, text_tag};
 use vivace_model::{Owner, SpanBatchBuilder, SpanId, TraceId, Value};
+use vivace_pause::never;
 use vivace_sidecar::Decode as _;
 use vivace_sidecar::tags::{NAMES, Names, TagsBuilder, VALUES, Values};
 use vivace_testkit::{fuzz_iterations, span_row};
@@ -50,7 +51,7 @@ pub fn compare(block: &Block, sidecar: &Sidecar) -> (Vec<Field>, Vec<Field>) {
         Column::Attribute(level, key) if !names.may_have(*level, key) => Some(&[][..]),
         _ => values.iter().find_map(|values| values.of(column)),
     };
-    let (mut found_names, pause) = (FoundTags::default(), &async || {});
+    let (mut found_names, pause) = (FoundTags::default(), never);
     let mut found_values = vec![BTreeSet::new(); fields.len()];
     for (number, group) in open.row_groups().iter().enumerate() {
         let (rows, memory) = (0..group.rows, ChunkMemory::alone(1 << 30));

@@ -9,6 +9,7 @@ use futures_util::future::join3;
 use futures_util::{StreamExt as _, stream};
 use vivace_anomaly::limits::INTERVAL;
 use vivace_anomaly::{Detector, Episode, Evaluation};
+use vivace_boxed::boxed;
 use vivace_redaction::Redaction;
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{BoxError, side};
@@ -59,6 +60,7 @@ impl AnomalyService {
     }
 
     /// Runs until it is dropped. A slow bucket delays an evaluation by seconds at most.
+    #[boxed]
     pub async fn run(&self) {
         join3(
             self.evaluate_each_minute(),
@@ -69,6 +71,7 @@ impl AnomalyService {
     }
 
     /// Saves what was learned since the last time, if that is quick.
+    #[boxed]
     pub async fn stop(&self) {
         if timeout(STOP_PATIENCE, self.synchronize(0)).await.is_err() {
             tracing::warn!(

@@ -146,7 +146,7 @@ impl Run<'_> {
     async fn take(&mut self, batches: &[SpanBatch], arrivals: Vec<Arrival>) -> Result<(), Refusal> {
         let bytes = self.preview.bytes() + arrivals.len() as u64 * Preview::TRACE_BYTES;
         self.charge.try_resize(bytes).map_err(busy)?;
-        self.preview.add(batches, &arrivals, &breathe).await;
+        self.preview.add(batches, &arrivals, breathe).await;
         Ok(())
     }
 }
@@ -195,7 +195,7 @@ impl Previews {
             let start = run.first.map(|first| first.clamp(run.start, run.end));
             let seconds = start.map(|start| (now.as_secs_f64() - start as f64).max(1.0));
             Ok(Outcome {
-                report: run.preview.finish(run.start, layout, &breathe).await,
+                report: run.preview.finish(run.start, layout, breathe).await,
                 source,
                 start: start.unwrap_or(run.end),
                 seconds: seconds.unwrap_or(0.0),

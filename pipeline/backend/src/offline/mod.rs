@@ -10,6 +10,7 @@ mod text;
 use vivace_backend_scheduler::Store as _;
 use vivace_backend_scheduler::turn::{Turn, check_free};
 use vivace_backend_worker::Worker;
+use vivace_boxed::boxed;
 use vivace_querier::Querier;
 use vivace_shards::{BoxError, rand};
 
@@ -40,6 +41,7 @@ struct Bench {
 }
 
 /// Does the work, and returns the summary to print. Progress goes to standard error. `host` names this machine in the lease.
+#[boxed]
 pub async fn run(
     context: Context,
     querier: Querier,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_backend_scheduler::{Config, Deps, Scheduler, grpc};
+use vivace_boxed::boxed;
 use vivace_ingest::Message;
 use vivace_query::Queries;
 use vivace_shards::mailbox::Receiver;
@@ -62,6 +63,7 @@ impl RunningScheduler {
     }
 
     /// Resolves when it has written its jobs and released the lease, within `limits::STOP_PATIENCE` of the signal to stop.
+    #[boxed]
     pub async fn stopped(self) {
         self.run.await;
         drop(self.answers);

@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::{Either, select};
+use vivace_boxed::boxed;
 use vivace_follower::{Backoff, Follower, Health, Partition, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
@@ -89,6 +90,7 @@ struct Replica {
 
 impl Replicated {
     /// Replays the local copy and starts to serve the shard's mailbox. Waits for Kafka.
+    #[boxed]
     pub async fn start(
         live: LiveDeps,
         deps: ReplicaDeps,
@@ -126,6 +128,7 @@ impl Replicated {
         move |message| served.handle(message)
     }
 
+    #[boxed]
     pub async fn stop(self) {
         drop(self.tasks);
         self.served.close().await;

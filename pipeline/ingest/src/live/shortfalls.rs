@@ -4,6 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_shards::breathe;
 
@@ -76,6 +77,7 @@ impl Shortfalls {
     }
 
     /// No query asks for records below an offset any more.
+    #[boxed]
     pub async fn forget_before(&self, offset: u64) {
         while self.forget_some(offset) == TRACES_PER_LOCK {
             breathe().await;

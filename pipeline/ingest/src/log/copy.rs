@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use vivace_boxed::boxed;
 use vivace_follower::{Checkpoint, Checkpoints, Divergence, Partition, decode};
 use vivace_ingest_log::{Deps, Error as LogError, Service, Shared};
 use vivace_protocol::record::{self, Header};
@@ -179,6 +180,7 @@ async fn first_offset(
 }
 
 /// Removes the copies in a folder, but for one, and tells whether there were any. That blocks, so it is done beside the shards.
+#[boxed]
 pub async fn remove_copies(root: PathBuf, current: Option<String>) -> Result<bool, BoxError> {
     let cleared = side::blocking(move || {
         let entries = match std::fs::read_dir(&root) {

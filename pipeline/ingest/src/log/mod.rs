@@ -6,6 +6,7 @@ mod settings;
 
 use std::rc::Rc;
 
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_ingest_log::{Deps, Handle, Service, Shared};
 use vivace_ring::Placement;
@@ -31,6 +32,7 @@ impl Log {
     }
 
     /// Opens the current shard's partitions of the embedded log.
+    #[boxed]
     pub async fn open(config: &Config, shared: Shared) -> Result<Self, BoxError> {
         let shard = shard_id();
         let deps = Deps {

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_distributor::Observer;
 use vivace_limits::Throttle;
 use vivace_shards::memory;
@@ -48,6 +49,7 @@ impl Forwarders {
     }
 
     /// Waits until the queues are empty, for at most `DRAIN_TIMEOUT`.
+    #[boxed]
     pub async fn drain(&self) {
         let is_busy = || self.all.iter().any(|forwarder| forwarder.is_busy());
         let drained = timeout(DRAIN_TIMEOUT, async {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use prometheus::IntCounterVec;
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_shards::http::{Methods, Route, TemplateError, response};
 use vivace_shards::metrics::counter_vec;
@@ -124,6 +125,7 @@ impl Usage {
     }
 
     /// Purges stale series until it is dropped. Runs on one shard.
+    #[boxed]
     pub async fn run(self) {
         let (longest, shortest) = PURGE_INTERVALS;
         loop {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use vivace_block::BlockMeta;
 use vivace_block_builder::Writer;
+use vivace_boxed::boxed;
 use vivace_follower::{Backoff, Health};
 use vivace_kafka::Kafka;
 use vivace_model::SpanBatch;
@@ -95,6 +96,7 @@ impl Builder {
     }
 
     /// Finishes a commit that is under way, and gives up the open sections: Kafka has their records. An earlier release can go on from here.
+    #[boxed]
     pub async fn stop(self) {
         let idle = timeout(STOP_TIMEOUT, self.shard.committing.hold()).await;
         if idle.is_err() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use vivace_block::commit_names::Position;
+use vivace_boxed::boxed;
 use vivace_follower::Checkpoint;
 use vivace_kafka::{Commit, Error, Kafka, Topic};
 use vivace_shards::time::unix_nanos;
@@ -44,6 +45,7 @@ pub struct Note {
 
 impl Mirror {
     /// Of each partition that has one. What a late builder has committed for a topic that is no more is left out.
+    #[boxed]
     pub async fn read(kafka: &Kafka, topic: Topic) -> Result<BTreeMap<u32, Self>, Error> {
         let commits = kafka.commits(BLOCKS_GROUP).await?.into_iter();
         let mirrors = commits.map(|(partition, commit)| (partition, Self::parse(&commit)));

@@ -8,6 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::commit_names::EntryName;
 use vivace_block::{Commits, Generation, LogIds};
+use vivace_boxed::boxed;
 use vivace_follower::{Divergence, Partition};
 use vivace_kafka::{Kafka, Topic};
 use vivace_shards::BoxError;
@@ -161,6 +162,7 @@ impl BuilderCommits {
 }
 
 /// Whether Kafka's log of a partition is still the one that a list's commit is of, as far as the mirror tells. None: it does not reach the commit.
+#[boxed]
 pub async fn is_commit_of_log(
     kafka: &Kafka,
     commits: &Commits,

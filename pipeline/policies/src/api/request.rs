@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use http::{StatusCode, header};
 use serde_json::Value;
+use vivace_boxed::boxed;
 use vivace_config::blocks::adaptive_traces::policy_json;
 use vivace_config::{text, yaml};
 use vivace_protocol::access::Grant;
@@ -74,6 +75,7 @@ pub fn change(request: &RequestContext, edit: Edit, is_dry_run: bool) -> Result<
 }
 
 /// The body, which is an object.
+#[boxed]
 pub async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
     let content_type = request
         .header("content-type")

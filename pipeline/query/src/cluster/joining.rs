@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_limits::Throttle;
 use vivace_shards::Class;
@@ -22,6 +23,7 @@ const PERIOD: Duration = Duration::from_secs(3);
 const CALL_MOST: Duration = Duration::from_secs(2);
 
 /// Runs until `stop`; then the front ends are told that this querier leaves.
+#[boxed]
 pub async fn join(config: &Config, tls: Option<tls::Client>, stop: Signal) {
     let names = config.querier.frontend_worker.frontend_address.split(',');
     let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();

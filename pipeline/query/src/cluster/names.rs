@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use vivace_boxed::boxed;
 use vivace_shards::dns::{Address, Resolver};
 use vivace_shards::time::{Instant, timeout};
 use vivace_shards::{Class, spawn};
@@ -31,6 +32,7 @@ thread_local! {
 }
 
 /// Every address of a name in any form of [`Address`]: at least one, IPv4 first. A name that stops resolving keeps its last addresses.
+#[boxed]
 pub async fn addresses_of(name: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(literal) = name.trim().parse() {
         return Ok(vec![literal]);

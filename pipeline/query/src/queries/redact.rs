@@ -1,6 +1,7 @@
 //! What a redaction is about to remove: everywhere, live data included.
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use vivace_boxed::boxed;
 use vivace_engine::AnswerOptions;
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
@@ -20,6 +21,7 @@ const JOBS_PER_SHARD: usize = 2;
 
 impl Queries {
     /// Finds the traces that are meant, and how far the ingest log has spans of theirs.
+    #[boxed]
     pub async fn to_redact(
         &self,
         tenant: &str,

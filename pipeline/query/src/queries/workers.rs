@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use vivace_boxed::boxed;
 use vivace_ingest::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Gaps, Gathered, LiveData, QueryJob, Request, Source, wire};
@@ -63,6 +64,7 @@ impl Workers {
     }
 
     /// Runs a job. Dropping the future ends the work.
+    #[boxed]
     pub async fn run(
         &self,
         querier: &Querier,
@@ -101,6 +103,7 @@ impl Workers {
     }
 
     /// Runs a job on live data of other processes. None: the query goes on without it.
+    #[boxed]
     pub async fn run_live(
         &self,
         querier: &Querier,
@@ -119,6 +122,7 @@ impl Workers {
     }
 
     /// Everything that live data of other processes has of some traces, these ascending.
+    #[boxed]
     pub async fn gather(
         &self,
         coverage: &Coverage,
@@ -142,6 +146,7 @@ impl Workers {
     }
 
     /// The traces of live data of other processes, by partition; ascending, and as often as there are records with them.
+    #[boxed]
     pub async fn list(
         &self,
         coverage: &Coverage,
@@ -179,6 +184,7 @@ impl Others {
     }
 
     /// What blocks have of a trace, and which of them could not be read.
+    #[boxed]
     pub async fn find(&self, request: &Request) -> Result<(Gathered, Gaps), SourceError> {
         let (answer, gaps) = self.ask(request).await?;
         let found = wire::decode_gathered(&answer);

@@ -2,13 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -22,6 +23,7 @@ use vivace_config::Config;
 use vivace_ingest::{Inboxes, Message};
 use vivace_live_store::{LiveBatch, Snapshot};
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::never;
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::{
     Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, wire,
@@ -84,10 +86,9 @@ pub struct Store {
 
 struct File(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = String;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), String> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -96,10 +97,9 @@ impl Sink for File {
 /// A `data.parquet`.
 pub struct Data(pub Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }
@@ -117,12 +117,12 @@ pub async fn block_of(
         ..Options::new(format, tenant, id)
     };
     let mut file = File(Vec::new());
-    let built = write_block(&[batch], &options, &mut file, async || {}).await;
+    let built = write_block(&[batch], &options, &mut file, never).await;
     (built.unwrap(), file.0.into())
 }
 
 pub async fn sidecar_of(meta: &BlockMeta, data: Bytes) -> Vec<(u32, Bytes)> {
-    let (data, mut objects, pause) = (Data(data), Vec::new(), &async || {});
+    let (data, mut objects, pause) = (Data(data), Vec::new(), never);
     let built = vivace_sidecar::build(meta, &data, &mut objects, Rc::new(OwnLimit), pause);
     built.await.unwrap();
     objects

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_columns::{Chunk, OwnLimit};
+use vivace_pause::{Pause, never};
 use vivace_shards::rand::below;
 use vivace_sidecar::limits::INLINE_BYTES;
 use vivace_sidecar::{
@@ -89,7 +90,7 @@ impl Objects {
         }
         let data = block_object(&self.tenant, self.block, BlockObject::Data);
         let (data, mut objects) = (Data(store.objects[&data].clone()), Vec::new());
-        let (room, pause) = (Rc::new(OwnLimit), &async || {});
+        let (room, pause) = (Rc::new(OwnLimit), never);
         let built = build_with(Given(sections), meta, &data, &mut objects, room, pause);
         built.await.unwrap();
         self.replace(store, objects);
@@ -99,17 +100,17 @@ impl Objects {
 struct Given(Vec<(SectionId, Bytes)>);
 
 impl SectionBuilder for Given {
-    async fn chunk<C: Chunk>(
+    async fn chunk(
         &mut self,
         _: &ChunkAt,
-        _: &mut C,
+        _: &mut dyn Chunk,
         _: &mut Sections,
-        _: &impl AsyncFn(),
+        _: Pause,
     ) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn finish(self, out: &mut Sections, _: &impl AsyncFn()) {
+    async fn finish(self, out: &mut Sections, _: Pause) {
         self.0.iter().for_each(|(id, bytes)| out.push(*id, bytes));
     }
 

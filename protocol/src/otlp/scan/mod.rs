@@ -14,9 +14,11 @@ mod span;
 mod values;
 mod wire;
 
+use vivace_boxed::boxed;
 use vivace_model::{Partitions, ResourceId, ScopeId, SpanBatch, SpanBatchBuilder};
+use vivace_pause::{Pacer, Pause, block_on, never};
 
-use crate::pause::{Pause, finish};
+use crate::pause::STEPS_PER_PAUSE;
 
 pub use self::forced::{BadWriteAttributes, WriteAttributes};
 use self::layout::{Group, Layout, Router, Span, State, Walk};
@@ -153,32 +155,34 @@ impl Scanner {
         request: &[u8],
         options: &ScanOptions,
     ) -> Result<Scanned, ScanError> {
-        finish(self.scan_pausing(tenant, request, options, async || {}))
+        block_on(self.scan_pausing(tenant, request, options, never))
     }
 
     /// [`Scanner::scan`], calling `pause` every few spans: a large request takes longer than one may keep a thread
     /// that others wait for.
+    #[boxed]
     pub async fn scan_pausing(
         &mut self,
         tenant: &str,
         request: &[u8],
         options: &ScanOptions,
-        pause: impl AsyncFn(),
+        pause: Pause,
     ) -> Result<Scanned, ScanError> {
         self.scan_with(tenant, request, options, None, pause).await
     }
 
     /// [`Scanner::scan_pausing`] for a writer whose access policy may set resource attributes.
+    #[boxed]
     pub async fn scan_with(
         &mut self,
         tenant: &str,
         request: &[u8],
         options: &ScanOptions,
         forced: Option<&WriteAttributes>,
-        pause: impl AsyncFn(),
+        pause: Pause,
     ) -> Result<Scanned, ScanError> {
         self.sink.forced = forced.cloned();
-        let mut pause = Pause::new(pause);
+        let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
         if request.len() > MAX_REQUEST_BYTES {
             return Err(ScanError::TooLarge {
                 bytes: request.len(),
@@ -210,7 +214,7 @@ impl Scanner {
         &mut self,
         request: &[u8],
         router: Router,
-        pause: &mut Pause<impl AsyncFn()>,
+        pause: &mut Pacer,
     ) -> Result<Scanned, Stop> {
         // A scan that was dropped in a pause has left something.
         self.layout.clear();
@@ -225,7 +229,7 @@ impl Scanner {
         &mut self,
         request: &[u8],
         router: Router,
-        pause: &mut Pause<impl AsyncFn()>,
+        pause: &mut Pacer,
     ) -> Result<Scanned, Stop> {
         let walk = router.walk;
         self.layout.request(request, router)?;
@@ -272,7 +276,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn all(&mut self, pause: &mut Pause<impl AsyncFn()>) -> Result<(), Stop> {
+    async fn all(&mut self, pause: &mut Pacer) -> Result<(), Stop> {
         self.scanner.next_batch();
         let mut partition = None;
         for index in 0..self.scanner.layout.spans.len() {

@@ -3,6 +3,7 @@
 use std::io::Read;
 
 use bytes::{Buf, Bytes};
+use vivace_boxed::boxed;
 
 use super::{DecodeError, Encoding};
 use crate::http::charged::{ChargedBuf, Refused};
@@ -22,6 +23,7 @@ const DECODER_STATE: u64 = 256 * 1024;
 /// Decompresses `input` to at most `limit` bytes. Identity returns the input itself, if it is within the limit.
 ///
 /// The result is charged to the shard's budget as ingest data for as long as it is held.
+#[boxed]
 pub async fn decompress(
     encoding: Encoding,
     input: Bytes,

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use http::HeaderMap;
 use http::header::ACCEPT_ENCODING;
+use vivace_boxed::boxed;
 
 use super::Encoding;
 
@@ -37,6 +38,7 @@ pub fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 /// Compresses; identity returns the input. Snappy comes out framed. Fails only if an encoder cannot be set up.
+#[boxed]
 pub async fn compress(encoding: Encoding, input: Bytes) -> io::Result<Bytes> {
     let out = Vec::with_capacity(input.len() / 4 + 64);
     let out = match encoding {

@@ -1,11 +1,12 @@
 //! A block with something of everything, as the writer makes it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use serde_json::{Value as Json, json};
 use uuid::Uuid;
@@ -14,6 +15,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block::{BlockMeta, Format};
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::Partitions;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
 use crate::block::Place;
@@ -117,10 +119,9 @@ pub fn now<T>(work: impl Future<Output = T>) -> T {
 
 struct Memory(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for Memory {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
@@ -226,7 +227,7 @@ pub fn written(format: Format) -> Objects {
         ..Options::new(format, TENANT, BLOCK)
     };
     let mut data = Memory(Vec::new());
-    let built = now(write_block(&batches, &options, &mut data, async || {})).unwrap();
+    let built = now(write_block(&batches, &options, &mut data, never)).unwrap();
     assert!(built.meta.total_records > 2 && built.meta.bloom_shards > 2);
     Objects {
         meta: built.meta,

@@ -1,5 +1,8 @@
 //! Rules of the objects beside the data.
 
+use std::io;
+
+use async_trait::async_trait;
 use bytes::Bytes;
 use chrono::TimeDelta;
 use uuid::Uuid;
@@ -8,6 +11,7 @@ use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
 use vivace_block::keys::BlockObject;
 use vivace_block_reader::Ranges;
 use vivace_model::TraceId;
+use vivace_pause::never;
 
 use super::base::{Objects, now, place, written};
 use crate::inspect::inspect;
@@ -138,10 +142,9 @@ fn bloom_ids() {
 
 struct Data<'d>(&'d Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data<'_> {
-    type Error = std::convert::Infallible;
-
-    async fn read(&self, range: std::ops::Range<u64>) -> Result<Bytes, Self::Error> {
+    async fn read(&self, range: std::ops::Range<u64>) -> io::Result<Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }
@@ -149,7 +152,7 @@ impl Ranges for Data<'_> {
 #[test]
 fn sidecars() {
     let (block, mut objects) = (written(Format::VParquet5), Vec::new());
-    let (data, pause) = (Data(&block.data), &async || {});
+    let (data, pause) = (Data(&block.data), never);
     let room = std::rc::Rc::new(vivace_columns::OwnLimit);
     let built = vivace_sidecar::build(&block.meta, &data, &mut objects, room, pause);
     now(built).unwrap();

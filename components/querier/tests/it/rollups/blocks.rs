@@ -1,10 +1,12 @@
 //! Random blocks with sidecars, in memory.
 
 use std::collections::HashMap;
+use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use fastrand::Rng;
 use futures_util::FutureExt as _;
@@ -22,6 +24,7 @@ use vivace_block_reader::Ranges;
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_model::Partitions;
+use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_querier::{Blocks, Part, StoreError};
 use vivace_sidecar::rollup::RollupBuilder;
@@ -177,19 +180,17 @@ impl Traffic {
 
 struct Data(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for Data {
-    type Error = std::io::Error;
-
-    async fn append(&mut self, bytes: Bytes) -> std::io::Result<()> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = std::io::Error;
-
-    async fn read(&self, range: Range<u64>) -> std::io::Result<Bytes> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let range = range.start as usize..range.end as usize;
         Ok(Bytes::copy_from_slice(&self.0[range]))
     }
@@ -220,8 +221,8 @@ impl Store {
             row_group_bytes,
             ..Options::new(format, TENANT, id)
         };
-        let (mut data, pause) = (Data(Vec::new()), &async || {});
-        let built = write_block(&batches, &options, &mut data, async || {}).await?;
+        let (mut data, pause) = (Data(Vec::new()), never);
+        let built = write_block(&batches, &options, &mut data, never).await?;
         let (mut sidecar, room) = (Vec::<(u32, Bytes)>::new(), Rc::new(OwnLimit));
         let builder = RollupBuilder::default();
         vivace_sidecar::build_with(builder, &built.meta, &data, &mut sidecar, room, pause).await?;

@@ -1,9 +1,11 @@
 //! A bucket that Tempo's workers were at, in memory.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -11,6 +13,7 @@ use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_querier::{Blocks, Part, StoreError};
 use vivace_shards::sim::{Ended, Sim};
 
@@ -102,7 +105,7 @@ impl Bucket {
         let open = OpenBlock::open(meta, &data).await?;
         let mut traces = open.traces(&data);
         let mut batches = Vec::new();
-        while let Some(batch) = traces.next(async || {}).await? {
+        while let Some(batch) = traces.next(never).await? {
             batches.push(batch);
         }
         Ok(batches)
@@ -117,10 +120,9 @@ impl Bucket {
 /// A file in memory.
 pub struct Data(Bytes);
 
+#[async_trait(?Send)]
 impl Ranges for Data {
-    type Error = std::io::Error;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Self::Error> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.0.slice(range.start as usize..range.end as usize))
     }
 }

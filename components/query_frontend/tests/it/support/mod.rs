@@ -16,6 +16,7 @@ use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
 use vivace_config::blocks::query_frontend::QueryFrontend;
 use vivace_engine::{FoundTags, SpanResult, SpanSetResult, TraceResult};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, TraceId, Value};
+use vivace_pause::never;
 use vivace_protocol::internal::{
     BlockLookup, Caller, Cost, FromBlocks, Gap, Gaps, MetricsQuestion, SearchQuestion, TagsQuestion,
 };
@@ -261,12 +262,12 @@ async fn count(plan: &MetricsPlan, spans: &[(u64, &str)]) -> Partials {
     let Some(batch) = batch(spans) else {
         return partials;
     };
-    let mut chunk = BatchChunk::new(&batch, async || {});
+    let mut chunk = BatchChunk::new(&batch, never);
     for (number, leaf) in plan.leaves().iter().enumerate() {
         chunk.load(&leaf.columns(), None).await.unwrap();
         chunk.load_trace_ids().await.unwrap();
         let all = Selection::of(Bitmap::from_fn(spans.len() as u32, |_| true));
-        plan.observe(number, &mut partials, &chunk, &all, 1.0, &async || {})
+        plan.observe(number, &mut partials, &chunk, &all, 1.0, never)
             .await
             .unwrap();
     }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::Value;
 use vivace_model::{Partitions, SpanBatch, StringId, TraceId};
+use vivace_pause::block_on;
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_sampler::{
     ActiveSet, Copier, Due, Joiner, Learning, Part, Pinning, RecentRecords, Record, Rows, Sampled,
     Sampler, Selection, Settings, Step,
 };
-use vivace_sampling::{PolicySet, Threshold, TraceState, block_on};
+use vivace_sampling::{PolicySet, Threshold, TraceState};
 
 use super::traffic::{Log, position};
 use super::{MILLI, SECOND, START};
@@ -140,7 +141,9 @@ impl RecentRecords for Recent<'_> {
 
     fn charge(&self, _: u64) {}
 
-    async fn pause(&self) {}
+    fn pause(&self) -> vivace_pause::Pause {
+        vivace_pause::never
+    }
 }
 
 #[track_caller]

@@ -10,11 +10,12 @@ pub mod written;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block_reader::{KeptPage, KeptPages, Ranges};
 
@@ -48,15 +49,14 @@ impl Memory {
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Memory {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.steps.set(self.steps.get() + 1);
         Ok(self.slice(range))
     }
 
-    async fn read_many(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Infallible> {
+    async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
         self.steps.set(self.steps.get() + 1);
         Ok(ranges
             .iter()
@@ -92,10 +92,9 @@ impl KeptPages for Keeping<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for Keeping<'_> {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.file.read(range).await
     }
 

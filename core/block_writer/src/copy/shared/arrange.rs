@@ -2,6 +2,7 @@
 
 use vivace_block::nested::{Child, NestedSets};
 use vivace_block_reader::{Group, Stretch};
+use vivace_pause::Pacer;
 
 use super::contexts::Contexts;
 use super::found::{Found, WithContexts, find};
@@ -9,7 +10,6 @@ use super::links::{Children, children};
 use super::{NO_NAME, Part, Root, Row, Service, Shared, Trace, Unit};
 use crate::copy::{CopiedRow, Layout};
 use crate::error::CopyError;
-use crate::pause::Pause;
 use crate::trace::{Gathered, Groups, Placed};
 
 /// What is needed for one trace after the other.
@@ -24,12 +24,12 @@ struct Arranger<'a> {
 
 impl Shared {
     /// Finds the traces that several of the rows have, which stand in the order of their ids, and arranges them.
-    pub(in crate::copy) async fn read<F: AsyncFn(), E>(
+    pub(in crate::copy) async fn read(
         sources: &mut [Stretch<'_>],
         rows: &[CopiedRow],
         layout: &Layout,
-        pause: &mut Pause<F>,
-    ) -> Result<(Self, Vec<Row>), CopyError<E>> {
+        pause: &mut Pacer,
+    ) -> Result<(Self, Vec<Row>), CopyError> {
         let mut shared = Self::default();
         let mut rows = shared.find(rows);
         if shared.is_empty() {
@@ -89,12 +89,7 @@ impl Shared {
 }
 
 impl Arranger<'_> {
-    async fn arrange<F: AsyncFn()>(
-        &mut self,
-        trace: &mut Trace,
-        out: &mut Shared,
-        pause: &mut Pause<F>,
-    ) {
+    async fn arrange(&mut self, trace: &mut Trace, out: &mut Shared, pause: &mut Pacer) {
         let found = self.found;
         self.gathered.spans.clear();
         let (first, behind) = trace.parts;

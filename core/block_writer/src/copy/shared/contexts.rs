@@ -6,6 +6,7 @@ use hashbrown::HashMap;
 use vivace_block::WellKnown;
 use vivace_block::schema::{AttributeOwner, Column as Meaning};
 use vivace_block_reader::{Corrupt, Group, Slots, Stretch};
+use vivace_pause::Pacer;
 
 use super::prints::{Print, Prints, Wanted};
 use super::rows::by_source;
@@ -14,7 +15,6 @@ use super::{NO_NAME, Orders, Part, Unit};
 use crate::column::Entries;
 use crate::copy::Layout;
 use crate::error::CopyError;
-use crate::pause::Pause;
 
 /// Those of all sources. Numbers go on from one source to the next.
 #[derive(Default)]
@@ -61,14 +61,14 @@ impl Numbered {
 }
 
 impl Contexts {
-    pub(super) async fn read<F: AsyncFn(), E>(
+    pub(super) async fn read(
         sources: &mut [Stretch<'_>],
         parts: &[Part],
         layout: &Layout,
         names: &mut Entries,
         orders: &mut Orders,
-        pause: &mut Pause<F>,
-    ) -> Result<Self, CopyError<E>> {
+        pause: &mut Pacer,
+    ) -> Result<Self, CopyError> {
         let prints = Prints::default();
         let mut contexts = Self::default();
         let by_source = by_source(parts, sources.len());
@@ -90,7 +90,7 @@ impl Contexts {
     }
 
     #[expect(clippy::too_many_arguments)]
-    async fn add<F: AsyncFn()>(
+    async fn add(
         &mut self,
         source: &mut Stretch<'_>,
         (number, rows): (u32, &[u32]),
@@ -98,7 +98,7 @@ impl Contexts {
         layout: &Layout,
         names: &mut Entries,
         orders: &mut Orders,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), Corrupt> {
         for (group, owner) in [
             (Group::Resources, AttributeOwner::Resource),
@@ -126,13 +126,13 @@ impl Contexts {
         Ok(())
     }
 
-    async fn add_services<F: AsyncFn()>(
+    async fn add_services(
         &mut self,
         source: &mut Stretch<'_>,
         rows: &[u32],
         layout: &Layout,
         names: &mut Entries,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<(), Corrupt> {
         let slots = source.slots(Group::Resources, pause.given()).await?;
         let before = self.services.len() as u32;

@@ -2,13 +2,13 @@
 
 use vivace_block::schema::{Column as Meaning, Schema};
 use vivace_block_reader::{Column, Group, Slots, Stretch, Values};
+use vivace_pause::Pacer;
 
 use super::Part;
 use super::contexts::Contexts;
 use super::rows::by_source;
 use crate::copy::group::slots_of;
 use crate::error::CopyError;
-use crate::pause::Pause;
 use crate::trace::{ContextsOf, Placed};
 
 #[derive(Clone, Copy, Default)]
@@ -36,13 +36,13 @@ const LEAVES: [Meaning; 5] = [
 ];
 
 /// Finds the spans of all parts, one part behind the other. `contexts` tells the numbers of resources and scopes.
-pub(super) async fn find<F: AsyncFn(), E>(
+pub(super) async fn find(
     sources: &mut [Stretch<'_>],
     parts: &mut [Part],
     contexts: &Contexts,
     schema: &Schema,
-    pause: &mut Pause<F>,
-) -> Result<Vec<Found>, CopyError<E>> {
+    pause: &mut Pacer,
+) -> Result<Vec<Found>, CopyError> {
     let slots = slots_of(sources, Group::Spans, pause).await?;
     let mut count = 0;
     for part in &mut *parts {

@@ -4,23 +4,23 @@ use hashbrown::HashSet;
 use vivace_block::schema::{AttributeOwner, Column as Meaning, Schema};
 use vivace_block_reader::{Corrupt, Group, Stretch};
 use vivace_model::TraceId;
+use vivace_pause::Pacer;
 
 use super::texts::texts_of;
 use super::{Part, Trace, of};
 use crate::error::CopyError;
-use crate::pause::Pause;
 use crate::table::{CHILD_OF, REFERENCE_TYPE};
 
 /// Source and slot of such spans.
 pub(super) type Children = HashSet<(u32, u32), foldhash::fast::RandomState>;
 
-pub(super) async fn children<F: AsyncFn(), E>(
+pub(super) async fn children(
     sources: &mut [Stretch<'_>],
     traces: &[Trace],
     parts: &[Part],
     schema: &Schema,
-    pause: &mut Pause<F>,
-) -> Result<Children, CopyError<E>> {
+    pause: &mut Pacer,
+) -> Result<Children, CopyError> {
     let mut children = Children::default();
     let mut by_source: Vec<Vec<(u32, TraceId)>> = vec![Vec::new(); sources.len()];
     for trace in traces {
@@ -39,11 +39,11 @@ pub(super) async fn children<F: AsyncFn(), E>(
     Ok(children)
 }
 
-async fn of_source<F: AsyncFn()>(
+async fn of_source(
     source: &mut Stretch<'_>,
     rows: &[(u32, TraceId)],
     schema: &Schema,
-    pause: &mut Pause<F>,
+    pause: &mut Pacer,
 ) -> Result<Vec<u32>, Corrupt> {
     let numbers: Vec<u32> = rows.iter().map(|(row, _)| *row).collect();
     let owner = AttributeOwner::Link;

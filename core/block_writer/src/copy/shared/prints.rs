@@ -6,9 +6,9 @@ use std::ops::Range;
 use foldhash::quality::RandomState;
 use vivace_block::schema::{AttributeLeaf, AttributeOwner, Column as Meaning, Schema};
 use vivace_block_reader::{Column, Corrupt, Dictionary, Group, Slots, Stretch, Values};
+use vivace_pause::Pacer;
 
 use super::{Orders, Starts};
-use crate::pause::Pause;
 
 /// Equal ones stand for equal content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -72,13 +72,13 @@ impl Prints {
     }
 
     /// By slot of the resources or scopes of some rows. Attributes that don't stand in the order of their keys are noted in `orders`.
-    pub(super) async fn read<F: AsyncFn()>(
+    pub(super) async fn read(
         &self,
         source: &mut Stretch<'_>,
         wanted: &Wanted<'_>,
         schema: &Schema,
         orders: &mut Orders,
-        pause: &mut Pause<F>,
+        pause: &mut Pacer,
     ) -> Result<Vec<Print>, Corrupt> {
         let group = match wanted.owner {
             AttributeOwner::Resource => Group::Resources,

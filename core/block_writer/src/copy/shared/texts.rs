@@ -2,18 +2,17 @@
 
 use vivace_block::schema::{AttributeLeaf, AttributeOwner, Column as Meaning, Schema};
 use vivace_block_reader::{Column, Corrupt, Dictionary, Group, Stretch, Values};
-
-use crate::pause::Pause;
+use vivace_pause::Pacer;
 
 /// The generic attributes with some key that are a text each, in the order of the file: the slot of what has them, and the text. `rows`
 /// ascend.
-pub(super) async fn texts_of<F: AsyncFn()>(
+pub(super) async fn texts_of(
     source: &mut Stretch<'_>,
     owner: AttributeOwner,
     key: &str,
     rows: &[u32],
     schema: &Schema,
-    pause: &mut Pause<F>,
+    pause: &mut Pacer,
 ) -> Result<Vec<(u32, Vec<u8>)>, Corrupt> {
     let group = Group::Attributes(owner);
     let leaf = |leaf| schema.find(Meaning::Attribute(owner, leaf));

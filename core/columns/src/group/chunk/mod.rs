@@ -10,10 +10,13 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use vivace_block::Format;
 use vivace_block::schema::Column as Leaf;
 use vivace_block_reader::{DefLevels, OpenBlock, Part, Ranges, RepLevels, Wanted};
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 use vivace_traceql::{Field, Scope};
 
 use super::attributes::LevelAttributes;
@@ -30,7 +33,7 @@ use super::stats::Stats;
 use super::table;
 use crate::bitmap::Bitmap;
 use crate::cells::Cells;
-use crate::chunk::{Chunk, ServiceStats};
+use crate::chunk::{Chunk, RangeOf, ServiceStats};
 use crate::column::{Column, Level};
 use crate::recode::with_own_strings;
 use crate::shape::{Members, Shape};
@@ -42,8 +45,8 @@ use plan::Plan;
 ///
 /// Of a column that was loaded for some traces only, pages before the first and behind the last of them are not read; other owners have no
 /// value then.
-pub struct GroupChunk<R, P> {
-    source: Source<R, P>,
+pub struct GroupChunk<'r> {
+    source: Source<'r>,
     layout: Arc<Layout>,
     columns: HashMap<Column, Arc<Cells>>,
     /// Those of `columns` that have cells for some traces only, with these.
@@ -80,30 +83,32 @@ impl ChunkMemory {
     }
 }
 
-impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
+impl<'r> GroupChunk<'r> {
     /// Reads who belongs to whom, one leaf. `rows` are counted from the start of the row group; see `plan_rows`.
     /// `pause` is called after some 50,000 slots of work.
+    #[boxed]
     pub async fn open(
         open: Arc<OpenBlock>,
         group_index: usize,
         rows: Range<u32>,
-        ranges: R,
+        ranges: &'r dyn Ranges,
         memory: ChunkMemory,
-        pause: P,
-    ) -> Result<Self, LoadError<R::Error>> {
+        pause: Pause,
+    ) -> Result<Self, LoadError> {
         Self::open_for(&[], open, group_index, rows, ranges, memory, pause).await
     }
 
     /// The same for one who will load `first` next: if the layout has to be read, their pages come in the same round trip.
+    #[boxed]
     pub async fn open_for(
         first: &[Column],
         open: Arc<OpenBlock>,
         group_index: usize,
         rows: Range<u32>,
-        ranges: R,
+        ranges: &'r dyn Ranges,
         memory: ChunkMemory,
-        pause: P,
-    ) -> Result<Self, LoadError<R::Error>> {
+        pause: Pause,
+    ) -> Result<Self, LoadError> {
         let ChunkMemory { limit, room, parts } = memory;
         let format = open.format();
         let source = Source::new(open, group_index, rows, ranges, (limit, room), pause)?;
@@ -149,7 +154,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     }
 
     /// Takes a column that another query has decoded. True: it is there now.
-    fn take_shared(&mut self, column: &Column) -> Result<bool, LoadError<R::Error>> {
+    fn take_shared(&mut self, column: &Column) -> Result<bool, LoadError> {
         let cells = match self.take(&PartName::Cells(column.clone())) {
             Some(Shared::Cells(cells)) => {
                 let bytes = cells.memory_bytes();
@@ -250,7 +255,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     }
 
     /// Reads events or links of all spans, unless they are there.
-    async fn load_members(&mut self, level: Level) -> Result<(), LoadError<R::Error>> {
+    async fn load_members(&mut self, level: Level) -> Result<(), LoadError> {
         let Some(leaf) = self.member_leaf(level) else {
             return Ok(());
         };
@@ -305,16 +310,17 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     }
 }
 
-impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
-    type Error = LoadError<R::Error>;
-
-    const LOADS_RANGES: bool = true;
+#[async_trait(?Send)]
+impl Chunk for GroupChunk<'_> {
+    fn loads_ranges(&self) -> bool {
+        true
+    }
 
     fn shape(&self) -> &Shape {
         &self.layout.shape
     }
 
-    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), Self::Error> {
+    async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let traces = self.widened(self.traces(keep));
         let is_whole = traces == (0..self.layout.shape.traces());
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
@@ -348,7 +354,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
                 && self.parts.is_kept()
                 && cells.strings.dictionary_bytes() > SHARED_DICTIONARY_BYTES
             {
-                cells = with_own_strings(cells, &self.source.pause).await;
+                cells = with_own_strings(cells, self.source.pause).await;
             }
             let bytes = cells.memory_bytes() + cells.strings.memory_bytes();
             self.source.hold(leaf, bytes)?;
@@ -363,11 +369,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         Ok(())
     }
 
-    async fn load_picked(
-        &mut self,
-        columns: &[Column],
-        traces: &Bitmap,
-    ) -> Result<(), Self::Error> {
+    async fn load_picked(&mut self, columns: &[Column], traces: &Bitmap) -> Result<(), LoadError> {
         match self.few(traces) {
             Some(few) => self.pick(columns, few).await,
             None => self.load(columns, Some(traces)).await,
@@ -379,16 +381,12 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         columns: &[Column],
         keep: Option<&Bitmap>,
         spans: &Bitmap,
-    ) -> Result<(), Self::Error> {
+    ) -> Result<(), LoadError> {
         let others = self.select_packed(columns, spans)?;
         self.load(&others, keep).await
     }
 
-    fn filter_cached(
-        &mut self,
-        column: &Column,
-        range: impl FnOnce(&Cells, usize) -> Option<(u64, u64)>,
-    ) -> Option<Bitmap> {
+    fn filter_cached(&mut self, column: &Column, range: RangeOf<'_>) -> Option<Bitmap> {
         self.filter_packed(column, range)
     }
 
@@ -417,7 +415,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
 
     /// Dictionaries are taken to have all strings of their chunk, as Tempo takes them (block-format.md §3.1): a writer that goes over to
     /// plain pages within a chunk makes a block that can't be searched.
-    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, Self::Error> {
+    async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, LoadError> {
         // What is there already costs less than its dictionary.
         let is_kept = self.parts.is_kept();
         let name = PartName::Texts(column.clone());
@@ -438,7 +436,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         Ok(texts)
     }
 
-    async fn load_events(&mut self) -> Result<(), Self::Error> {
+    async fn load_events(&mut self) -> Result<(), LoadError> {
         self.load_members(Level::Event).await
     }
 
@@ -446,7 +444,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         self.events.as_deref()
     }
 
-    async fn load_links(&mut self) -> Result<(), Self::Error> {
+    async fn load_links(&mut self) -> Result<(), LoadError> {
         self.load_members(Level::Link).await
     }
 
@@ -454,7 +452,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         self.links.as_deref()
     }
 
-    async fn load_trace_ids(&mut self) -> Result<(), Self::Error> {
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError> {
         let (None, Some(leaf)) = (&self.trace_ids, self.find(Leaf::TraceId)) else {
             return Ok(());
         };
@@ -493,7 +491,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         self.trace_ids.as_deref()
     }
 
-    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, Self::Error> {
+    async fn service_stats(&mut self, trace: u32) -> Result<Vec<ServiceStats>, LoadError> {
         if self.stats.is_none() {
             let name = PartName::ServiceStats;
             self.stats = Some(match self.take(&name) {
@@ -511,7 +509,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         Ok(stats.map(|stats| stats.of_trace(trace)).unwrap_or_default())
     }
 
-    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), Self::Error> {
+    async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let Some(at) = level_index(level) else {
             return Ok(());
         };
@@ -563,7 +561,7 @@ impl<R: Ranges, P: AsyncFn()> Chunk for GroupChunk<R, P> {
         self.tables.get(level_index(level)?)?.as_deref()
     }
 
-    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, Self::Error> {
+    async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, LoadError> {
         let name = PartName::Keys(level);
         if let Some(Shared::Keys(keys)) = self.take(&name) {
             return Ok(keys.to_vec());

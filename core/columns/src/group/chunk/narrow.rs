@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use vivace_block_reader::Ranges;
-
 use super::GroupChunk;
 use crate::bitmap::Bitmap;
 use crate::cells::{CellKind, Cells, Kinds};
@@ -13,7 +11,7 @@ use crate::group::limits::SPANS_PER_SELECTED;
 use crate::group::packed::Packed;
 use crate::group::parts::{PartName, Shared};
 
-impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
+impl GroupChunk<'_> {
     /// Uses a column if it is packed in the cache. Its bytes count as inspected only if that gives a result.
     fn with_packed<T>(
         &mut self,
@@ -54,7 +52,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         columns: &[Column],
         spans: &Bitmap,
-    ) -> Result<Vec<Column>, LoadError<R::Error>> {
+    ) -> Result<Vec<Column>, LoadError> {
         if !self.packs() || spans.count() > spans.len() / SPANS_PER_SELECTED {
             return Ok(columns.to_vec());
         }

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block::schema::Column as Leaf;
-use vivace_block_reader::Ranges;
 
 use super::GroupChunk;
 use super::plan::Plan;
@@ -77,7 +76,7 @@ fn bounds(traces: &[u32]) -> Range<u32> {
     ends.map_or(0..0, |(first, last)| *first..last + 1)
 }
 
-impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
+impl GroupChunk<'_> {
     /// The traces, if they are few enough and the chunk is large enough for picking.
     pub(super) fn few(&self, keep: &Bitmap) -> Option<Arc<[u32]>> {
         let shape = &self.layout.shape;
@@ -94,7 +93,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         columns: &[Column],
         traces: Arc<[u32]>,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
         for column in columns {
             let is_planned = plans.iter().any(|(planned, _)| *planned == column);
@@ -132,7 +131,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         column: &Column,
         traces: &Arc<[u32]>,
-    ) -> Result<bool, LoadError<R::Error>> {
+    ) -> Result<bool, LoadError> {
         let shared = self.take(&PartName::Picked(column.clone(), traces.clone()));
         let Some(shared) = shared.or_else(|| self.take(&PartName::Cells(column.clone()))) else {
             return Ok(false);
@@ -174,7 +173,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         plans: Vec<(&Column, Plan)>,
         traces: &Arc<[u32]>,
         runs: &[&[u32]],
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         let mut pickings: Vec<Picking> = plans.iter().map(|_| Picking::default()).collect();
         for run in runs {
             for ((column, plan), picking) in plans.iter().zip(&mut pickings) {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block::schema::Column as Leaf;
-use vivace_block_reader::{Ranges, Wanted};
+use vivace_block_reader::Wanted;
 use vivace_traceql::Intrinsic;
 
 use super::GroupChunk;
@@ -32,7 +32,7 @@ pub(super) enum Plan {
     },
 }
 
-impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
+impl GroupChunk<'_> {
     pub(super) fn plan(&self, column: &Column) -> Plan {
         if let Column::Attribute(level, key) = column {
             return Plan::Attribute {
@@ -134,7 +134,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         plans: &[(&Column, Plan)],
         traces: &Range<u32>,
-    ) -> Result<(), LoadError<R::Error>> {
+    ) -> Result<(), LoadError> {
         let rows = self.rows(traces);
         let all = self.source.rows.clone();
         let mut parts: Vec<(usize, Range<u32>)> = Vec::new();
@@ -163,11 +163,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         self.source.fetch(&generic, rows).await
     }
 
-    pub(super) async fn make(
-        &mut self,
-        plan: Plan,
-        extent: &Extent,
-    ) -> Result<Cells, LoadError<R::Error>> {
+    pub(super) async fn make(&mut self, plan: Plan, extent: &Extent) -> Result<Cells, LoadError> {
         let rows = extent.rows.clone();
         match plan {
             Plan::Nil => Ok(Cells::nil(extent.level, extent.total)),
@@ -210,7 +206,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         key: &str,
         named: &[usize],
         extent: &Extent,
-    ) -> Result<Cells, LoadError<R::Error>> {
+    ) -> Result<Cells, LoadError> {
         let mut cells = match level_index(extent.level).and_then(|at| self.attributes.get_mut(at)) {
             Some(attributes) => attributes.cells(&mut self.source, key, extent).await?,
             None => Cells::nil(extent.level, extent.total),

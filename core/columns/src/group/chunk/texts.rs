@@ -1,6 +1,6 @@
 //! What dictionaries tell of a chunk: the strings of its columns, and its keys.
 
-use vivace_block_reader::{Ranges, Wanted};
+use vivace_block_reader::Wanted;
 
 use super::GroupChunk;
 use crate::column::{Column, Level};
@@ -9,9 +9,9 @@ use crate::group::error::LoadError;
 use crate::group::places::{is_service_name, named_leaves, scope_of};
 use crate::strings::Strings;
 
-impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
+impl GroupChunk<'_> {
     /// The dictionary's strings, where the leaf has one.
-    async fn dictionary(&mut self, leaf: usize) -> Result<Option<Strings>, LoadError<R::Error>> {
+    async fn dictionary(&mut self, leaf: usize) -> Result<Option<Strings>, LoadError> {
         let mut found = self.source.dictionaries(&[leaf]).await?;
         Ok(found.pop().flatten().map(Strings::of_dictionary))
     }
@@ -20,7 +20,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         level: Level,
         key: &str,
-    ) -> Result<Option<Strings>, LoadError<R::Error>> {
+    ) -> Result<Option<Strings>, LoadError> {
         let Some(leaves) = self.level_attributes(level).map(|level| level.leaves) else {
             return Ok(Some(Strings::none()));
         };
@@ -54,7 +54,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     pub(super) async fn read_strings_of(
         &mut self,
         column: &Column,
-    ) -> Result<Option<Strings>, LoadError<R::Error>> {
+    ) -> Result<Option<Strings>, LoadError> {
         if let Column::Attribute(level, key) = column {
             return self.strings_of_attribute(*level, key).await;
         }
@@ -73,7 +73,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
         &mut self,
         level: Level,
         at: usize,
-    ) -> Result<Vec<Box<str>>, LoadError<R::Error>> {
+    ) -> Result<Vec<Box<str>>, LoadError> {
         let Some(attributes) = self.attributes.get(at) else {
             return Ok(Vec::new());
         };
@@ -108,7 +108,7 @@ impl<R: Ranges, P: AsyncFn()> GroupChunk<R, P> {
     pub(super) async fn named_with_values(
         &mut self,
         level: Level,
-    ) -> Result<Vec<Box<str>>, LoadError<R::Error>> {
+    ) -> Result<Vec<Box<str>>, LoadError> {
         let Some(scope) = scope_of(level) else {
             return Ok(Vec::new());
         };

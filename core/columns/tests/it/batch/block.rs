@@ -1,9 +1,10 @@
 //! What the block writer writes of a batch, read back as columns.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::Format;
@@ -14,6 +15,7 @@ use vivace_block_reader::{
 use vivace_block_writer::{Options, Sink, write_block};
 use vivace_columns::{BatchChunk, Chunk, Column, ServiceStats};
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 use super::common::{Val, finish, load};
@@ -21,19 +23,17 @@ use super::common::{Val, finish, load};
 #[derive(Default)]
 struct File(Vec<u8>);
 
+#[async_trait(?Send)]
 impl Sink for File {
-    type Error = Infallible;
-
-    async fn append(&mut self, bytes: Bytes) -> Result<(), Infallible> {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
         self.0.extend_from_slice(&bytes);
         Ok(())
     }
 }
 
+#[async_trait(?Send)]
 impl Ranges for File {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         let range = range.start as usize..range.end as usize;
         Ok(Bytes::copy_from_slice(&self.0[range]))
     }
@@ -50,7 +50,7 @@ impl Block {
         let mut file = File::default();
         let options = Options::new(Format::VParquet5, "tenant", Uuid::from_u128(7));
         let batches = std::slice::from_ref(batch);
-        let built = finish(write_block(batches, &options, &mut file, async || {})).unwrap();
+        let built = finish(write_block(batches, &options, &mut file, never)).unwrap();
         let open = finish(OpenBlock::open(&built.meta, &file)).unwrap();
         assert_eq!(open.row_groups().len(), 1);
         Self { file, open }
@@ -113,13 +113,13 @@ fn resolve(codes: &[u32], dictionary: &Dictionary) -> Values {
 /// Compares what chunk and block must have in common.
 pub fn check(batch: &SpanBatch) {
     let block = Block::write(batch);
-    let mut chunk = BatchChunk::new(batch, async || {});
+    let mut chunk = BatchChunk::new(batch, never);
     check_traces(&mut chunk, &block);
     check_stats(&mut chunk, &block);
     check_trees(&mut chunk, &block, batch);
 }
 
-fn check_traces<P: AsyncFn()>(chunk: &mut BatchChunk<P>, block: &Block) {
+fn check_traces(chunk: &mut BatchChunk, block: &Block) {
     let text = |bytes: Vec<u8>| Some(Val::Text(String::from_utf8(bytes).unwrap()));
     for (leaf, intrinsic) in [
         (Leaf::TraceIdText, Intrinsic::TraceId),
@@ -145,7 +145,7 @@ fn check_traces<P: AsyncFn()>(chunk: &mut BatchChunk<P>, block: &Block) {
     }
 }
 
-fn check_stats<P: AsyncFn()>(chunk: &mut BatchChunk<P>, block: &Block) {
+fn check_stats(chunk: &mut BatchChunk, block: &Block) {
     let names = block.texts(Leaf::StatsServiceName);
     let spans = block.ints(Leaf::StatsSpanCount);
     let errors = block.ints(Leaf::StatsErrorCount);
@@ -162,7 +162,7 @@ fn check_stats<P: AsyncFn()>(chunk: &mut BatchChunk<P>, block: &Block) {
 }
 
 /// Spans are found by id and kind: a block has them in another order.
-fn check_trees<P: AsyncFn()>(chunk: &mut BatchChunk<P>, block: &Block, batch: &SpanBatch) {
+fn check_trees(chunk: &mut BatchChunk, block: &Block, batch: &SpanBatch) {
     let view = batch.view();
     let (ids, kinds) = (block.texts(Leaf::SpanId), block.ints(Leaf::Kind));
     for (leaf, intrinsic) in [

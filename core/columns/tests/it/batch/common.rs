@@ -140,7 +140,7 @@ pub fn decode(cells: &Cells) -> Vec<Option<Val>> {
 }
 
 /// Loads a column.
-pub fn load<P: AsyncFn()>(chunk: &mut BatchChunk<P>, column: &Column) -> Vec<Option<Val>> {
+pub fn load(chunk: &mut BatchChunk, column: &Column) -> Vec<Option<Val>> {
     assert!(chunk.cells(column).is_none());
     finish(chunk.load(std::slice::from_ref(column), None)).unwrap();
     let cells = chunk.cells(column).unwrap();

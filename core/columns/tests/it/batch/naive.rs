@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_columns::{BatchChunk, Chunk, Column, Level, ServiceStats};
 use vivace_model::{AttributesView, SpanBatch, ValueView, View};
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 use super::common::{Val, decode, finish, intrinsics, load, val};
@@ -262,7 +263,7 @@ fn keys(view: &View<'_>, level: Level) -> BTreeSet<String> {
 /// Compares everything that a chunk has.
 pub fn check(batch: &SpanBatch) {
     let view = batch.view();
-    let mut chunk = BatchChunk::new(batch, async || {});
+    let mut chunk = BatchChunk::new(batch, never);
     check_shape(&mut chunk, &view);
     let traces = Trace::all(&view);
     for column in intrinsics() {
@@ -305,7 +306,7 @@ pub fn check(batch: &SpanBatch) {
     assert_eq!(chunk.bytes_read(), batch.as_bytes().len() as u64);
 }
 
-fn check_shape<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>) {
+fn check_shape(chunk: &mut BatchChunk, view: &View<'_>) {
     let shape = chunk.shape();
     assert_eq!(shape.traces() as usize, view.trace_count());
     assert_eq!(shape.spans() as usize, view.span_count());
@@ -339,7 +340,7 @@ fn check_shape<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>) {
     assert_eq!(chunk.trace_ids().unwrap(), ids);
 }
 
-fn check_table<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>, level: Level) {
+fn check_table(chunk: &mut BatchChunk, view: &View<'_>, level: Level) {
     assert!(chunk.table(level).is_none());
     finish(chunk.load_table(level, None)).unwrap();
     let table = chunk.table(level).unwrap();
@@ -378,7 +379,7 @@ fn check_table<P: AsyncFn()>(chunk: &mut BatchChunk<P>, view: &View<'_>, level: 
 /// Columns loaded together, for some traces only, are right for those, and stay.
 pub fn check_some(batch: &SpanBatch, keep: &vivace_columns::Bitmap) {
     let view = batch.view();
-    let mut chunk = BatchChunk::new(batch, async || {});
+    let mut chunk = BatchChunk::new(batch, never);
     let columns = intrinsics();
     finish(chunk.load(&columns, Some(keep))).unwrap();
     let memory = chunk.memory_bytes();

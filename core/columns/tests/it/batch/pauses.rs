@@ -1,8 +1,7 @@
 //! Long work lets others run.
 
-use std::cell::Cell;
-
 use vivace_columns::{BatchChunk, Chunk, Column, Level};
+use vivace_testkit::pauses;
 
 use super::common::{batch, finish, intrinsics};
 use crate::support::{Any, Event, Link, Resource, Scope, Span};
@@ -60,33 +59,32 @@ fn spans() -> Vec<Span> {
 #[test]
 fn columns_pause_every_few_cells_and_count_their_memory() {
     let batch = batch(&spans());
-    let pauses = Cell::new(0_u32);
-    let mut chunk = BatchChunk::new(&batch, async || pauses.set(pauses.get() + 1));
-    assert_eq!(pauses.get(), 0);
+    let mut chunk = BatchChunk::new(&batch, pauses::counted);
+    assert_eq!(pauses::take(), 0);
     let mut columns = intrinsics();
     for level in [Level::Span, Level::Event, Level::Link] {
         columns.push(Column::Attribute(level, "a".into()));
     }
     let mut memory = chunk.memory_bytes();
     for column in &columns {
-        pauses.set(0);
+        pauses::take();
         finish(chunk.load(std::slice::from_ref(column), None)).unwrap();
         let cells = chunk.cells(column).unwrap();
         let expected = cells.len() as u32 / 20_000;
-        assert!(pauses.get() >= expected, "{column:?}");
+        assert!(pauses::take() >= u64::from(expected), "{column:?}");
         let grown = chunk.memory_bytes() - memory;
         assert!(grown >= cells.len() * 8, "{column:?}: {grown}");
         memory += grown;
     }
     for level in [Level::Span, Level::Event, Level::Link] {
-        pauses.set(0);
+        pauses::take();
         finish(chunk.load_table(level, None)).unwrap();
-        assert!(pauses.get() >= SPANS / 20_000);
+        assert!(pauses::take() >= u64::from(SPANS / 20_000));
         let grown = chunk.memory_bytes() - memory;
         assert_eq!(grown, SPANS as usize * (4 + 4 + 1 + 8));
         memory += grown;
-        pauses.set(0);
+        pauses::take();
         assert_eq!(finish(chunk.keys(level)).unwrap(), ["a".into()]);
-        assert!(pauses.get() >= SPANS / 20_000);
+        assert!(pauses::take() >= u64::from(SPANS / 20_000));
     }
 }

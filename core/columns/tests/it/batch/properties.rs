@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Column, Level};
+use vivace_pause::never;
 use vivace_testkit::fuzz_iterations;
 
 use super::common::{Val, batch, conformance, finish, load};
@@ -168,7 +169,8 @@ fn keys_that_are_nowhere_have_no_strings_but_services_have_a_name() {
     span.attributes = Vec::new();
     (span.events, span.links) = (Vec::new(), Vec::new());
     (span.name, span.scope.attributes) = (String::new(), Vec::new());
-    let mut chunk = BatchChunk::new(&batch(&[span]), async || {});
+    let batch = batch(&[span]);
+    let mut chunk = BatchChunk::new(&batch, never);
     for (level, key, is_empty) in [
         (Level::Span, "unknown", true),
         (Level::Resource, "known", false),

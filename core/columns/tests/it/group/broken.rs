@@ -7,6 +7,7 @@ use parquet::file::properties::WriterProperties;
 use vivace_block::Format;
 use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError};
+use vivace_pause::never;
 use vivace_testkit::fuzz_iterations;
 use vivace_traceql::Intrinsic;
 
@@ -32,7 +33,7 @@ async fn read_all(
     columns: &[Column],
     data: Vec<u8>,
     budget: usize,
-) -> Result<(), LoadError<std::convert::Infallible>> {
+) -> Result<(), LoadError> {
     let file = Memory {
         bytes: data.into(),
         requests: Default::default(),
@@ -49,7 +50,7 @@ async fn read_all(
             rows,
             &file,
             ChunkMemory::alone(budget),
-            async || {},
+            never,
         );
         let mut chunk = chunk.await?;
         // Each on its own: one that is broken must not hide the others.
@@ -161,7 +162,7 @@ fn rows_that_are_not_there() {
             rows,
             &block.file,
             ChunkMemory::alone(BUDGET),
-            async || {},
+            never,
         );
         let error = now(opened).err().unwrap();
         assert!(matches!(error, LoadError::NoRows { .. }), "{error}");
@@ -172,7 +173,7 @@ fn rows_that_are_not_there() {
         2..2,
         &block.file,
         ChunkMemory::alone(BUDGET),
-        async || {},
+        never,
     );
     assert_eq!(now(empty).unwrap().shape().spans(), 0);
 }
@@ -191,7 +192,7 @@ fn bytes_that_are_missing_are_an_error() {
         0..1,
         &file,
         ChunkMemory::alone(BUDGET),
-        async || {},
+        never,
     );
     let error = now(opened).err().unwrap();
     assert!(

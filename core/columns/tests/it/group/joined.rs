@@ -4,6 +4,7 @@ use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Column, Joining, Level, Looked, in_both, plan_rows};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_pause::never;
 use vivace_traceql::Intrinsic;
 
 use super::naive::{self, Keys, Texts, at};
@@ -48,17 +49,16 @@ fn check(
         columns: columns.clone(),
         tables: vec![Level::Span],
     };
-    let (joining, pause) = (Joining::new(&ids, &looked), async || {});
+    let (joining, pause) = (Joining::new(&ids, &looked), never);
     for (place, block) in (1..).zip(blocks) {
         for group in 0..block.open.row_groups().len() {
             for rows in plan_rows(&block.open, group, spans) {
-                now(joining.add(place, &mut open(block, group, rows), None, false, &pause))
-                    .unwrap();
+                now(joining.add(place, &mut open(block, group, rows), None, false, pause)).unwrap();
             }
         }
     }
     for batch in live {
-        now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, &pause)).unwrap();
+        now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, pause)).unwrap();
     }
     let mut joined = now(joining.finish(pause));
     load_all(&mut joined, &columns, None);
@@ -100,7 +100,7 @@ fn part(batch: &SpanBatch, number: usize) -> SpanBatch {
 }
 
 /// By trace: what is said of it, and by span of its spans, sorted.
-fn said<C: Chunk>(chunk: &C, traces: &[u32], columns: &[Column]) -> Texts {
+fn said(chunk: &dyn Chunk, traces: &[u32], columns: &[Column]) -> Texts {
     let mut texts = Texts::new();
     for &trace in traces {
         let mut of_trace = Vec::new();

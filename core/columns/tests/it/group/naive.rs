@@ -246,7 +246,7 @@ pub fn at(cells: &Cells, owner: u32) -> Static {
 }
 
 /// Everything must be loaded.
-pub fn of_chunk<C: Chunk>(chunk: &C, keys: &Keys, traces: &[u32]) -> Texts {
+pub fn of_chunk(chunk: &dyn Chunk, keys: &Keys, traces: &[u32]) -> Texts {
     let mut texts = Texts::new();
     let shape = chunk.shape();
     let cells = |column: &Column| chunk.cells(column).unwrap();

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -11,10 +10,11 @@ use vivace_columns::{
     Bitmap, Cells, Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError, OwnLimit, PartName,
     Room, SharedPart, SharedParts, first_rows, spans_in,
 };
+use vivace_pause::never;
 
 use super::naive::{self, at};
 use super::support::random::Random;
-use super::support::{Block, Memory, now, recorded, written};
+use super::support::{Block, now, recorded, written};
 use super::walk::BUDGET;
 
 /// Keeps everything.
@@ -31,11 +31,7 @@ impl SharedParts for Kept {
     }
 }
 
-fn open<'b>(
-    block: &'b Block,
-    rows: Range<u32>,
-    kept: &Kept,
-) -> GroupChunk<&'b Memory, impl AsyncFn() + use<'b>> {
+fn open<'b>(block: &'b Block, rows: Range<u32>, kept: &Kept) -> GroupChunk<'b> {
     open_in(block, rows, kept, Rc::new(OwnLimit)).unwrap()
 }
 
@@ -44,13 +40,13 @@ fn open_in<'b>(
     rows: Range<u32>,
     kept: &Kept,
     room: Rc<dyn Room>,
-) -> Result<GroupChunk<&'b Memory, impl AsyncFn() + use<'b>>, LoadError<Infallible>> {
+) -> Result<GroupChunk<'b>, LoadError> {
     let memory = ChunkMemory {
         limit: BUDGET,
         room,
         parts: Box::new(kept.clone()),
     };
-    let pause = async || {};
+    let pause = never;
     now(GroupChunk::open(
         block.open.clone(),
         0,
@@ -62,7 +58,7 @@ fn open_in<'b>(
 }
 
 /// Everything that can be seen of a chunk.
-fn all_of(chunk: &mut impl Chunk, columns: &[Column], keep: Option<&Bitmap>) -> Vec<String> {
+fn all_of(chunk: &mut dyn Chunk, columns: &[Column], keep: Option<&Bitmap>) -> Vec<String> {
     let mut seen = Vec::new();
     for column in columns {
         let _ = now(chunk.strings_of(column)).unwrap();
@@ -205,7 +201,7 @@ fn a_chunk_takes_no_more_than_its_room_has() {
             most: Cell::new(0),
         })
     };
-    let work = |kept: &Kept, room: &Rc<Counted>| -> Result<(), LoadError<Infallible>> {
+    let work = |kept: &Kept, room: &Rc<Counted>| -> Result<(), LoadError> {
         block.file.fetched.set(0);
         let mut chunk = open_in(&block, rows.clone(), kept, room.clone())?;
         for column in &columns {
@@ -260,7 +256,7 @@ fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
 
     let count = plain.shape().traces();
     let set = |traces: &[u32]| Bitmap::from_fn(count, |trace| traces.contains(&trace));
-    let check = |chunk: &mut GroupChunk<_, _>, traces: &[u32]| {
+    let check = |chunk: &mut GroupChunk<'_>, traces: &[u32]| {
         now(chunk.load_picked(&columns, &set(traces))).unwrap();
         let keys = naive::keys(std::slice::from_ref(&small));
         let [expected, found] = [naive::of_chunk(&plain, &keys, traces), {

@@ -9,12 +9,13 @@ pub mod rewrite;
 pub mod written;
 
 use std::cell::Cell;
-use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::dedicated::{ColumnOption, DedicatedColumn, Kind, Scope, default_columns};
@@ -22,6 +23,7 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::Options;
 use vivace_model::SpanBatch;
+use vivace_pause::never;
 
 /// A file in memory, which counts what is asked of it.
 pub struct Memory {
@@ -30,10 +32,9 @@ pub struct Memory {
     pub fetched: Cell<usize>,
 }
 
+#[async_trait(?Send)]
 impl Ranges for Memory {
-    type Error = Infallible;
-
-    async fn read(&self, range: Range<u64>) -> Result<Bytes, Infallible> {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.requests.set(self.requests.get() + 1);
         let len = self.bytes.len() as u64;
         let (start, end) = (range.start.min(len), range.end.min(len));
@@ -81,7 +82,7 @@ impl Block {
     pub fn traces(&self) -> Vec<SpanBatch> {
         let mut traces = self.open.traces(&self.file);
         let mut all = Vec::new();
-        while let Some(batch) = now(traces.next(async || {})).unwrap() {
+        while let Some(batch) = now(traces.next(never)).unwrap() {
             all.push(batch);
         }
         all

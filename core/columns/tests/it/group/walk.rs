@@ -5,15 +5,16 @@ use std::ops::Range;
 use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{Bitmap, Chunk, ChunkMemory, Column, GroupChunk, Level, plan_rows};
+use vivace_pause::never;
 
 use super::naive::{self, Keys, Texts};
 use super::support::random::Random;
-use super::support::{Block, Memory, now, recorded, written};
+use super::support::{Block, now, recorded, written};
 
 pub const BUDGET: usize = 1 << 30;
 
-pub fn open(block: &Block, group: usize, rows: Range<u32>) -> GroupChunk<&Memory, impl AsyncFn()> {
-    let pause = async || {};
+pub fn open(block: &Block, group: usize, rows: Range<u32>) -> GroupChunk<'_> {
+    let pause = never;
     now(GroupChunk::open(
         block.open.clone(),
         group,
@@ -25,7 +26,7 @@ pub fn open(block: &Block, group: usize, rows: Range<u32>) -> GroupChunk<&Memory
     .unwrap()
 }
 
-pub fn load_all<C: Chunk>(chunk: &mut C, columns: &[Column], keep: Option<&Bitmap>) {
+pub fn load_all(chunk: &mut dyn Chunk, columns: &[Column], keep: Option<&Bitmap>) {
     now(chunk.load(columns, keep)).unwrap();
     now(chunk.load_events()).unwrap();
     now(chunk.load_links()).unwrap();

@@ -2,6 +2,7 @@
 
 mod exemplars;
 
+use vivace_pause::never;
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, PlanError, Sampling};
 use vivace_traceql::{
     Compare, Expr, Field, Intrinsic, MathOp, MetricsExpr, MetricsFunction, MetricsQuery,
@@ -404,14 +405,7 @@ fn job_of(plan: &MetricsPlan, leaf: usize, rows: &[Row]) -> vivace_query_metrics
         let columns = plan.leaves()[leaf].columns();
         chunk.load(&columns, None).await.unwrap();
         let selection = chunk.selection();
-        let done = plan.observe(
-            leaf,
-            &mut partials,
-            &chunk,
-            &selection,
-            1.0,
-            &support::no_pause,
-        );
+        let done = plan.observe(leaf, &mut partials, &chunk, &selection, 1.0, never);
         done.await.unwrap();
     });
     partials

@@ -1,11 +1,11 @@
 //! A chunk of rows.
 
 use std::collections::{BTreeMap, HashMap};
-use std::convert::Infallible;
 
+use async_trait::async_trait;
 use vivace_columns::{
-    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Kinds, Level, Members, Selection,
-    ServiceStats, Shape, Strings, array_bits,
+    AttributeTable, Bitmap, CellKind, Cells, Chunk, Column, Kinds, Level, LoadError, Members,
+    Selection, ServiceStats, Shape, Strings, array_bits,
 };
 use vivace_model::{SpanBatchBuilder, SpanId, TraceId};
 use vivace_testkit::span_row;
@@ -308,14 +308,13 @@ impl Pool {
     }
 }
 
+#[async_trait(?Send)]
 impl Chunk for TestChunk {
-    type Error = Infallible;
-
     fn shape(&self) -> &Shape {
         &self.shape
     }
 
-    async fn load(&mut self, columns: &[Column], _: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load(&mut self, columns: &[Column], _: Option<&Bitmap>) -> Result<(), LoadError> {
         for column in columns {
             let cells = self.build(column);
             self.loaded.insert(column.clone(), cells);
@@ -327,11 +326,11 @@ impl Chunk for TestChunk {
         self.loaded.get(column)
     }
 
-    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, Infallible> {
+    async fn strings_of(&mut self, _: &Column) -> Result<Option<Strings>, LoadError> {
         Ok(None)
     }
 
-    async fn load_events(&mut self) -> Result<(), Infallible> {
+    async fn load_events(&mut self) -> Result<(), LoadError> {
         self.has_events = true;
         Ok(())
     }
@@ -340,7 +339,7 @@ impl Chunk for TestChunk {
         self.has_events.then_some(&self.members)
     }
 
-    async fn load_links(&mut self) -> Result<(), Infallible> {
+    async fn load_links(&mut self) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -348,7 +347,7 @@ impl Chunk for TestChunk {
         None
     }
 
-    async fn load_trace_ids(&mut self) -> Result<(), Infallible> {
+    async fn load_trace_ids(&mut self) -> Result<(), LoadError> {
         self.has_ids = true;
         Ok(())
     }
@@ -357,11 +356,11 @@ impl Chunk for TestChunk {
         self.has_ids.then_some(&*self.trace_ids)
     }
 
-    async fn service_stats(&mut self, _: u32) -> Result<Vec<ServiceStats>, Infallible> {
+    async fn service_stats(&mut self, _: u32) -> Result<Vec<ServiceStats>, LoadError> {
         Ok(Vec::new())
     }
 
-    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), Infallible> {
+    async fn load_table(&mut self, level: Level, _: Option<&Bitmap>) -> Result<(), LoadError> {
         let table = self.table_of(level);
         self.tables.insert(level, table);
         Ok(())
@@ -371,7 +370,7 @@ impl Chunk for TestChunk {
         self.tables.get(&level)
     }
 
-    async fn keys(&mut self, _: Level) -> Result<Vec<Box<str>>, Infallible> {
+    async fn keys(&mut self, _: Level) -> Result<Vec<Box<str>>, LoadError> {
         Ok(Vec::new())
     }
 

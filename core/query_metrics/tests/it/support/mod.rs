@@ -69,5 +69,3 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
         }
     }
 }
-
-pub async fn no_pause() {}

@@ -1,6 +1,7 @@
 //! Trees of queries, requests, and running them.
 
 use vivace_columns::{Chunk as _, Level};
+use vivace_pause::never;
 use vivace_query_metrics::wire::{ArchivedPartialsForm, PartialsForm};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, Partials};
 use vivace_traceql::{
@@ -9,7 +10,7 @@ use vivace_traceql::{
 };
 
 use super::chunk::TestChunk;
-use super::{Row, block_on, no_pause};
+use super::{Row, block_on};
 
 pub const SECOND: u64 = 1_000_000_000;
 
@@ -109,7 +110,7 @@ pub fn job_over(plan: &MetricsPlan, mut chunk: TestChunk) -> Partials {
                     &selection,
                     &compared,
                     1.0,
-                    &no_pause,
+                    never,
                 );
                 return done.await.map_err(|error| error.to_string());
             }
@@ -120,7 +121,7 @@ pub fn job_over(plan: &MetricsPlan, mut chunk: TestChunk) -> Partials {
             if leaf.needs_trace_ids() {
                 chunk.load_trace_ids().await.unwrap();
             }
-            let done = plan.observe(number, &mut partials, &chunk, &selection, 1.0, &no_pause);
+            let done = plan.observe(number, &mut partials, &chunk, &selection, 1.0, never);
             done.await.map_err(|error| error.to_string())
         });
         done.unwrap();

@@ -13,6 +13,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::{Either, select, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use vivace_block::Commits;
+use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_kafka::Kafka;
 use vivace_protocol::internal::{Gap, Gaps, LiveData, Request, wire};
@@ -78,6 +79,7 @@ impl LiveStores {
 
     /// The live data of a query, by partition. What was acknowledged before the call is in it, in the query's blocks or among its gaps.
     /// `Outdated`: there is a newer blocklist to begin again with.
+    #[boxed]
     pub async fn live_data(
         &self,
         coverage: &Coverage,
@@ -153,6 +155,7 @@ impl LiveStores {
     }
 
     /// Asks a live store for live data of one partition. None: the query goes on without it.
+    #[boxed]
     pub async fn ask(
         &self,
         coverage: &Coverage,

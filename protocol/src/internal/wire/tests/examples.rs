@@ -9,6 +9,7 @@ use vivace_engine::{
     AnswerOptions, FoundTags, Met, Order, Part, Place, SpanResult, SpanSetResult, TraceResult,
 };
 use vivace_model::{SpanBatch, SpanId, TraceId};
+use vivace_pause::never;
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_traceql::{Field, Scope, Static, parse};
 
@@ -216,7 +217,7 @@ pub fn counted(plan: &MetricsPlan, batch: &SpanBatch) -> Partials {
     let spans = batch.view().span_count() as u32;
     let all = Selection::of(Bitmap::full(spans));
     let counting = async {
-        let pause = async || {};
+        let pause = never;
         let mut chunk = BatchChunk::new(batch, pause);
         for (number, leaf) in plan.leaves().iter().enumerate() {
             if leaf.compare_filter().is_some() {
@@ -228,14 +229,14 @@ pub fn counted(plan: &MetricsPlan, batch: &SpanBatch) -> Partials {
                     &all,
                     &apart,
                     1.0,
-                    &pause,
+                    pause,
                 );
                 counted.await.unwrap();
                 continue;
             }
             chunk.load(&leaf.columns(), None).await.unwrap();
             chunk.load_trace_ids().await.unwrap();
-            let counted = plan.observe(number, &mut partials, &chunk, &all, 1.0, &pause);
+            let counted = plan.observe(number, &mut partials, &chunk, &all, 1.0, pause);
             counted.await.unwrap();
         }
     };
