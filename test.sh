@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Installs what a fresh machine lacks, then runs every test. Ends at the first step that fails.
-#   ./test.sh            everything
+# Installs what a fresh machine lacks, then runs the tests. Ends at the first step that fails.
+#   ./test.sh            the linters, the Rust tests with real servers, the explorer in a browser, the size of the generated code
+#   ./test.sh full       the same, then the slow parts: the default build, instruction counts, chart, image and packages
+#   ./test.sh changed    only those slow parts whose inputs have changed since they last passed
 #   ./test.sh quick      formatting, clippy and the Rust tests; those that need a server or an SDK are skipped
 #   ./test.sh soak       for hours: ten thousand simulated worlds of crashes, random queries against the oracles, a large cluster
 #                        in trouble, and the tests that need glommio or a Prometheus built with Go
 # With CI=true a skipped test fails. Each step has a budget, for 2 CPUs and an empty target folder; the summary marks those over it.
 set -euo pipefail
 cd "$(dirname "$0")"
-mode="${1:-all}"
-case "$mode" in all | quick | soak) ;; *) echo "test.sh: unknown mode $mode; expected quick or soak" >&2; exit 2 ;; esac
+mode="${1:-default}"
+case "$mode" in default | full | changed | quick | soak) ;; *) echo "test.sh: unknown mode $mode; expected full, changed, quick or soak" >&2; exit 2 ;; esac
 
 nextest_version=0.9.132
 min_free_gb=15
@@ -25,8 +27,8 @@ export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_INCREMENTAL=0
 # Panics name their line without it, and the tests are built sooner.
 export CARGO_PROFILE_DEV_DEBUG="${CARGO_PROFILE_DEV_DEBUG:-0}"
-# Tests link the system's OpenSSL. `cargo build --release` compiles its own.
-export OPENSSL_NO_VENDOR=1
+# Without incremental builds, further units only compile the same closures and async bodies again.
+export CARGO_PROFILE_DEV_CODEGEN_UNITS=1
 # Many tests mostly wait for servers.
 export NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}"
 
@@ -99,18 +101,19 @@ install_packages() {
   have cc || missing+=(gcc)
   have c++ || missing+=(g++)
   have make || missing+=(make)
-  have perl || missing+=(perl)
   have pkg-config || missing+=(pkg-config)
   pkg-config --exists openssl 2>/dev/null || missing+=(libssl-dev)
   python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
   have curl || missing+=(curl)
   have pgrep || missing+=(procps)
-  if [ "$mode" != quick ]; then
+  if [[ "$mode" =~ full|changed|soak ]]; then
     have valgrind || missing+=(valgrind)
+  fi
+  if [[ "$mode" =~ default|full|soak ]]; then
     have java || missing+=(default-jre-headless)
     have mvn || missing+=(maven)
   fi
-  if [ "$mode" = all ]; then
+  if [[ "$mode" =~ default|full ]]; then
     have npm || missing+=(nodejs npm)
     have chromium || have google-chrome || missing+=(chromium)
   fi
@@ -170,37 +173,62 @@ install_servers() {
 
 clippy() { cargo clippy --workspace --all-targets --features vivace/glommio -q -- -D warnings; }
 
-# A hash of what the instruction counts depend on: the compiler, the profiles, the lock file and the crates that the guard links.
-guard_inputs() {
+# Checks the features of `cargo build`, which has no simulators. The tests' build always has them.
+default_build() { cargo clippy -p vivace -q -- -A clippy::all -D warnings; }
+
+instruction_counts() { ./bench/guard/run.sh; }
+
+# deploy PART MODE
+deploy() {
+  # With --examples, cargo resolves features as it does for the tests, and reuses their build.
+  cargo build -q --workspace --bin vivace --bin vivace-load --examples
+  VIVACE_BIN="$target/debug/vivace" "./deploy/$1/test.sh" "$2"
+}
+chart() { deploy helm quick; }
+image() { deploy image quick; }
+packages() { deploy packages quick; }
+
+# sources_of PACKAGE: the manifests and sources of a crate and of the workspace's crates that it links.
+sources_of() {
   local crate
+  cargo tree -p "$1" -e normal,build --prefix none | sed -n 's/^[^(]*(\(proc-macro) (\)\?\(\/[^)]*\)).*/\2/p' | sort -u |
+    while read -r crate; do printf '%s\n' "$crate"/{Cargo.toml,build.rs,src}; done
+}
+
+# inputs_of PART: the files and folders that its result depends on.
+inputs_of() {
+  printf '%s\n' test.sh Cargo.toml Cargo.lock
+  case "$1" in
+    default_build) sources_of vivace ;;
+    instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
+    chart) printf '%s\n' deploy core/config/src components/{planner,vivace}/src ;;
+    image | packages) printf '%s\n' deploy lint LICENSE core/config/src components/vivace/src components/explorer/dist ;;
+  esac
+}
+
+hash_inputs() {
+  local path
   {
     rustc -V
-    sha256sum Cargo.toml Cargo.lock bench/guard/INSTRUCTIONS.json
-    cargo tree -p vivace-guard -e normal,build --prefix none | sed -n 's/^[^(]*(\(\/[^)]*\)).*/\1/p' | sort -u | while read -r crate; do
-      (cd "$crate" && find . -type f \( -path './src/*' -o -path ./Cargo.toml -o -path ./build.rs \) -exec sha256sum {} + | sort)
+    inputs_of "$1" | while read -r path; do
+      [ ! -e "$path" ] || find "$path" -type f -not -name '*.pyc' -exec sha256sum {} + | sort
     done
   } | sha256sum
 }
 
-guard() {
-  local inputs stamp="$target/guard.passed"
-  inputs="$(guard_inputs)"
-  if [ "$mode" != soak ] && [ "$inputs" = "$(cat "$stamp" 2>/dev/null)" ]; then
-    echo "instruction counts: the hot crates have not changed since they last passed"
+# slow_part PART MINUTES: in the mode `changed`, skips a part that has passed with the same inputs.
+slow_part() {
+  local inputs stamp="$target/passed/$1"
+  step "${1/_/ }" "$2"
+  inputs="$(hash_inputs "$1")"
+  if [ "$mode" = changed ] && [ "$inputs" = "$(cat "$stamp" 2>/dev/null)" ]; then
+    echo "its inputs have not changed since it last passed"
     return
   fi
+  mkdir -p "$target/passed"
   rm -f "$stamp"
-  ./bench/guard/run.sh
+  "$1"
   echo "$inputs" >"$stamp"
-}
-
-test_deploy() {
-  local part
-  # With --examples, cargo resolves features as it does for the tests, and reuses their build.
-  cargo build -q --workspace --bin vivace --bin vivace-load --examples
-  for part in helm prometheus image packages; do
-    VIVACE_BIN="$target/debug/vivace" "./deploy/$part/test.sh" "$1"
-  done
 }
 
 run_quick() {
@@ -214,7 +242,7 @@ run_quick() {
   nextest --workspace
 }
 
-run_all() {
+run_default() {
   # The same random inputs on every run. The soak tries others.
   export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
   export_servers
@@ -227,6 +255,9 @@ run_all() {
   step "build" 12
   nextest --workspace --no-run
 
+  step "code size" 1
+  ./bench/guard/size.sh "$target/debug/vivace"
+
   step "clients and servers" 1
   wait "$installing" || { cat "$target/install.log" >&2; exit 1; }
 
@@ -238,7 +269,7 @@ run_all() {
     renice -n 19 -p "$BASHPID" >/dev/null
     ./lint/run.sh
     python3 pipeline/partition/model/commit_model.py --check-rules
-    guard
+    ./deploy/prometheus/test.sh quick
     clippy
   ) >"$target/checks.log" 2>&1 &
   local checking=$! outcome=0
@@ -249,19 +280,29 @@ run_all() {
   step "explorer in a browser" 6
   VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
 
-  step "chart, image, packages" 4
-  test_deploy quick
-
-  step "linters, instruction counts" 3
+  step "linters, alerts" 3
   wait "$checking" || outcome=$?
   cat "$target/checks.log"
   return "$outcome"
 }
 
+run_changed() {
+  slow_part default_build 3
+  slow_part instruction_counts 4
+  slow_part chart 2
+  slow_part image 2
+  slow_part packages 2
+}
+
+run_full() {
+  run_default
+  run_changed
+}
+
 run_soak() {
   export NEXTEST_PROFILE=soak
   export_servers
-  local sim=(--release -p vivace --test sim) worlds="${VIVACE_SIM_SEEDS:-10000}" first
+  local sim=(--release -p vivace --test sim) worlds="${VIVACE_SIM_SEEDS:-10000}" first part
   unset VIVACE_SIM_SEEDS
 
   step "servers" 10
@@ -275,8 +316,7 @@ run_soak() {
   nextest -p vivace-shards --features glommio --lib disk::
   nextest -p vivace-remote-write --run-ignored only newer_release as_prometheus_does_it
 
-  step "instruction counts" 8
-  guard
+  slow_part instruction_counts 4
 
   step "simulated crashes" 240
   VIVACE_SIM_SEEDS=$((worlds * 2 / 5)) nextest "${sim[@]}" -E 'test(/^crashes::/)'
@@ -309,7 +349,7 @@ run_soak() {
   nextest --release -p vivace-anomaly --lib --run-ignored only --no-capture
 
   step "chart, image, packages" 45
-  test_deploy soak
+  for part in helm prometheus image packages; do deploy "$part" soak; done
 
   step "a cluster in trouble" 90
   # The release that clusters are upgraded from.
@@ -317,7 +357,7 @@ run_soak() {
   if [ ! -x "$VIVACE_TEST_EARLIER" ]; then
     mkdir -p "$target/earlier"
     git archive de7f96c | tar -x -C "$target/earlier"
-    cargo build --manifest-path "$target/earlier/Cargo.toml" --target-dir "$target/earlier/target"
+    OPENSSL_NO_VENDOR=1 cargo build --manifest-path "$target/earlier/Cargo.toml" --target-dir "$target/earlier/target"
   fi
   nextest --release -p vivace --test it --run-ignored only --no-capture cluster_soak:: gateway::cluster:: kafka_receiver::
 }
