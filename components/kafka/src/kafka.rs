@@ -239,7 +239,6 @@ impl Kafka {
 
 /// None on real shards.
 #[cfg(feature = "sim")]
-#[cfg(feature = "sim")]
 fn simulated_topic(config: &ingest::Kafka) -> Option<SimTopic> {
     let named = sim::durable(SimTopics::default)?;
     named.0.get(&config.topic).cloned().or_else(|| {

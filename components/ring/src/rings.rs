@@ -36,7 +36,6 @@ pub struct Rings {
 /// What simulated processes share: each has a clone as a durable part, and sees changes after a delay of its own.
 #[derive(Clone, Debug)]
 #[cfg(feature = "sim")]
-#[cfg(feature = "sim")]
 pub struct SimRings {
     pub settings: Settings,
     pub delay: Range<Duration>,

@@ -66,8 +66,7 @@ pub async fn build(
             crate::rollup::RollupBuilder::default(),
         ),
     );
-    // Boxed, so that the futures of callers stay small.
-    Box::pin(build_with(builders, meta, data, sink, room, pause)).await
+    build_with(builders, meta, data, sink, room, pause).await
 }
 
 /// Like [`build`], with the given builders only.

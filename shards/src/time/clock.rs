@@ -92,7 +92,6 @@ pub(crate) enum Clock {
 
 /// Wall-clock time at the start of every simulated world: 2026-01-01T00:00:00Z.
 #[cfg(feature = "sim")]
-#[cfg(feature = "sim")]
 const SIM_EPOCH_NANOS: u64 = 1_767_225_600_000_000_000;
 
 impl Clock {
