@@ -6,6 +6,7 @@ set -euo pipefail
 record="$(dirname "$0")/CODE_SIZE"
 tolerance=3
 binary="${1:?usage: size.sh BINARY [--record]}"
+case "${2:-}" in "" | --record) ;; *) echo "size.sh: unknown option $2; expected --record" >&2; exit 2 ;; esac
 
 bytes="$(size -A "$binary" | awk '$1 == ".text" { print $2 }')"
 compiler="$(rustc -vV | awk '/^release:/ { release = $2 } /^host:/ { host = $2 } END { print "rustc " release " " host }')"
