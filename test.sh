@@ -29,6 +29,7 @@ export CARGO_INCREMENTAL=0
 export CARGO_PROFILE_DEV_DEBUG="${CARGO_PROFILE_DEV_DEBUG:-0}"
 # Without incremental builds, further units only compile the same closures and async bodies again.
 export CARGO_PROFILE_DEV_CODEGEN_UNITS=1
+export RUSTC_WORKSPACE_WRAPPER="$PWD/.config/rustc-for-tests.sh"
 # Many tests mostly wait for servers.
 export NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}"
 
@@ -201,8 +202,8 @@ inputs_of() {
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
-    chart) printf '%s\n' deploy core/config/src components/{planner,vivace}/src ;;
-    image | packages) printf '%s\n' deploy lint LICENSE core/config/src components/vivace/src components/explorer/dist ;;
+    chart) printf '%s\n' deploy core/config/src components/*/src ;;
+    image | packages) printf '%s\n' deploy docs lint LICENSE shards core/config/src components/vivace/src components/explorer/dist ;;
   esac
 }
 
