@@ -128,12 +128,7 @@ impl Api {
                 }
                 None => self.any_page(callers, &plan).await?,
             };
-            // Grafana refuses JSON of a search with members that it does not know: it gets the header only.
-            let agent = request.header("user-agent").unwrap_or_default();
-            let (status, message) = match form == Form::Json && agent.starts_with("Grafana/") {
-                true => partial::status(&Gaps::default()),
-                false => partial::status(&progress.gaps),
-            };
+            let (status, message) = self.search_status(question, form, &progress.gaps)?;
             let message = SearchResponse {
                 status,
                 message,
@@ -149,6 +144,20 @@ impl Api {
             Ok((response, progress))
         };
         lines.end(self.in_time_of(true, work).await)
+    }
+
+    /// `status` and `message` of a search or a tag query. Clients that reject unknown JSON members get only the header.
+    fn search_status(
+        &self,
+        question: &Question,
+        form: Form,
+        gaps: &Gaps,
+    ) -> Result<(i32, String), QueryError> {
+        let is_strict = self.queries()?.config.search.omits_status || question.is_from_grafana();
+        Ok(match form == Form::Json && is_strict {
+            true => partial::status(&Gaps::default()),
+            false => partial::status(gaps),
+        })
     }
 
     /// A search without an order, as a page that is the last.
@@ -268,7 +277,9 @@ impl Api {
             let progress = run.progress();
             let found = known(&plan, run.answer());
             drop(run);
-            let response = tags(&plan, of, &found, &reported(question, &progress), form).await;
+            let status = self.search_status(question, form, &progress.gaps)?;
+            let reported = reported(question, &progress);
+            let response = tags(&plan, of, &found, &reported, status, form).await;
             let objective = self.queries()?.config.search.metadata_objective;
             running.complete(progress.cost.inspected_bytes, objective);
             Ok((response, progress))
@@ -296,11 +307,11 @@ async fn tags(
     of: TagsOf,
     found: &FoundTags,
     progress: &Progress,
+    (status, message): (i32, String),
     form: Form,
 ) -> Response {
     let metrics = Some(convert::metadata_metrics(progress));
     let intrinsics = with_intrinsics(plan);
-    let (status, message) = partial::status(&progress.gaps);
     match of {
         TagsOf::Names { v1: true } => {
             let message = SearchTagsResponse {

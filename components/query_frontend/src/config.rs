@@ -28,6 +28,8 @@ pub struct SearchConfig {
     pub timeout: Duration,
     /// Of tags.
     pub metadata_objective: Objective,
+    /// JSON responses have no `status` and `message`.
+    pub omits_status: bool,
 }
 
 /// Of metrics queries.
@@ -85,6 +87,7 @@ impl QueryConfig {
         Self {
             search: SearchConfig {
                 default_limit: search.default_result_limit.max(1),
+                omits_status: search.omit_partial_status,
                 max_limit: search.max_result_limit,
                 default_spans_per_set: search.default_spans_per_span_set,
                 max_spans_per_set: search.max_spans_per_span_set,

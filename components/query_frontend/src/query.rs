@@ -18,6 +18,22 @@ impl Question {
     pub fn wants_all_stats(&self) -> bool {
         first(&self.pairs, "stats") == "all"
     }
+
+    /// Grafana's data source plugin sets no `User-Agent` itself, but passes on the headers that Grafana gives it.
+    pub fn is_from_grafana(&self) -> bool {
+        const FORWARDED: [&str; 6] = [
+            "fromalert",
+            "x-dashboard-uid",
+            "x-datasource-uid",
+            "x-panel-id",
+            "x-plugin-id",
+            "x-query-group-id",
+        ];
+        let agent = self.request.header("user-agent").unwrap_or_default();
+        let mut names = self.request.headers.keys().map(|name| name.as_str());
+        agent.starts_with("Grafana/")
+            || names.any(|name| name.starts_with("x-grafana-") || FORWARDED.contains(&name))
+    }
 }
 
 /// The target of a request, with the fields of a form in its body behind those of the URL: that is how `curl --data-urlencode` sends

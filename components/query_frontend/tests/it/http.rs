@@ -410,14 +410,41 @@ fn every_query_names_what_it_could_not_read() {
         let llm = "application/vnd.grafana.llm";
         let values = world.get_with("b", "/api/v2/search/tag/span.x/values", llm);
         assert_names(&values.await, block());
-
-        let request = http::Request::get("/api/search?q=%7B%7D");
-        let request = request.header("user-agent", "Grafana/12.3.0");
-        let answer = world.send("b", request, "").await;
-        assert_eq!(answer.numbers(), [1]);
-        assert!(answer.json()["status"].is_null());
-        assert_eq!(answer.partial, Some(block().to_string()));
     });
+}
+
+#[test]
+fn strict_clients_learn_of_a_partial_search_only_by_its_header() {
+    for (omits_status, header, value) in [
+        (false, "user-agent", "Grafana/12.3.0"),
+        (false, "x-datasource-uid", "tempo"),
+        (false, "x-grafana-org-id", "1"),
+        (true, "user-agent", "Go-http-client/1.1"),
+    ] {
+        simulate(move || async move {
+            let mut config = config();
+            config.search.omits_status = omits_status;
+            let world = World::start(config);
+            let damaged = Step {
+                gap: Some(block()),
+                ..step("y", 1, 900, Vec::new())
+            };
+            let whole = step("x", 1, 900, vec![trace(1, 800)]);
+            world.script.set("a", vec![whole, damaged]);
+            for (path, results) in [
+                ("/api/search?q=%7B%7D", "traces"),
+                ("/api/v2/search/tags", "scopes"),
+            ] {
+                let request = http::Request::get(path).header(header, value);
+                let answer = world.send("a", request, "").await;
+                let json = answer.json();
+                let mut members: Vec<_> = json.as_object().unwrap().keys().collect();
+                members.retain(|member| *member != "metrics");
+                assert_eq!(members, [results], "{header}");
+                assert_eq!(answer.partial, Some(block().to_string()));
+            }
+        });
+    }
 }
 
 fn set_trace(world: &World, start: u64) {

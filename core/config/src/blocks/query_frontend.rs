@@ -32,6 +32,10 @@ block! {
         max_spans_per_span_set: u32 = 100;
         /// Timeout of a whole search or tag query. `api_timeout` applies as well. Unset or 0 means none.
         timeout: Option<Duration>;
+        /// Leave `status` and `message` out of the JSON of partial searches and tag queries, for clients that reject unknown members.
+        /// The header `X-Vivace-Partial` stays. Requests that Grafana's headers identify need no setting.
+        #[effect(own())]
+        omit_partial_status: bool;
         [inline] slo: Slo;
         metadata_slo: Slo;
     }

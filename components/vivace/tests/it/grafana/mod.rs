@@ -2,6 +2,7 @@
 //! ports by a real client.
 
 mod streamed;
+mod strict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,8 +16,9 @@ use vivace_protocol::tempopb::{
     TraceByIdResponse, TraceSearchMetadata,
 };
 use vivace_test_data::conformance;
-use vivace_testkit::PATIENCE;
+use vivace_testkit::{PATIENCE, eventually};
 
+use self::strict::{METRICS, assert_known};
 use crate::common::{Answer, Options, Result, Server, list, with_params};
 use crate::support::streams::{LARGEST_MESSAGE, Sized, stream};
 
@@ -85,7 +87,13 @@ impl Shop {
     }
 
     fn json(&self, path: &str, params: &[(&str, &str)]) -> Result<Value> {
-        self.ask(path, params, "*/*")?.json()
+        let json = self.ask(path, params, "*/*")?.json()?;
+        if matches!(path, "/api/search" | "/api/metrics/query")
+            && !params.contains(&("stats", "all"))
+        {
+            assert_known(path, &json);
+        }
+        Ok(json)
     }
 
     fn message<A: Message + Default>(&self, path: &str, params: &[(&str, &str)]) -> Result<A> {
@@ -136,23 +144,6 @@ fn labels(list_of: &Value) -> BTreeMap<String, Value> {
         })
         .collect()
 }
-
-fn assert_keys(object: &Value, known: &[&str]) {
-    for key in object.as_object().into_iter().flat_map(|map| map.keys()) {
-        assert!(known.contains(&key.as_str()), "unknown key {key}: {object}");
-    }
-}
-
-/// The members of `metrics` that Grafana's data source knows. Any other fails a search or an instant query.
-const COST_KEYS: [&str; 7] = [
-    "inspectedTraces",
-    "inspectedBytes",
-    "totalBlocks",
-    "completedJobs",
-    "totalJobs",
-    "totalBlockBytes",
-    "inspectedSpans",
-];
 
 #[test]
 fn data_source_health_and_traces() -> Result {
@@ -208,11 +199,38 @@ fn reads_of_the_bucket_are_reported_only_on_request() -> Result {
             shop.server.restart()?;
             shop.json(path, params)
         };
-        assert_keys(&cold(&[("q", query)])?["metrics"], &COST_KEYS);
+        assert_known(METRICS, &cold(&[("q", query)])?[METRICS]);
         let all = cold(&[("q", query), ("stats", "all")])?;
         for member in ["backendReads", "backendBytes"] {
             assert!(number(&all["metrics"][member])? > 0, "{path}: {all}");
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn sampled_traces_in_cold_blocks_have_only_known_members() -> Result {
+    let mut shop = Shop::open_with(
+        "live_store: {flush_check_period: 100ms, max_trace_idle: 300ms, max_trace_live: 1s, max_block_duration: 300ms}\nadaptive_traces: {keep: 30%, decision: {wait: 1s}}\n",
+    )?;
+    let stored = [("q", "{} | count_over_time() with(extrapolate=false)")];
+    eventually(PATIENCE, || {
+        Ok(!list(&shop.json("/api/metrics/query", &stored)?["series"]).is_empty())
+    })?;
+    shop.server.wait_for_blocks()?;
+    for (path, query, results) in [
+        (
+            "/api/search",
+            "{} | by(name) | select(span.http.route)",
+            "traces",
+        ),
+        ("/api/metrics/query", "{} | rate() by (status)", "series"),
+    ] {
+        shop.server.stop(PATIENCE)?;
+        shop.server.restart()?;
+        let json = shop.json(path, &[("q", query), ("exemplars", "50")])?;
+        assert!(!list(&json[results]).is_empty(), "{json}");
+        assert!(json[METRICS]["totalBlocks"].as_u64() > Some(0), "{json}");
     }
     Ok(())
 }
@@ -244,7 +262,6 @@ fn data_source_searches_and_metrics() -> Result {
         assert!(!shop.server.span_ids(id)?.is_empty());
     }
     number(&found["metrics"]["inspectedBytes"])?;
-    assert_keys(&found["metrics"], &COST_KEYS);
 
     let series = shop.series("{} | rate() by (resource.service.name)", "15s")?;
     assert!(series.len() >= 12, "{} series", series.len());
@@ -275,18 +292,11 @@ fn data_source_searches_and_metrics() -> Result {
         SPANS as f64
     );
 
-    // The plugin's decoder of instant answers refuses what it does not know.
     let by = "{} | count_over_time() by (resource.service.name)";
     let instant = shop.json("/api/metrics/query", &[("q", by)])?;
-    assert_keys(&instant, &["series", "metrics", "status", "message"]);
-    assert_keys(&instant["metrics"], &COST_KEYS);
     let series = list(&instant["series"]);
-    for one in series {
-        assert_keys(one, &["labels", "value"]);
-        for label in list(&one["labels"]) {
-            assert_keys(label, &["key", "value"]);
-            assert_keys(&label["value"], &["stringValue"]);
-        }
+    for label in series.iter().flat_map(|one| list(&one["labels"])) {
+        assert!(label["value"]["stringValue"].is_string(), "{label}");
     }
     let total: f64 = series.iter().filter_map(|one| one["value"].as_f64()).sum();
     assert_eq!(total, SPANS as f64);
