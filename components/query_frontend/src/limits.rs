@@ -88,8 +88,6 @@ pub const JAEGER_DEFAULT_TRACES: u32 = 100;
 pub const JAEGER_TRACES: u32 = 1500;
 /// Traces that one Jaeger request looks up at once.
 pub const JAEGER_LOOKUPS: usize = 8;
-/// The spans of the traces that a search has found are looked for so many nanoseconds around its range: an hour.
-pub const JAEGER_LOOKUP_MARGIN: u64 = 3600 * 1_000_000_000;
 /// Most bytes of a file that Jaeger's UI sends to be converted.
 pub const JAEGER_TRANSFORM_BYTES: usize = 4 << 20;
 

@@ -12,7 +12,7 @@ use crate::api::Api;
 use crate::by_id::CUT;
 use crate::error::QueryError;
 use crate::external;
-use crate::limits::{ANSWER_FACTOR, JAEGER_LOOKUP_MARGIN, JAEGER_LOOKUPS};
+use crate::limits::{ANSWER_FACTOR, JAEGER_LOOKUPS};
 use crate::metrics::Op;
 use crate::params::{BadParameter, TraceByIdParams};
 use crate::run::no_memory;
@@ -106,11 +106,8 @@ impl Api {
         running.complete(page.progress.cost.inspected_bytes, objective);
         let mut of_search = Missing::default();
         of_search.gaps = page.progress.gaps;
-        let window = &plan.spec.question.window;
-        let range = Range {
-            start: Some(window.start().saturating_sub(JAEGER_LOOKUP_MARGIN)),
-            end: Some(window.end().saturating_add(JAEGER_LOOKUP_MARGIN)),
-        };
+        // The other spans of a trace may be any time before or after the search's range.
+        let range = Range::default();
         let found = page.traces.into_iter();
         let ids: Vec<TraceId> = found.map(|(_, trace)| trace.trace_id).collect();
         let with_spans = async |whole: Whole| {

@@ -225,6 +225,28 @@ fn one_span_must_meet_all_conditions_of_a_search() {
 }
 
 #[test]
+fn a_search_returns_the_spans_of_a_trace_outside_its_range() {
+    simulate(1, || async {
+        let mut store = Store::default();
+        for (id, hours) in [(1, 9), (2, 5), (3, 0)] {
+            let mut span = recent(1, id, id - 1, "batch", "step");
+            span.start -= hours * 3600 * SECOND;
+            let place = Place::Block(Format::VParquet5, 1 << 30);
+            store.add("all", place, &[span], None).await;
+        }
+        let server = Server::start(store, 0, None).await?;
+        let micros = |hours: u64| (unix_nanos() - hours * 3600 * SECOND) / 1_000;
+        for (start, end) in [(1, 0), (6, 4), (10, 8)] {
+            let (start, end) = (micros(start), micros(end));
+            let target = format!("traces?service=batch&start={start}&end={end}");
+            let found = ask(&server, &target).await.json();
+            assert_eq!(list(&found["data"][0]["spans"]).len(), 3, "{found}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_trace_has_the_fields_of_jaeger() {
     simulate(1, || async {
         let server = start().await?;
