@@ -9,7 +9,7 @@ use vivace_trace_files::{InputError, Refusal, Sink};
 
 use super::files::Input;
 use super::progress::Progress;
-use super::report::Report;
+use super::report::{ATTRIBUTE_BYTES, Report};
 use crate::text::count;
 
 /// Takes a request. An error ends the import.
@@ -96,7 +96,7 @@ impl Sink for Reader<'_, '_> {
     fn request(&mut self, request: &[u8]) -> Result<(), Refusal> {
         // Malformed bytes would make the server refuse the spans that are batched with them.
         let options = ScanOptions {
-            max_attribute_bytes: 0,
+            max_attribute_bytes: ATTRIBUTE_BYTES,
             partitions: Partitions::new(1),
         };
         let scanned = self
@@ -104,6 +104,7 @@ impl Sink for Reader<'_, '_> {
             .scan("", request, &options)
             .map_err(Refusal::Invalid)?;
         self.report.read += scanned.spans;
+        self.report.long_attributes += scanned.truncated.total();
         if self.reports_invalid_spans {
             let why = format!("{}: {}", self.name, scanned.rejected.first_message);
             self.report.reject(scanned.rejected.total(), &why);

@@ -14,6 +14,8 @@ const HOUR: u64 = 3_600 * SECOND;
 /// The defaults of `block_retention` and `query_frontend.search.max_duration`. Only operators can read a server's settings.
 const RETENTION: u64 = 336 * HOUR;
 const LONGEST_SEARCH: u64 = 168 * HOUR;
+/// The default of `distributor.max_attribute_bytes`.
+pub const ATTRIBUTE_BYTES: usize = 2048;
 /// Clocks differ by less.
 pub const SKEW: u64 = 60 * SECOND;
 
@@ -24,6 +26,8 @@ pub struct Report {
     pub imported: u64,
     pub rejected: u64,
     pub retries: u64,
+    /// Keys and values above [`ATTRIBUTE_BYTES`].
+    pub long_attributes: u64,
     pub shift: i64,
     /// Before the end of the inputs.
     pub has_stopped: bool,
@@ -95,6 +99,12 @@ impl Report {
         }
         if self.imported == 0 && !arguments.dry_run {
             return;
+        }
+        if self.long_attributes > 0 {
+            self.warnings.push(format!(
+                "the server truncates {} to {ATTRIBUTE_BYTES} bytes, unless distributor.max_attribute_bytes or the tenant's ingestion.max_attribute_bytes differs from that default",
+                count(self.long_attributes, "attribute value")
+            ));
         }
         let advice = match (arguments.shift_to_now, arguments.dry_run) {
             (true, _) => {

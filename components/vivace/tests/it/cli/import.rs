@@ -98,6 +98,24 @@ fn a_folder_of_mixed_files_is_imported_as_far_as_it_is_valid() -> Result {
 }
 
 #[test]
+fn values_that_the_server_truncates_are_counted() -> Result {
+    let (server, mut chat) = (Server::start()?, span(1, 1, 0, "chat", unix_nanos()));
+    let value = |bytes: usize| json!({"key": format!("of.{bytes}"), "value": {"stringValue": "x".repeat(bytes)}});
+    chat["attributes"] = json!([2048, 2049, 20_000].map(value));
+    let warning = [
+        "truncates 2 attribute values to 2048 bytes",
+        "distributor.max_attribute_bytes",
+    ];
+    import(&server, &[], &request("shop", [chat]).to_string())?.expect(0, &warning);
+    let stored = server.get("/api/v2/traces/1")?.text();
+    assert_eq!(
+        stored.matches(&format!("\"{}\"", "x".repeat(2048))).count(),
+        3
+    );
+    Ok(())
+}
+
+#[test]
 fn old_spans_can_be_found_or_moved_to_now() -> Result {
     let (server, at) = (Server::start()?, unix_nanos() - 30 * 86_400 * SECOND);
     let file = request(
