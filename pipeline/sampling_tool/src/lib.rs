@@ -2,6 +2,7 @@
 
 mod arguments;
 mod decisions;
+mod documents;
 mod limits;
 mod policies;
 mod run;

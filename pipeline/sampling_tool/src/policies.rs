@@ -1,12 +1,14 @@
 //! Finds the policy set in a file, whatever is around it.
 
+use foldhash::HashMap;
 use vivace_config::blocks::adaptive_traces::{AdaptiveTraces, policy_json};
 use vivace_config::types::mark_of;
-use vivace_config::yaml::{self, Mark, Node, Value};
+use vivace_config::yaml::{Mark, Node, Value};
 use vivace_config::{Field, Secrets, env, text};
 use vivace_sampling::{PolicySet, Problem};
 
 use crate::arguments::Test;
+use crate::documents;
 
 const POLICY_KEYS: [&str; 2] = ["policies", "tail_sampling"];
 
@@ -18,9 +20,12 @@ pub struct Policies {
 
 /// The error has one line for each problem.
 pub fn read(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String> {
-    let root = parse(file, bytes, options.expand_env)?;
-    let mut node = select(sets(&root), options.select.as_deref())
-        .map_err(|message| format!("{file}: {message}"))?;
+    let roots = parse(file, bytes, options.expand_env)?;
+    let mut node = select(
+        roots.iter().flat_map(sets).collect(),
+        options.select.as_deref(),
+    )
+    .map_err(|message| format!("{file}: {message}"))?;
     if let Some(inverted) = &options.inverted {
         node = overlay(&node, &under("inverted", Node::text(inverted)));
     }
@@ -46,18 +51,19 @@ fn at(file: &str, mark: Mark, message: impl std::fmt::Display) -> String {
     }
 }
 
-fn parse(file: &str, bytes: &[u8], expands: bool) -> Result<Node, String> {
+fn parse(file: &str, bytes: &[u8], expands: bool) -> Result<Vec<Node>, String> {
     let mut text = text::decode(bytes).map_err(|error| format!("{file}: {error}"))?;
     if expands {
         let expanded = env::expand(&text, &|name| std::env::var(name).ok());
         text = expanded.map_err(|error| format!("{file}: {error}"))?.into();
     }
-    let locate = |problem: &vivace_config::Problem| at(file, problem.mark, &problem.message);
-    let parsed = yaml::parse(&text).map_err(|problem| locate(&problem))?;
-    match parsed.problems.first() {
-        Some(problem) => Err(locate(problem)),
-        None => Ok(parsed.root),
+    let locate = |problem: vivace_config::Problem| at(file, problem.mark, problem.message);
+    let mut roots = documents::parse(&text).map_err(locate)?;
+    let lines: Vec<&str> = text.lines().collect();
+    for root in roots.iter_mut().filter(|root| sets(root).is_empty()) {
+        documents::unfold(root, &lines).map_err(locate)?;
     }
+    Ok(roots)
 }
 
 fn under(key: &str, node: Node) -> Node {
@@ -117,6 +123,9 @@ fn search(node: &Node, found: &mut Vec<(String, Node)>) {
     for tenant in tenants.filter(|entry| entry.key != "defaults") {
         found.extend(layer(&tenant.value).map(|set| (tenant.key.clone(), set)));
     }
+    if let Value::List(items) = &node.value {
+        items.iter().for_each(|item| search(item, found));
+    }
     for entry in node.entries() {
         match entry.key.split('/').next() {
             Some("tail_sampling") => {
@@ -159,6 +168,15 @@ fn overlay(below: &Node, layer: &Node) -> Node {
 }
 
 fn select(mut sets: Vec<(String, Node)>, wanted: Option<&str>) -> Result<Node, String> {
+    // Several objects of a manifest may have a processor of one name.
+    let mut seen = HashMap::<String, u32>::default();
+    for (name, _) in &mut sets {
+        let times = seen.entry(name.clone()).or_default();
+        *times += 1;
+        if *times > 1 {
+            *name = format!("{name}#{times}");
+        }
+    }
     let names: Vec<&str> = sets.iter().map(|(name, _)| name.as_str()).collect();
     let index = match (wanted, &names[..]) {
         (_, []) => {

@@ -35,6 +35,10 @@ fn the_set_is_found_in_whatever_surrounds_it() {
         "tail_sampling/errors: {policies: @}",
         "receivers: {otlp: }\nprocessors:\n  batch:\n  tail_sampling/1: {policies: @}\nservice: {pipelines: {traces: {processors: [tail_sampling/1]}}}",
         "kind: OpenTelemetryCollector\nspec: {config: {processors: {tail_sampling: {policies: @}}}}",
+        "kind: OpenTelemetryCollector\nspec:\n  config: |\n    processors:\n      tail_sampling: {policies: @}\n",
+        "kind: Service\n---\nkind: ConfigMap\nmetadata: {annotations: {copy: '{tail_sampling: {policies: ALL}}'}}\ndata: {relay: \"processors:\\n  tail_sampling: {policies: @}\\n\"}\n---\n",
+        "kind: List\nitems:\n  - data:\n      tempo.yaml: |-\n        server: {}\n        adaptive_traces: {policies: @}",
+        "%YAML 1.2\n---\npolicies: @",
         "server: {http_listen_port: 1}\nadaptive_traces: {recent: 1m, forward: {vivace: true}, policies: @}",
         "adaptive_traces: {tail_sampling: {policies: @}}\noverrides: {defaults: {ingestion: {}}}",
         "adaptive_traces: {decision: {wait: 1s}, policies: ALL}\noverrides: {defaults: {adaptive_traces: {tail_sampling: {decision_wait: 2s, policies: @}}}}",
@@ -69,6 +73,10 @@ fn one_of_several_sets_is_selected() {
     assert_eq!(kept(&two, &["--select", "tail_sampling"]), 1);
     assert_eq!(kept(&two, &["--select", "tail_sampling/all"]), 3);
     assert_eq!(test(&two, &["--select", "other"]).code, 1);
+    let manifest = format!(
+        "a: {{tail_sampling: {{policies: {ERRORS}}}}}\n---\nb: {{tail_sampling: {{policies: {ALL}}}}}"
+    );
+    assert_eq!(kept(manifest, &["--select", "tail_sampling#2"]), 3);
 }
 
 #[test]
@@ -91,6 +99,10 @@ fn errors_and_warnings_name_file_and_line() {
         (
             "adaptive_traces:\n  polices: []\n",
             "policies:2:12: polices: ",
+        ),
+        (
+            "kind: Service\n---\ndata:\n  relay: |\n    tail_sampling:\n      policies:\n        - {name: a, type: latancy}\n",
+            "policies:7:27: ",
         ),
         ("policies: [\n", "policies:"),
         ("policies: []", "policies: the policy set has no policies"),
