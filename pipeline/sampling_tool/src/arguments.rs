@@ -35,4 +35,7 @@ pub struct Test {
     /// Replace ${VAR} and ${env:VAR} in POLICIES by environment variables
     #[arg(long)]
     pub expand_env: bool,
+    /// Truncate attributes to this size, as the server does; 0 means no limit [default: that of the configuration in POLICIES, or 2048]
+    #[arg(long, value_name = "BYTES")]
+    pub max_attribute_bytes: Option<usize>,
 }

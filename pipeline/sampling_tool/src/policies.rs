@@ -2,8 +2,9 @@
 
 use foldhash::HashMap;
 use vivace_config::blocks::adaptive_traces::{AdaptiveTraces, policy_json};
+use vivace_config::blocks::distributor::Distributor;
 use vivace_config::types::mark_of;
-use vivace_config::yaml::{Mark, Node, Value};
+use vivace_config::yaml::{self, Mark, Node, Value};
 use vivace_config::{Field, Secrets, env, text};
 use vivace_sampling::{PolicySet, Problem};
 
@@ -16,6 +17,8 @@ const POLICY_KEYS: [&str; 2] = ["policies", "tail_sampling"];
 pub struct Policies {
     pub set: PolicySet,
     pub warnings: Vec<String>,
+    /// 0 means no limit.
+    pub max_attribute_bytes: usize,
 }
 
 /// The error has one line for each problem.
@@ -41,7 +44,35 @@ pub fn read(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String
     Ok(Policies {
         set: checked.set,
         warnings: locate(&checked.warnings),
+        max_attribute_bytes: (options.max_attribute_bytes)
+            .or_else(|| {
+                roots
+                    .iter()
+                    .find_map(|root| attribute_limit(root, options.select.as_deref()))
+            })
+            .unwrap_or(Distributor::default().max_attribute_bytes as usize),
     })
+}
+
+/// The limit that a configuration or an overrides file sets, at any depth.
+fn attribute_limit(node: &Node, tenant: Option<&str>) -> Option<usize> {
+    let limit = |block: &Node| match &block.get("max_attribute_bytes")?.value {
+        Value::Scalar(scalar) => usize::try_from(yaml::scalar::integer(&scalar.text)?).ok(),
+        _ => None,
+    };
+    let overrides = node.get("overrides").map_or(&[][..], Node::entries);
+    let mut entries = overrides.iter().filter(|entry| match tenant {
+        Some(tenant) if tenant != "default" => entry.key == tenant,
+        _ => entry.key == "defaults" || entry.value.get("adaptive_traces").is_some(),
+    });
+    let own = entries.find_map(|entry| limit(entry.value.get("ingestion")?));
+    (own.filter(|bytes| *bytes > 0))
+        .or_else(|| limit(node.get("distributor")?))
+        .or_else(|| {
+            node.entries()
+                .iter()
+                .find_map(|entry| attribute_limit(&entry.value, tenant))
+        })
 }
 
 fn at(file: &str, mark: Mark, message: impl std::fmt::Display) -> String {

@@ -96,7 +96,11 @@ fn test(options: &Test, stdin: &mut dyn Read) -> Result<Report, Failure> {
     let bytes = with_file(&options.policies, stdin, |file| {
         read_all(file, POLICY_FILE_BYTES)
     })?;
-    let Policies { set, mut warnings } = policies::read(&name, &bytes, options).map_err(invalid)?;
+    let Policies {
+        set,
+        mut warnings,
+        max_attribute_bytes,
+    } = policies::read(&name, &bytes, options).map_err(invalid)?;
     let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let rules = Rules::compile(&set, now).map_err(|problems| {
         let lines = problems
@@ -110,7 +114,7 @@ fn test(options: &Test, stdin: &mut dyn Read) -> Result<Report, Failure> {
         ));
     }
 
-    let mut traces = Traces::new(&set, rules);
+    let mut traces = Traces::new(&set, rules, max_attribute_bytes);
     for path in &options.files {
         let contents = with_file(path, stdin, |file| traces.read(file))?;
         let name = name_of(path);
@@ -126,6 +130,13 @@ fn test(options: &Test, stdin: &mut dyn Read) -> Result<Report, Failure> {
     if traces.by_id.is_empty() {
         let reasons = warnings[warnings.len() - options.files.len()..].join("\n");
         return Err(unreadable(format!("{reasons}\nno traces to sample")));
+    }
+
+    if traces.truncated > 0 {
+        warnings.push(format!(
+            "{} attribute keys or values were truncated to {max_attribute_bytes} bytes, as a server does before it samples (distributor.max_attribute_bytes); try another limit with --max-attribute-bytes",
+            traces.truncated
+        ));
     }
 
     traces.resolve();

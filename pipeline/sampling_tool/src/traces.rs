@@ -34,6 +34,9 @@ pub struct Traces {
     pub rules: Rules,
     pub voter: Option<Voter>,
     pub by_id: HashMap<TraceId, Trace>,
+    /// Attribute keys and values.
+    pub truncated: u64,
+    max_attribute_bytes: usize,
     head: Option<(HeadSampler, Stamper, SpanBatchBuilder)>,
     scanner: Scanner,
     summaries: Vec<Summary>,
@@ -43,12 +46,14 @@ pub struct Traces {
 }
 
 impl Traces {
-    pub fn new(set: &PolicySet, rules: Rules) -> Self {
+    pub fn new(set: &PolicySet, rules: Rules, max_attribute_bytes: usize) -> Self {
         let with_scratch = |head| (head, Stamper::default(), SpanBatchBuilder::new());
         Self {
             voter: Voter::new(&rules, TenantRates::default()),
             rules,
             by_id: HashMap::default(),
+            truncated: 0,
+            max_attribute_bytes,
             head: HeadSampler::new(set).map(with_scratch),
             scanner: Scanner::new(),
             summaries: Vec::new(),
@@ -130,7 +135,7 @@ struct Reader<'t> {
 impl Sink for Reader<'_> {
     fn request(&mut self, request: &[u8]) -> Result<(), Refusal> {
         let options = ScanOptions {
-            max_attribute_bytes: 0,
+            max_attribute_bytes: self.traces.max_attribute_bytes,
             partitions: Partitions::new(1),
         };
         let scanned = self
@@ -139,6 +144,7 @@ impl Sink for Reader<'_> {
             .scan("", request, &options)
             .map_err(Refusal::Invalid)?;
         self.contents.spans += scanned.spans;
+        self.traces.truncated += scanned.truncated.total();
         self.contents.rejected += scanned.rejected.total();
         if self.contents.first_rejection.is_empty() {
             self.contents.first_rejection = scanned.rejected.first_message;

@@ -120,3 +120,35 @@ fn errors_and_warnings_name_file_and_line() {
         "{warning}"
     );
 }
+
+#[test]
+fn values_are_truncated_as_the_server_would() {
+    let mut long = span(1, 0, "a", false);
+    let stack = format!("{}OutOfMemory", "x".repeat(3000));
+    long["attributes"] = serde_json::json!([{"key": "stack", "value": {"stringValue": stack}}]);
+    let file = request([long]).to_string();
+    let set = "adaptive_traces: {policies: [{name: oom, type: string_attribute, body: {key: stack, values: ['.*OutOfMemory'], enabled_regex_matching: true}}]}";
+    for (form, flags, is_whole) in [
+        ("@", &[][..], false),
+        ("@", &["--max-attribute-bytes", "0"], true),
+        ("@\ndistributor: {max_attribute_bytes: 4096}", &[], true),
+        (
+            "@\ndistributor: {max_attribute_bytes: 0}\noverrides: {defaults: {ingestion: {max_attribute_bytes: 100}}}",
+            &[],
+            false,
+        ),
+        (
+            "overrides: {team: {@, ingestion: {max_attribute_bytes: 4096}}}",
+            &[],
+            true,
+        ),
+    ] {
+        let flags = [flags, &["--json"]].concat();
+        let report = run(form.replace('@', set), &[file.as_bytes()], &flags, b"").json();
+        assert_eq!(count(&report["kept"]).0, u64::from(is_whole), "{form}");
+        let is_named = report["warnings"]
+            .to_string()
+            .contains("max_attribute_bytes");
+        assert_eq!(is_named, !is_whole, "{form}");
+    }
+}
