@@ -7,8 +7,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::{Map, Value};
 
-use crate::Time;
 use crate::limits::{CLOCK_SKEW, CREDENTIAL_BYTES, KEYS};
+use crate::{Claims, Time};
 
 type Object = Map<String, Value>;
 
@@ -170,56 +170,6 @@ pub struct Expected<'a> {
     pub max_age: Duration,
 }
 
-/// The claims of a verified JWT.
-pub struct Claims {
-    claims: Object,
-    /// The first second at which it is no longer accepted.
-    pub expires: Time,
-}
-
-impl Claims {
-    /// The strings of a claim. A name with dots is that of a claim, else a path into nested objects.
-    /// An `email` that the provider calls unverified has none: the user may have chosen it.
-    pub fn strings(&self, name: &str) -> impl Iterator<Item = &str> {
-        let nested = || {
-            let mut path = name.split('.');
-            let first = self.claims.get(path.next()?)?;
-            path.try_fold(first, |value, key| value.get(key))
-        };
-        let value = self.claims.get(name).or_else(nested);
-        strings(value.filter(|_| !self.is_unverified(name)))
-    }
-
-    fn is_unverified(&self, name: &str) -> bool {
-        // Amazon Cognito sends a string.
-        let is_true = |flag: &Value| *flag == true || *flag == "true";
-        name == "email"
-            && self
-                .claims
-                .get("email_verified")
-                .is_some_and(|flag| !is_true(flag))
-    }
-
-    /// Why a claim has no strings, if it has none.
-    pub fn lack(&self, name: &str) -> Option<String> {
-        let elsewhere = self
-            .claims
-            .get("_claim_names")
-            .and_then(|names| names.get(name));
-        if self.strings(name).next().is_some() {
-            None
-        } else if self.is_unverified(name) {
-            Some("the email of the JWT is not verified".to_owned())
-        } else if elsewhere.is_some() {
-            Some(format!(
-                "the provider left the claim {name} out of the JWT, as it does for users with many groups"
-            ))
-        } else {
-            Some(format!("the JWT has no claim {name}"))
-        }
-    }
-}
-
 fn strings(value: Option<&Value>) -> impl Iterator<Item = &str> {
     let values = match value {
         Some(Value::Array(values)) => values.as_slice(),
@@ -289,7 +239,7 @@ impl Unverified {
             signature: decode(signature)?,
             claims: Claims {
                 expires: expiry(&claims, expected.max_age, now)?,
-                claims,
+                all: claims.into(),
             },
         })
     }

@@ -3,6 +3,7 @@
 mod authorize;
 pub mod chain;
 mod change;
+mod claims;
 mod credential;
 mod digest;
 mod directory;
@@ -18,6 +19,7 @@ pub mod token;
 
 pub use authorize::{Ask, Requested, TenantAccess, View};
 pub use change::{Applied, Change, Context, Kind, Precondition};
+pub use claims::Claims;
 pub use credential::Credential;
 pub use digest::Digest;
 pub use directory::{Directory, Holder};

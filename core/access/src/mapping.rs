@@ -38,6 +38,10 @@ impl Rule {
         })
     }
 
+    pub(crate) fn mentions(&self, word: &str) -> bool {
+        self.regex.as_str().contains(word)
+    }
+
     /// Whoever can name a group must not become administrator by it: only a rule that spells out a reserved name gives it.
     pub fn policy_of(&self, value: &str) -> Option<String> {
         let mut name = String::new();

@@ -6,8 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
-use vivace_access::Time;
 use vivace_access::jwt::{Expected, Invalid, KeySet, Unverified};
+use vivace_access::{Mapped, Rule, Time};
 use vivace_testkit::fuzz_iterations;
 
 use crate::support::mutated;
@@ -138,19 +138,91 @@ fn one_key_needs_no_id() {
     assert_eq!(check(&jwt, &keys(&[2])), Err(Invalid::UnknownKey));
 }
 
+/// The values of a claim that match, or why there are none.
+fn matched(claims: &Value, name: &str, regex: &str) -> Result<String, String> {
+    let jwt = parse(&signed(json!({}), claims.clone())).unwrap();
+    let (rule, mut policies) = (Rule::new(regex, "$0").unwrap(), Mapped::default());
+    jwt.verify(&keys(&[1]))
+        .unwrap()
+        .map(name, &rule, &mut policies)?;
+    Ok(policies.names().collect::<Vec<_>>().join(" "))
+}
+
 #[test]
 fn claims_are_found_by_name_or_path() {
-    let jwt = signed(
-        json!({}),
-        json!({"https://a.b/groups": "x", "realm": {"roles": ["y", 1, "z"]}}),
-    );
-    let jwt = parse(&jwt).unwrap();
+    let claims = json!({
+        "https://a.b/groups": "x",
+        "realm": {"roles": ["y", "z"]},
+        "kubernetes.io": {"namespace": "shop", "serviceaccount": {"name": "collector"}},
+        "resource_access": {"traces.example.com": {"roles": ["read"]}},
+        "a.b": {"c": "long"},
+        "a": {"b": {"c": "short", "d": "only"}},
+        "teams": [{"name": "cart", "org.unit": {"id": "eu"}}, {"name": "pay"}, "other"],
+    });
+    for (name, expected) in [
+        ("https://a.b/groups", "x"),
+        ("realm.roles", "y z"),
+        ("kubernetes.io.namespace", "shop"),
+        ("kubernetes.io.serviceaccount.name", "collector"),
+        ("resource_access.traces.example.com.roles", "read"),
+        ("a.b.c", "long"),
+        ("a.b.d", "only"),
+        ("teams.name", "cart pay"),
+        ("teams.org.unit.id", "eu"),
+    ] {
+        assert_eq!(matched(&claims, name, ".+").as_deref(), Ok(expected));
+    }
+    let jwt = parse(&signed(json!({}), claims)).unwrap();
     let claims = jwt.verify(&keys(&[1])).unwrap();
-    let strings = |name| claims.strings(name).collect::<String>();
     assert_eq!(
-        ["https://a.b/groups", "realm.roles", "realm", "none"].map(strings),
-        ["x", "yz", "", ""]
+        ["kubernetes.io.serviceaccount.name", "realm", "none"].map(|name| claims.string(name)),
+        [Some("collector"), None, None]
     );
+}
+
+#[test]
+fn claims_of_any_type_match_unless_they_are_switched_off() {
+    for (value, regex, expected) in [
+        (json!({"viewer": {"1001": "shop"}}), ".+", Ok("viewer")),
+        (
+            json!([{"viewer": {}}, {"editor": {}}]),
+            ".+",
+            Ok("editor viewer"),
+        ),
+        (
+            json!({"viewer": true, "admin": false, "owner": null}),
+            ".+",
+            Ok("viewer"),
+        ),
+        (json!(["a", 1, [true], null]), ".+", Ok("1 a true")),
+        (json!(1001), "1001", Ok("1001")),
+        (json!(true), "true", Ok("true")),
+        (json!(false), "false", Ok("false")),
+        (json!("false"), ".+", Ok("false")),
+        (json!(false), ".+", Err("a boolean")),
+        (json!(1001), "100", Err("a number")),
+        (
+            json!({"guest": {"viewer": "viewer"}}),
+            "viewer",
+            Err("an object"),
+        ),
+        (
+            json!([{"name": "viewer"}]),
+            "viewer",
+            Err("a list of objects"),
+        ),
+        (json!({}), ".*", Err("an empty object")),
+        (json!([]), ".*", Err("an empty list")),
+        (json!(null), ".*", Err("null")),
+    ] {
+        let miss =
+            |kind| format!("a rule matches no value of the claim app.roles, which is {kind}");
+        assert_eq!(
+            matched(&json!({"app": {"roles": value}}), "app.roles", regex),
+            expected.map(str::to_owned).map_err(miss),
+            "{value}"
+        );
+    }
 }
 
 #[test]
@@ -224,10 +296,16 @@ fn an_unverified_email_is_no_claim_and_a_lack_is_explained() {
     ] {
         let claims =
             json!({"email": "a@b", "email_verified": flag, "_claim_names": {"groups": "src1"}});
+        assert_eq!(matched(&claims, "email", ".+").is_ok(), is_there);
+        let lack = |name| matched(&claims, name, ".+").unwrap_err();
+        assert!(lack("groups").contains("many groups"));
+        assert_eq!(lack("roles"), "the JWT has no claim roles");
+        assert_eq!(
+            lack("sub.name"),
+            "the JWT has no claim sub.name: sub is a string without the key name"
+        );
         let jwt = parse(&signed(json!({}), claims)).unwrap();
         let claims = jwt.verify(&keys(&[1])).unwrap();
-        assert_eq!(claims.strings("email").count(), usize::from(is_there));
-        assert_eq!(claims.lack("email").is_none(), is_there);
-        assert!(claims.lack("groups").unwrap().contains("many groups"));
+        assert_eq!(claims.string("email").is_some(), is_there);
     }
 }

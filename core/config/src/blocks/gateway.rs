@@ -45,7 +45,7 @@ block! {
 block! {
     /// Maps a claim of a JWT to an access policy.
     pub struct ClaimRule {
-        /// Name of a claim with a string or a list of strings. Dots lead into nested objects.
+        /// Name of a claim. Dots lead into nested objects and lists of objects. The values of an object are its keys.
         claim: String;
         /// Regular expression that must match a whole value.
         regex: String = ".+".into();

@@ -157,19 +157,13 @@ impl Provider {
         };
         let jwt = Unverified::parse(jwt, expected, now)?;
         let claims = jwt.verify(keys.ok_or(Invalid::UnknownKey)?)?;
-        let mut names = claims
-            .strings(&settings.username_claim)
-            .chain(claims.strings("sub"));
-        let name = names.next().ok_or(Invalid::Claim("sub"))?;
+        let name = claims.string(&settings.username_claim);
+        let name = name
+            .or_else(|| claims.string("sub"))
+            .ok_or(Invalid::Claim("sub"))?;
         let (mut policies, mut misses) = (Mapped::default(), BTreeSet::new());
         for (claim, rule) in &self.rules {
-            let matches = claims
-                .strings(claim)
-                .filter(|value| policies.add(rule, value));
-            if matches.count() == 0 {
-                let unmatched = || format!("a rule matches no value of the claim {claim}");
-                misses.insert(claims.lack(claim).unwrap_or_else(unmatched));
-            }
+            misses.extend(claims.map(claim, rule, &mut policies).err());
         }
         Ok(User {
             name: name.chars().take(TEXT_CHARS).collect::<String>().into(),

@@ -100,7 +100,7 @@ fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
         for (groups, hint) in [
             (&["traces-none"][..], r#"the rules name ["none"]"#),
             (&["/traces-team"], "no value of the claim groups"),
-            (&[], "has no claim groups"),
+            (&[], "the claim groups, which is an empty list"),
         ] {
             let refused = replica
                 .check(ask(READ).bearer(&jwt(1, "bob", groups)))
