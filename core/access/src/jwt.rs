@@ -38,6 +38,10 @@ pub enum Invalid {
     Claim(&'static str),
     #[error("the JWT has expired")]
     Expired,
+    #[error(
+        "the JWT was issued more than gateway.oidc.max_token_age ({0:?}) ago; get a new one, or raise that limit"
+    )]
+    TooOld(Duration),
     #[error("the JWT is not valid yet; check the clocks")]
     Early,
     #[error("a logout or security event token is not a credential")]
@@ -285,17 +289,17 @@ fn expiry(claims: &Object, max_age: Duration, now: Time) -> Result<Time, Invalid
             .map(|value| value.as_f64().ok_or(Invalid::Claim(name)));
         Ok(seconds.transpose()?.map(|seconds| Time(seconds as i64)))
     };
-    let (issued, mut expires) = (time("iat")?, time("exp")?.ok_or(Invalid::Claim("exp"))?);
-    if !max_age.is_zero() {
-        expires = expires.min(issued.ok_or(Invalid::Claim("iat"))?.after(max_age));
-    }
+    let (issued, expires) = (time("iat")?, time("exp")?.ok_or(Invalid::Claim("exp"))?);
+    let accepted = match max_age.is_zero() {
+        true => expires,
+        false => expires.min(issued.ok_or(Invalid::Claim("iat"))?.after(max_age)),
+    };
     if issued.max(time("nbf")?) > Some(now.after(CLOCK_SKEW)) {
         return Err(Invalid::Early);
     }
-    let expires = expires.after(CLOCK_SKEW);
-    if now < expires {
-        Ok(expires)
-    } else {
-        Err(Invalid::Expired)
+    match accepted.after(CLOCK_SKEW) {
+        end if now < end => Ok(end),
+        _ if now < expires.after(CLOCK_SKEW) => Err(Invalid::TooOld(max_age)),
+        _ => Err(Invalid::Expired),
     }
 }

@@ -111,7 +111,17 @@ fn headers_and_claims() {
             Err(Audience),
         ),
         (json!({}), json!({"exp": NOW - 60}), Err(Expired)),
-        (json!({}), json!({"iat": NOW - 3660}), Err(Expired)),
+        (json!({}), json!({"iat": NOW - 3659}), Ok(())),
+        (
+            json!({}),
+            json!({"iat": NOW - 3660}),
+            Err(TooOld(Duration::from_secs(3600))),
+        ),
+        (
+            json!({}),
+            json!({"iat": NOW - 3660, "exp": NOW - 60}),
+            Err(Expired),
+        ),
         (json!({}), json!({"nbf": NOW + 61}), Err(Early)),
         (json!({}), json!({"iat": 1e30}), Err(Early)),
         (json!({}), json!({"exp": null}), Err(Claim("exp"))),

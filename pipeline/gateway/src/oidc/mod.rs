@@ -110,11 +110,13 @@ impl Provider {
                         self.refetch(since).await;
                         has_waited = true;
                     }
-                    Err(invalid @ Invalid::Expired) => {
-                        return Err(Problem::new(401, "jwt_expired", invalid.to_string()));
-                    }
                     Err(invalid) => {
-                        return Err(Problem::new(401, "invalid_jwt", invalid.to_string()));
+                        let code = match invalid {
+                            Invalid::Expired => "jwt_expired",
+                            Invalid::TooOld(_) => "jwt_too_old",
+                            _ => "invalid_jwt",
+                        };
+                        return Err(Problem::new(401, code, invalid.to_string()));
                     }
                 }
             }
