@@ -1,6 +1,7 @@
 //! `gateway.enabled`: authentication and authorization in real processes.
 
 mod cluster;
+mod manual;
 mod matrix;
 mod mcp;
 mod oidc;
