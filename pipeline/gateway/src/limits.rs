@@ -35,6 +35,10 @@ pub const TEXT_CHARS: usize = 256;
 
 pub const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 pub const PROVIDER_RESPONSE_BYTES: usize = 1 << 20;
+/// Of the provider's error in the log.
+pub const PROVIDER_ERROR_CHARS: usize = 512;
+/// Shorter secrets are not masked in that error, since they would match parts of words.
+pub const MASKED_BYTES: usize = 8;
 pub const KEYS_REFRESH: Duration = Duration::from_secs(3600);
 pub const KEYS_RETRY: Duration = Duration::from_secs(10);
 /// The least time between fetches that unknown key IDs cause.

@@ -7,7 +7,7 @@ use vivace_shards::time::Instant;
 
 use super::Provider;
 use super::keys::endpoint;
-use crate::limits::LOGINS_PER_SECOND;
+use crate::limits::{LOGINS_PER_SECOND, MASKED_BYTES, PROVIDER_ERROR_CHARS};
 
 impl Provider {
     /// What a page needs to start a login. None: logins are not configured, or the provider has not been reached.
@@ -61,18 +61,22 @@ impl Provider {
         let (status, body) = async { self.call(self.token_request(code, verifier)?).await }
             .await
             .map_err(failed)?;
-        match (status, body["id_token"].as_str(), body["error"].as_str()) {
-            (200, Some(token), _) => Ok(token.to_owned()),
-            (_, _, Some("invalid_grant")) => Err(Problem::new(
+        if let (200, Some(token)) = (status, body["id_token"].as_str()) {
+            return Ok(token.to_owned());
+        }
+        let secrets = [code, verifier, self.settings.client_secret.reveal()];
+        let problem = failed(format!(
+            "HTTP {status} without an ID token: {}",
+            cause(&body, secrets)
+        ));
+        Err(match body["error"] == "invalid_grant" {
+            true => Problem::new(
                 400,
                 "invalid_grant",
                 "the provider rejected the code or its verifier; log in again",
-            )),
-            (_, _, error) => Err(failed(format!(
-                "HTTP {status} without an ID token: {:.64}",
-                error.unwrap_or_default()
-            ))),
-        }
+            ),
+            false => problem,
+        })
     }
 
     fn token_request(&self, code: &str, verifier: &str) -> Result<reqwest::RequestBuilder, String> {
@@ -90,25 +94,34 @@ impl Provider {
             ("code", code),
             ("code_verifier", verifier),
             ("redirect_uri", &settings.redirect_url),
-            ("client_id", &settings.client_id),
         ]);
         let secret = settings.client_secret.reveal();
         let methods = published.discovery["token_endpoint_auth_methods_supported"].as_array();
-        if !secret.is_empty() {
-            if methods
-                .is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"))
-            {
-                // RFC 6749, section 2.3.1.
-                let encoded = |text: &str| {
-                    form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>()
-                };
-                request = request.basic_auth(encoded(&settings.client_id), Some(encoded(secret)));
-            } else {
-                form.append_pair("client_secret", secret);
-            }
+        let takes_basic = methods
+            .is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"));
+        // The client is named in one place only (RFC 6749, sections 2.3 and 4.1.3): Okta refuses two.
+        if takes_basic && !secret.is_empty() {
+            let encoded =
+                |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            request = request.basic_auth(encoded(&settings.client_id), Some(encoded(secret)));
+        } else {
+            form.append_pair("client_id", &settings.client_id);
+            form.extend_pairs((!secret.is_empty()).then_some(("client_secret", secret)));
         }
         Ok(request
             .header("content-type", "application/x-www-form-urlencoded")
             .body(form.finish()))
     }
+}
+
+/// The error of a token endpoint with its description, in which some providers quote the request.
+fn cause(body: &Value, secrets: [&str; 3]) -> String {
+    let parts = ["error", "error_description"].map(|name| body[name].as_str());
+    let mut text = parts.into_iter().flatten().collect::<Vec<_>>().join(": ");
+    for secret in secrets {
+        if secret.len() >= MASKED_BYTES {
+            text = text.replace(secret, "<secret>");
+        }
+    }
+    text.chars().take(PROVIDER_ERROR_CHARS).collect()
 }

@@ -1,18 +1,20 @@
-//! The keys of a provider that changes them. A real provider is in the tests of the binary.
+//! Keys, logins and users of a mock provider. A real provider is in the tests of the binary.
 
 use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use http::StatusCode;
 use ring::signature::{Ed25519KeyPair, KeyPair};
-use serde_json::json;
-use vivace_shards::http::{Methods, Router, ServerOptions, response, serve};
+use serde_json::{Value, json};
+use vivace_shards::http::{Methods, RequestContext, Router, ServerOptions, response, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::testing::on_shard;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
-use vivace_shards::{Class, shutdown, spawn};
+use vivace_shards::{Class, Task, shutdown, spawn};
 
 use crate::support::{READ, Replica, ask, grant};
 
@@ -32,31 +34,58 @@ fn jwt(key_id: u8, user: &str, groups: &[&str]) -> String {
     )
 }
 
+fn key_set(ids: &[u8]) -> Value {
+    let public = |id: &u8| json!({"kty": "OKP", "crv": "Ed25519", "kid": id.to_string(), "x": BASE64.encode(key(*id).public_key())});
+    json!({"keys": ids.iter().map(public).collect::<Vec<_>>()})
+}
+
+/// Answers each request with JSON until the task is dropped. `answer` gets the provider's URL, the request and its body.
+fn provider(
+    answer: impl Fn(&str, &RequestContext, &str) -> (u16, Value) + 'static,
+) -> (SocketAddr, Task<()>) {
+    let listener =
+        TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
+    let address = listener.local_addr().unwrap();
+    let handler = async move |mut request: RequestContext| {
+        let body = request.body.collect(1 << 16).await.unwrap();
+        let (status, body) = answer(
+            &format!("http://{address}"),
+            &request,
+            str::from_utf8(&body).unwrap(),
+        );
+        response::text(StatusCode::from_u16(status).unwrap(), body.to_string())
+    };
+    let router = Rc::new(Router::open().route(Methods::Any, "/{*path}", "any", handler));
+    let serving = async move {
+        let served = serve(
+            listener,
+            router,
+            ServerOptions::default(),
+            shutdown::signal(),
+        );
+        served.await.unwrap();
+    };
+    (address, spawn(Class::Query, serving))
+}
+
+/// The keys in `gateway` with which the group `traces-x` has the policy `x`, with more in `oidc`.
+fn settings(provider: SocketAddr, more: &str) -> String {
+    format!(
+        "auth: {{modes: [token, oidc]}}, oidc: {{issuer: 'https://id', audience: [traces], jwks_url: 'http://{provider}/keys', header: X-Id-Token, \
+         rules: [{{claim: groups, regex: 'traces-(.+)', policy: $1}}], {more}}}"
+    )
+}
+
 #[test]
 fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
     on_shard(|| async {
         let (published, fetches) = (Rc::new(RefCell::new(vec![1])), Rc::new(Cell::new(0)));
         let (ids, count) = (Rc::clone(&published), Rc::clone(&fetches));
-        let router = Router::open().route(Methods::Any, "/keys", "keys", async move |_| {
+        let (address, _provider) = provider(move |_, _, _| {
             count.set(count.get() + 1);
-            let public = |id: &u8| json!({"kty": "OKP", "crv": "Ed25519", "kid": id.to_string(), "x": BASE64.encode(key(*id).public_key())});
-            response::text(http::StatusCode::OK, json!({"keys": ids.borrow().iter().map(public).collect::<Vec<_>>()}).to_string())
+            (200, key_set(&ids.borrow()))
         });
-        let listener = TcpListener::bind("127.0.0.1:0".parse()?, ListenOptions::default())?;
-        let keys = format!(
-            "auth: {{modes: [token, oidc]}}, oidc: {{issuer: 'https://id', audience: [traces], jwks_url: 'http://{}/keys', header: X-Id-Token, \
-             rules: [{{claim: groups, regex: 'traces-(.+)', policy: $1}}]}}",
-            listener.local_addr()?
-        );
-        let _provider = spawn(
-            Class::Query,
-            serve(
-                listener,
-                Rc::new(router),
-                ServerOptions::default(),
-                shutdown::signal(),
-            ),
-        );
+        let keys = settings(address, "");
         let folder = tempfile::tempdir()?;
         let replica = Replica::first(folder.path(), &keys).await;
         let token = replica.token("team", json!({})).await;
@@ -140,6 +169,72 @@ fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
             )
             .await;
         assert_eq!(replica.status(ask(READ).bearer(&new)).await, 403);
+        Ok(())
+    });
+}
+
+#[test]
+fn the_code_exchange_names_the_client_in_one_place() {
+    on_shard(|| async {
+        for (secret, methods, expected) in [
+            ("s", json!(null), "Basic dWk6cw== "),
+            (
+                "s",
+                json!(["client_secret_post", "client_secret_basic"]),
+                "Basic dWk6cw== ",
+            ),
+            (
+                "s",
+                json!(["client_secret_post"]),
+                " client_id=ui&client_secret=s",
+            ),
+            ("", json!(["client_secret_basic", "none"]), " client_id=ui"),
+        ] {
+            // In place of an ID token it returns the credentials that it got.
+            let (address, _provider) = provider(move |url, request, form| match request.path() {
+                "/keys" => (200, key_set(&[1])),
+                "/token" => {
+                    let pairs: Vec<_> = form
+                        .split('&')
+                        .filter(|pair| pair.starts_with("client_"))
+                        .collect();
+                    let header = request.header("authorization").unwrap_or_default();
+                    (
+                        200,
+                        json!({"id_token": format!("{header} {}", pairs.join("&"))}),
+                    )
+                }
+                _ => (
+                    200,
+                    json!({
+                        "issuer": url, "jwks_uri": format!("{url}/keys"), "authorization_endpoint": url,
+                        "token_endpoint": format!("{url}/token"), "token_endpoint_auth_methods_supported": methods,
+                    }),
+                ),
+            });
+            let keys = format!(
+                "auth: {{modes: [oidc]}}, oidc: {{issuer: 'http://{address}', audience: [ui], client_id: ui, client_secret: '{secret}', \
+                 redirect_url: 'http://localhost/ui/', rules: [{{claim: sub, policy: read}}]}}"
+            );
+            let folder = tempfile::tempdir()?;
+            let replica = Replica::first(folder.path(), &keys).await;
+            timeout(Duration::from_secs(30), async {
+                while replica
+                    .send("GET", "/auth/config", &[], String::new())
+                    .await
+                    .body["oidc"]
+                    .is_null()
+                {
+                    sleep(Duration::from_millis(10)).await;
+                }
+            })
+            .await?;
+            let login = json!({"code": "c", "code_verifier": "v".repeat(43)});
+            let answer = replica
+                .send("POST", "/auth/token", &[], login.to_string())
+                .await;
+            assert_eq!(answer.body, json!({"id_token": expected}));
+        }
         Ok(())
     });
 }

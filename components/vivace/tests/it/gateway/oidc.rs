@@ -187,6 +187,11 @@ fn users_of_a_provider_that_was_down_at_the_start() -> Result {
     let signed = login["id_token"].as_str().ok_or("no ID token")?;
     assert_eq!(own.get(&trace, signed)?.status, 200);
     assert_eq!(exchange(&good, VERIFIER)?.status, 400);
+    assert!(
+        own.server
+            .log()
+            .contains("invalid_grant: grant request is invalid")
+    );
     own.assert_not_logged(&[&id_token, &opaque, signed, &good]);
     Ok(())
 }
