@@ -13,7 +13,7 @@ use vivace_config::yaml::Value;
 use super::client::{Client, Connection, chain, read_body};
 use super::refused::{Refused, refused};
 use super::secrets::Secret;
-use crate::limits::{CONNECT_TIMEOUT, TOKEN_MARGIN, TOKEN_TIME};
+use crate::limits::{ANSWER_TEXT_BYTES, CONNECT_TIMEOUT, TOKEN_MARGIN, TOKEN_TIME};
 
 pub struct Oauth2 {
     client: Client,
@@ -138,7 +138,7 @@ impl Oauth2 {
             other => other,
         };
         if !status.is_success() {
-            return Err(format!("status {status}"));
+            return Err(refusal(status, &answer, &secret));
         }
         // Without the answer's text: it has the token.
         let answer: Answer =
@@ -196,5 +196,40 @@ impl Oauth2 {
             .await
             .map_err(|error| chain(&error.without_url()))?;
         Ok((answer.status(), read_body(answer).await?))
+    }
+}
+
+/// With the server's `error` and `error_description` (RFC 6749, section 5.2), unless they quote the secret.
+fn refusal(status: StatusCode, answer: &[u8], secret: &str) -> String {
+    let answer: serde_json::Value = serde_json::from_slice(answer).unwrap_or_default();
+    let mut text = format!("status {status}");
+    for name in ["error", "error_description"] {
+        if let Some(part) = answer[name].as_str()
+            && (secret.is_empty() || !part.contains(secret))
+        {
+            let part = &part[..part.floor_char_boundary(ANSWER_TEXT_BYTES)];
+            text += &format!(": {}", part.replace(char::is_control, " "));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_has_its_description_and_never_the_secret() {
+        let answer = br#"{"error":"invalid_client","error_description":"hunter2 has\nexpired"}"#;
+        let text = |answer: &[u8], secret| refusal(StatusCode::UNAUTHORIZED, answer, secret);
+        assert_eq!(
+            text(answer, "other"),
+            "status 401 Unauthorized: invalid_client: hunter2 has expired"
+        );
+        assert_eq!(
+            text(answer, "hunter2"),
+            "status 401 Unauthorized: invalid_client"
+        );
+        assert_eq!(text(b"<html>", ""), "status 401 Unauthorized");
     }
 }
