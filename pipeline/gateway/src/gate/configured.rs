@@ -58,6 +58,7 @@ impl Authenticator {
             name: Arc::clone(&rights.name),
             policies: slice::from_ref(rights).into(),
             expires: None,
+            client: None,
         };
         let ask = Ask {
             scope: Scope::Write,

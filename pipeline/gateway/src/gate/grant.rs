@@ -1,5 +1,6 @@
 //! What an authenticated request may do.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -11,9 +12,9 @@ use vivace_protocol::internal::{Caller, Policy, RedactionMode, Restriction};
 use vivace_shards::http::Asking;
 use vivace_traceql::LabelRules;
 
-use super::Authenticator;
 use super::identity::Identity;
 use super::presented::{Presented, single};
+use super::{Authenticator, forwarded};
 use crate::store::Snapshot;
 
 pub const LABEL_HEADER: &str = "x-prom-label-policy";
@@ -59,6 +60,22 @@ pub fn grant(
     ask: &Ask<'_>,
     request: &Asking<'_>,
 ) -> Result<Grant, Problem> {
+    let mut grant = match &identity.client {
+        Some(client) => forwarded::grant(snapshot, identity, client, ask)?,
+        None => of_policies(snapshot, identity, ask)?,
+    };
+    if ask.scope != Scope::Write && request.headers.contains_key(LABEL_HEADER) {
+        narrow(&mut grant, ask, request)?;
+    }
+    Ok(grant)
+}
+
+/// What the policies of one credential allow.
+pub fn of_policies(
+    snapshot: &Snapshot,
+    identity: &Identity<'_>,
+    ask: &Ask<'_>,
+) -> Result<Grant, Problem> {
     let mode = identity.mode.as_str();
     if ask.scope == Scope::Admin && is_without_credentials(identity) {
         return Err(Problem::new(
@@ -77,18 +94,14 @@ pub fn grant(
             .view
             .map_or(Policy::Unrestricted, |view| restricted(&view)),
     };
-    let mut grant = Grant {
+    Ok(Grant {
         principal: Principal {
             mode,
             name: Arc::clone(&identity.name),
         },
         write_attributes: write_attributes.cloned(),
         callers: tenants.into_iter().map(caller).collect(),
-    };
-    if ask.scope != Scope::Write && request.headers.contains_key(LABEL_HEADER) {
-        narrow(&mut grant, ask, request)?;
-    }
-    Ok(grant)
+    })
 }
 
 fn is_without_credentials(identity: &Identity<'_>) -> bool {
@@ -142,28 +155,40 @@ fn narrow(grant: &mut Grant, ask: &Ask<'_>, request: &Asking<'_>) -> Result<(), 
 
 /// The body of `/whoami`.
 pub fn describe(identity: &Identity<'_>, request: &Asking<'_>, now: Time) -> Value {
-    let usable = || {
-        identity
-            .policies
-            .iter()
-            .filter(|policy| policy.applies(request.peer.ip(), now))
-    };
-    let mut scopes: Vec<_> = usable().flat_map(|policy| &policy.scopes).collect();
-    scopes.retain(|scope| **scope != Scope::Admin || !is_without_credentials(identity));
-    scopes.sort_unstable();
-    scopes.dedup();
-    let mut tenants: Vec<&str> = usable()
-        .flat_map(|policy| policy.tenants())
-        .map(|tenant| &**tenant)
-        .collect();
-    tenants.sort_unstable();
-    tenants.dedup();
-    json!({
+    let (mut scopes, mut tenants) = reach(identity, request, now);
+    let mut body = json!({
         "mode": identity.mode.as_str(),
         "name": &*identity.name,
         "access_policies": identity.policies.iter().map(|policy| &*policy.name).collect::<Vec<_>>(),
-        "scopes": scopes,
-        "tenants": tenants,
-        "expiration": identity.expires,
-    })
+    });
+    let mut expires = identity.expires;
+    if let Some(client) = &identity.client {
+        let (its_scopes, its_tenants) = reach(client, request, now);
+        let covers = |all: &BTreeSet<&str>, name: &str| all.contains(name) || all.contains("*");
+        let named = tenants.union(&its_tenants).copied();
+        tenants = named
+            .filter(|name| covers(&tenants, name) && covers(&its_tenants, name))
+            .collect();
+        scopes = &scopes & &its_scopes;
+        expires = expires.into_iter().chain(client.expires).min();
+        body["client_token"] = json!(&*client.name);
+    }
+    body["scopes"] = json!(scopes);
+    body["tenants"] = json!(tenants);
+    body["expiration"] = json!(expires);
+    body
+}
+
+/// The scopes and tenants of the policies that apply.
+fn reach<'a>(
+    identity: &'a Identity<'_>,
+    request: &Asking<'_>,
+    now: Time,
+) -> (BTreeSet<Scope>, BTreeSet<&'a str>) {
+    let policies = identity.policies.iter();
+    let usable = policies.filter(|policy| policy.applies(request.peer.ip(), now));
+    let scopes = usable.clone().flat_map(|policy| &policy.scopes).copied();
+    let scopes = scopes.filter(|scope| *scope != Scope::Admin || !is_without_credentials(identity));
+    let tenants = usable.flat_map(|policy| policy.tenants());
+    (scopes.collect(), tenants.map(|tenant| &**tenant).collect())
 }

@@ -21,7 +21,12 @@ pub struct Identity<'a> {
     pub name: Arc<str>,
     pub policies: Cow<'a, [Arc<Rights>]>,
     pub expires: Option<Time>,
+    /// The token of the client that forwards this user. The request gets only what both allow.
+    pub client: Option<Box<Identity<'a>>>,
 }
+
+/// An identity may still have a problem, such as a revoked token.
+type Identified<'a> = (Option<Identity<'a>>, Result<(), Problem>);
 
 /// What one shard has learned about credentials.
 #[derive(Default)]
@@ -60,7 +65,7 @@ fn no_policy(mode: AuthMode, name: &str, named: &Mapped, misses: &BTreeSet<Strin
 }
 
 impl Authenticator {
-    /// None: it can't be told before [`Self::wait`]. An identity may still have a problem, such as a revoked token.
+    /// None: it can't be told before [`Self::wait`].
     pub(super) fn identify<'s>(
         &self,
         snapshot: &'s Snapshot,
@@ -68,28 +73,30 @@ impl Authenticator {
         request: &Asking<'_>,
         waited: &Waited,
         now: Time,
-    ) -> Option<(Option<Identity<'s>>, Result<(), Problem>)> {
+    ) -> Option<Identified<'s>> {
         let (mode, directory, settings) = (
             presented.mode,
             &snapshot.directory,
             &self.gateway.config.gateway,
         );
-        let mapped = |name: Arc<str>, named: &Mapped, misses: &BTreeSet<String>, expires| {
-            let policies = named.rights(directory);
-            let verdict = match policies.is_empty() {
-                true => Err(no_policy(mode, &name, named, misses)),
-                false => Ok(()),
+        let mapped =
+            |name: Arc<str>, named: &Mapped, misses: &BTreeSet<String>, expires, client| {
+                let policies = named.rights(directory);
+                let verdict = match policies.is_empty() {
+                    true => Err(no_policy(mode, &name, named, misses)),
+                    false => Ok(()),
+                };
+                (
+                    Some(Identity {
+                        mode,
+                        name,
+                        policies: policies.into(),
+                        expires,
+                        client,
+                    }),
+                    verdict,
+                )
             };
-            (
-                Some(Identity {
-                    mode,
-                    name,
-                    policies: policies.into(),
-                    expires,
-                }),
-                verdict,
-            )
-        };
         let configured = |name: &str| match directory.policy(name) {
             Some(policy) => Some((
                 Some(Identity {
@@ -97,6 +104,7 @@ impl Authenticator {
                     name: Arc::clone(&policy.name),
                     policies: slice::from_ref(policy).into(),
                     expires: None,
+                    client: None,
                 }),
                 Ok(()),
             )),
@@ -110,28 +118,15 @@ impl Authenticator {
             )),
         };
         match mode {
-            AuthMode::Token => {
-                let hash = Digest::of(presented.secret());
-                let Some(holder) = directory.holder(&hash) else {
-                    return self
-                        .is_unknown(presented.secret(), hash, waited)
-                        .then(|| (None, Err(invalid_token())));
-                };
-                let (name, policies) = (
-                    Arc::clone(&holder.name),
-                    slice::from_ref(&holder.policy).into(),
-                );
-                Some((
-                    Some(Identity {
-                        mode,
-                        name,
-                        policies,
-                        expires: holder.expiration,
-                    }),
-                    holder.check(now),
-                ))
-            }
+            AuthMode::Token => self.holder(snapshot, presented.secret(), waited, now),
             AuthMode::Oidc => {
+                let client = match presented.client_token() {
+                    Some(secret) => match self.holder(snapshot, secret, waited, now)? {
+                        (client, Ok(())) => client.map(Box::new),
+                        refused => return Some(refused),
+                    },
+                    None => None,
+                };
                 let user = match waited {
                     Waited::User(user) => Rc::clone(user),
                     _ => self.cached_user(presented.secret(), now)?,
@@ -141,6 +136,7 @@ impl Authenticator {
                     &user.policies,
                     &user.misses,
                     Some(user.expires),
+                    client,
                 ))
             }
             AuthMode::Mtls => {
@@ -158,11 +154,35 @@ impl Authenticator {
                     &policies,
                     &BTreeSet::new(),
                     None,
+                    None,
                 ))
             }
             AuthMode::Trust => configured(&settings.trust.policy),
             AuthMode::Anonymous => configured(&settings.anonymous.policy),
         }
+    }
+
+    fn holder<'s>(
+        &self,
+        snapshot: &'s Snapshot,
+        secret: &str,
+        waited: &Waited,
+        now: Time,
+    ) -> Option<Identified<'s>> {
+        let hash = Digest::of(secret);
+        let Some(holder) = snapshot.directory.holder(&hash) else {
+            return self
+                .is_unknown(secret, hash, waited)
+                .then(|| (None, Err(invalid_token())));
+        };
+        let identity = Identity {
+            mode: AuthMode::Token,
+            name: Arc::clone(&holder.name),
+            policies: slice::from_ref(&holder.policy).into(),
+            expires: holder.expiration,
+            client: None,
+        };
+        Some((Some(identity), holder.check(now)))
     }
 
     /// Whether a token that the snapshot lacks is certainly wrong.
@@ -186,11 +206,18 @@ impl Authenticator {
             .then(|| Rc::clone(user))
     }
 
-    /// Waits for what a request lacks: the verification of its JWT, or a read of the store.
+    /// Waits for what a request lacks: the verification of its JWT, a read of the store, or both.
     pub(super) async fn wait(&self, presented: &Presented<'_>) -> Result<Waited, Problem> {
         let (store, provider) = (&self.gateway.store, self.gateway.provider.as_ref());
         let provider = provider.filter(|_| presented.mode == AuthMode::Oidc);
-        if provider.is_none() || store.generation() == 0 {
+        let is_missing = |secret: &str| {
+            let known = store.current();
+            known.is_none_or(|known| known.directory.holder(&Digest::of(secret)).is_none())
+        };
+        if provider.is_none()
+            || store.generation() == 0
+            || presented.client_token().is_some_and(is_missing)
+        {
             store.reread().await?;
         }
         let Some(provider) = provider else {

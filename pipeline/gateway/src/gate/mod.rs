@@ -1,6 +1,7 @@
 //! The authority of a shard in a process that authenticates clients.
 
 mod configured;
+mod forwarded;
 mod grant;
 mod identity;
 mod presented;
@@ -235,23 +236,38 @@ impl Authenticator {
             now,
         };
         let grant = grant::grant(snapshot, identity, &ask, request)?;
+        let charge = |principal: &Identity<'_>| {
+            let mut usages = self.usages.borrow_mut();
+            usages.with(
+                &gateway.usages,
+                principal.mode,
+                &principal.name,
+                now,
+                |usage| {
+                    if usage.is_first_today(now) {
+                        let action = "principal.first_use";
+                        gateway.audit.record(event(
+                            action,
+                            "allow",
+                            endpoint,
+                            request,
+                            Some(principal),
+                        ));
+                    }
+                    match scope {
+                        Scope::Read => usage.admit_read(self.limits(principal, scope)),
+                        Scope::Write => usage.admit_write(self.limits(principal, scope)),
+                        _ => Ok(None),
+                    }
+                },
+            )
+        };
+        // The user first: one who is over a limit must not use up that of a token that others share.
+        let debts = [
+            charge(identity)?,
+            identity.client.as_deref().map_or(Ok(None), charge)?,
+        ];
         let event = |action| event(action, "allow", endpoint, request, Some(identity));
-        let debt = self.usages.borrow_mut().with(
-            &gateway.usages,
-            identity.mode,
-            &identity.name,
-            now,
-            |usage| {
-                if usage.is_first_today(now) {
-                    gateway.audit.record(event("principal.first_use"));
-                }
-                match scope {
-                    Scope::Read => usage.admit_read(self.limits(identity, scope)),
-                    Scope::Write => usage.admit_write(self.limits(identity, scope)),
-                    _ => Ok(None),
-                }
-            },
-        )?;
         allowed.inc();
         let is_audited = match (scope, config.gateway.audit.reads) {
             (Scope::Admin, _) => {
@@ -269,8 +285,8 @@ impl Authenticator {
         let audited = (is_audited && gateway.audit.is_enabled())
             .then(|| Audited::new(gateway, event(need.name()), &grant, request));
         let mut pass = Pass::of(Rc::new(grant));
-        if debt.is_some() || audited.is_some() {
-            pass.watch = Some(Box::new(Watched { debt, audited }));
+        if debts.iter().any(Option::is_some) || audited.is_some() {
+            pass.watch = Some(Box::new(Watched { debts, audited }));
         }
         Ok(pass)
     }

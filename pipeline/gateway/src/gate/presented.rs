@@ -8,20 +8,28 @@ use vivace_shards::http::Asking;
 
 use super::Authenticator;
 
+const NO_TOKENS: &str = "tokens are not accepted: gateway.auth.modes lacks token";
+
 pub struct Presented<'a> {
     pub mode: AuthMode,
-    /// From `Authorization`, if that is the proof.
+    /// From `Authorization`, if that is a proof.
     pub credential: Option<Credential<'a>>,
     /// From `gateway.oidc.header`.
-    id_token: &'a str,
+    id_token: Option<&'a str>,
 }
 
 impl Presented<'_> {
-    /// The token or JWT.
+    /// The token or JWT of the principal.
     pub fn secret(&self) -> &str {
-        self.credential
-            .as_ref()
-            .map_or(self.id_token, Credential::secret)
+        let own = || self.credential.as_ref().map(Credential::secret);
+        self.id_token.or_else(own).unwrap_or_default()
+    }
+
+    /// The token of a client that forwards its user's JWT in `gateway.oidc.header`.
+    pub fn client_token(&self) -> Option<&str> {
+        self.id_token
+            .and(self.credential.as_ref())
+            .map(Credential::secret)
     }
 }
 
@@ -83,24 +91,22 @@ impl Authenticator {
             Ok(Presented {
                 mode,
                 credential,
-                id_token: "",
+                id_token: None,
             })
         };
         if let Some(name) = &self.oidc_header
             && let Some(value) = single(request, name, ambiguous)?
         {
-            // Beside it Grafana sends the access token, which is not ours to read.
+            if is_token && !settings.accepts(AuthMode::Token) {
+                return Err(Problem::new(401, "malformed_credentials", NO_TOKENS));
+            }
             let id_token = value.to_str().unwrap_or_default();
-            let id_token = id_token.strip_prefix("Bearer ").unwrap_or(id_token);
-            return if is_token {
-                Err(ambiguous())
-            } else {
-                Ok(Presented {
-                    mode: AuthMode::Oidc,
-                    credential: None,
-                    id_token,
-                })
-            };
+            return Ok(Presented {
+                mode: AuthMode::Oidc,
+                // Beside it Grafana sends the data source's token, or else the access token, which is not ours to read.
+                credential: credential.and_then(Result::ok).filter(|_| is_token),
+                id_token: Some(id_token.strip_prefix("Bearer ").unwrap_or(id_token)),
+            });
         }
         for (mode, fits) in [(AuthMode::Token, is_token), (AuthMode::Oidc, is_jwt)] {
             if fits && settings.accepts(mode) {
@@ -122,7 +128,7 @@ impl Authenticator {
             None if settings.accepts(AuthMode::Anonymous) => return by(AuthMode::Anonymous, None),
             None => return Err(no_credentials()),
             Some(Err(why)) => why,
-            Some(Ok(_)) if is_token => "tokens are not accepted: gateway.auth.modes lacks token",
+            Some(Ok(_)) if is_token => NO_TOKENS,
             Some(Ok(_)) if is_jwt => "JWTs are not accepted: gateway.auth.modes lacks oidc",
             Some(Ok(_)) if settings.accepts(AuthMode::Oidc) => {
                 "the credential is not a JWT or a token; for an opaque access token, send the ID token in gateway.oidc.header"

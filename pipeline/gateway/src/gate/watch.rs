@@ -35,7 +35,11 @@ pub fn event(
             .iter()
             .map(|policy| &*policy.name)
             .collect();
-        json!({"type": identity.mode.as_str(), "id": &*identity.name, "policy": policies.join(",")})
+        let mut actor = json!({"type": identity.mode.as_str(), "id": &*identity.name, "policy": policies.join(",")});
+        if let Some(client) = &identity.client {
+            actor["client_token"] = json!(&*client.name);
+        }
+        actor
     });
     let event = Event::new(action, result)
         .with("actor", actor)
@@ -94,7 +98,8 @@ impl Drop for Audited {
 }
 
 pub struct Watched {
-    pub debt: Option<Debt>,
+    /// Of the principal, and of the client that forwards it.
+    pub debts: [Option<Debt>; 2],
     pub audited: Option<Audited>,
 }
 
@@ -107,7 +112,7 @@ impl Watch for Watched {
     }
 
     fn answered(&mut self, response: &mut Response, received: u64) {
-        if let Some(debt) = &self.debt {
+        for debt in self.debts.iter().flatten() {
             debt.pay(received);
         }
         if let Some(audited) = &mut self.audited {

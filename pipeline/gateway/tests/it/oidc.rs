@@ -1,6 +1,7 @@
 //! Keys, logins and users of a mock provider. A real provider is in the tests of the binary.
 
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,13 +11,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use http::StatusCode;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
+use vivace_protocol::internal::Caller;
 use vivace_shards::http::{Methods, RequestContext, Router, ServerOptions, response, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::testing::on_shard;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{Class, Task, shutdown, spawn};
 
-use crate::support::{READ, Replica, ask, grant};
+use crate::support::{Ask, CART, READ, Replica, WRITE, ask, grant, unknown_token};
 
 fn key(id: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[id; 32]).unwrap()
@@ -111,7 +113,7 @@ fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
             replica
                 .status(ask(READ).bearer(&token).with("x-id-token", &old))
                 .await,
-            400
+            200
         );
         assert!(
             replica
@@ -235,6 +237,152 @@ fn the_code_exchange_names_the_client_in_one_place() {
                 .await;
             assert_eq!(answer.body, json!({"id_token": expected}));
         }
+        Ok(())
+    });
+}
+
+/// A request with a token, and the JWT of a user with the policy `policy`.
+fn forwarded(path: &'static str, token: &str, policy: &str) -> Ask {
+    let user = jwt(1, "ann", &[&format!("traces-{policy}")]);
+    ask(path).bearer(token).with("x-id-token", &user)
+}
+
+#[test]
+fn a_token_beside_a_jwt_gets_what_both_allow() {
+    on_shard(|| async {
+        let (address, _provider) = provider(|_, _, _| (200, key_set(&[1])));
+        let folder = tempfile::tempdir()?;
+        let replica = Replica::first(folder.path(), &settings(address, "")).await;
+        let outline = |selector: &str, allowed: &[&str]| json!({"realms": [{"tenant": "a", "label_policies": [{"selector": selector}], "trace_redaction": "attributes", "allowed_attributes": allowed}]});
+        let eu = r#"{ resource.region = "eu" }"#;
+        let mut tokens = HashMap::from([
+            ("unknown", unknown_token()),
+            ("admin", replica.admin.clone()),
+        ]);
+        for (name, fields) in [
+            ("one", json!({})),
+            ("other", json!({"realms": [{"tenant": "b"}]})),
+            ("any", json!({"realms": [{"tenant": "*"}]})),
+            (
+                "writer",
+                json!({"scopes": ["traces:write"], "write_attributes": {"team": "x"}}),
+            ),
+            ("stamped", json!({"write_attributes": {"team": "y"}})),
+            ("cart", outline(CART, &["span.a", "span.b"])),
+            ("eu-outline", outline(eu, &["span.b", "span.c"])),
+            (
+                "eu-spans",
+                json!({"realms": [{"tenant": "a", "label_policies": [{"selector": eu}]}]}),
+            ),
+            ("revoked", json!({})),
+        ] {
+            tokens.insert(name, replica.token(name, fields).await);
+        }
+        replica
+            .call("DELETE", "tokens/revoked", "*", json!({}))
+            .await;
+        let view = |caller: &Caller| match caller.policy.restriction() {
+            Some(own) => format!(
+                "{} {:?} {}",
+                own.filter.as_str(),
+                own.mode,
+                own.allowed_attributes.len()
+            ),
+            None => caller.tenant.to_string(),
+        };
+        let cart = "{ resource.service.name = `cart` } Attributes 2";
+        let both = "{ (resource.service.name = `cart`) && (resource.region = `eu`) }";
+        for (token, user, tenant, expected) in [
+            ("one", "one", "", "a"),
+            ("one", "any", "", "a"),
+            ("any", "other", "", "b"),
+            ("any", "any", "b|a", "a b"),
+            ("any", "any", "", "tenant_required"),
+            ("one", "other", "", "tenant_forbidden"),
+            ("one", "any", "a|b", "tenant_forbidden"),
+            ("any", "one", "b", "tenant_forbidden"),
+            ("writer", "one", "", "missing_scope"),
+            ("one", "writer", "", "missing_scope"),
+            ("one", "none", "", "no_policy_for_identity"),
+            ("revoked", "one", "", "token_revoked"),
+            ("unknown", "one", "", "invalid_token"),
+            ("cart", "one", "", cart),
+            ("one", "cart", "", cart),
+            ("cart", "cart", "", cart),
+            ("eu-outline", "cart", "", &format!("{both} Attributes 1")),
+            ("eu-spans", "cart", "", &format!("{both} Spans 0")),
+        ] {
+            let request = forwarded(READ, &tokens[token], user).with("x-scope-orgid", tenant);
+            let outcome = match replica.check(request).await.map(grant) {
+                Ok(grant) => {
+                    assert_eq!(&*grant.principal.name, "ann");
+                    grant.callers.iter().map(view).collect::<Vec<_>>().join(" ")
+                }
+                Err(refusal) => refusal.reason.to_owned(),
+            };
+            assert_eq!(outcome, expected, "{token} {user} {tenant}");
+        }
+        for (request, status) in [
+            (
+                ask(READ).bearer(&tokens["one"]).with("x-id-token", "e.e.e"),
+                401,
+            ),
+            (
+                forwarded("/admin/api/v3/tokens", &tokens["admin"], "one"),
+                403,
+            ),
+            (forwarded(WRITE, &tokens["writer"], "stamped"), 403),
+        ] {
+            assert_eq!(replica.status(request).await, status);
+        }
+        for (token, user) in [("writer", "one"), ("one", "writer")] {
+            let written = grant(
+                replica
+                    .check(forwarded(WRITE, &tokens[token], user))
+                    .await?,
+            );
+            let attributes = written.write_attributes.as_ref().ok_or("no attributes")?;
+            assert_eq!(attributes.iter().collect::<Vec<_>>(), [("team", "x")]);
+        }
+        let (bearer, user) = (
+            format!("Bearer {}", tokens["writer"]),
+            jwt(1, "ann", &["traces-any"]),
+        );
+        let headers = [("authorization", &*bearer), ("x-id-token", &*user)];
+        let own = replica
+            .send("GET", "/whoami", &headers, String::new())
+            .await
+            .body;
+        assert_eq!(
+            json!([
+                own["name"],
+                own["client_token"],
+                own["scopes"],
+                own["tenants"]
+            ]),
+            json!(["ann", "writer", ["traces:write"], ["a"]])
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_token_beside_a_jwt_may_be_new_and_keeps_its_limits() {
+    on_shard(|| async {
+        let (address, _provider) = provider(|_, _, _| (200, key_set(&[1])));
+        let (folder, keys) = (tempfile::tempdir()?, settings(address, ""));
+        let first = Replica::first(folder.path(), &keys).await;
+        let second = Replica::start(folder.path(), &keys, "");
+        first.token("team", json!({})).await;
+        second.gateway.ready().await;
+        let token = first
+            .token("tight", json!({"limits": {"concurrent_reads": 1}}))
+            .await;
+        let running = second.check(forwarded(READ, &token, "team")).await?;
+        assert_eq!(second.status(forwarded(READ, &token, "team")).await, 429);
+        assert_eq!(second.status(ask(READ).bearer(&token)).await, 429);
+        drop(running);
+        assert_eq!(second.status(forwarded(READ, &token, "team")).await, 200);
         Ok(())
     });
 }
