@@ -40,6 +40,8 @@ pub struct Ask<'a> {
     pub scope: Scope,
     /// The endpoint applies label policies.
     pub filters: bool,
+    /// It is a query with `X-Prom-Label-Policy`, which the caller applies to the result.
+    pub has_label_header: bool,
     pub allows_several_tenants: bool,
     pub requested: Requested<'a>,
     pub source: IpAddr,
@@ -97,6 +99,16 @@ impl Directory {
                 true => Err(restricted()),
                 false => Ok(Vec::new()),
             };
+        }
+        let lacks_header = scope == Scope::Read
+            && !ask.has_label_header
+            && !matches!(ask.requested, Requested::Irrelevant);
+        let usable = usable.filter(|policy| !(lacks_header && policy.needs_label_header));
+        if usable.clone().next().is_none() {
+            return Err(forbidden(
+                "conditions_not_met",
+                "the access policy allows queries only with X-Prom-Label-Policy; in Grafana, check the user's team rules and turn streaming off".into(),
+            ));
         }
         let named = match ask.requested {
             Requested::Irrelevant => return Ok(Vec::new()),

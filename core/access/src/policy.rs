@@ -163,6 +163,8 @@ struct Conditions {
     not_before: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
     not_after: Option<Time>,
+    #[serde(skip_serializing_if = "is_default")]
+    require_label_policy_header: bool,
 }
 
 /// A checked access policy.
@@ -173,6 +175,8 @@ pub struct Rights {
     pub scopes: BTreeSet<Scope>,
     pub limits: Limits,
     pub(crate) has_selectors: bool,
+    /// It allows queries only with `X-Prom-Label-Policy`.
+    pub(crate) needs_label_header: bool,
     /// By tenant or `*`. None: all spans.
     pub(crate) realms: BTreeMap<Arc<str>, Option<Arc<View>>>,
     networks: Option<Networks>,
@@ -244,7 +248,14 @@ impl AccessPolicy {
             source_cidrs,
             not_before,
             not_after,
+            require_label_policy_header,
         } = &self.conditions;
+        if *require_label_policy_header && !self.scopes.contains(&Scope::Read) {
+            return Err(Problem::invalid(
+                "conditions.require_label_policy_header",
+                "needs the scope traces:read",
+            ));
+        }
         let networks = source_cidrs.as_deref().map(|texts| {
             count("conditions.source_cidrs", texts.len(), LIST_ITEMS)?;
             Networks::parse(texts).map_err(|why| Problem::invalid("conditions.source_cidrs", why))
@@ -255,6 +266,7 @@ impl AccessPolicy {
             scopes: self.scopes.iter().copied().collect(),
             limits: self.limits,
             has_selectors,
+            needs_label_header: *require_label_policy_header,
             realms,
             networks: networks.transpose()?,
             not_before: *not_before,

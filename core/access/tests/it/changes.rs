@@ -99,6 +99,7 @@ impl World {
         let ask = Ask {
             scope: Scope::Read,
             filters: true,
+            has_label_header: false,
             allows_several_tenants: false,
             requested: Requested::Header("a"),
             source: [10, 0, 0, 1].into(),
@@ -311,6 +312,7 @@ fn several_policies_unite_only_within_a_scope() {
             "all",
         ),
         (json!({"source_cidrs": ["10.0.0.2"]}), cart),
+        (json!({"require_label_policy_header": true}), cart),
         (json!({"not_before": "1970-01-02T00:00:00Z"}), cart),
         (json!({"not_after": "1969-01-01T00:00:00Z"}), cart),
     ] {

@@ -63,6 +63,7 @@ impl Authenticator {
         let ask = Ask {
             scope: Scope::Write,
             filters: false,
+            has_label_header: false,
             allows_several_tenants: false,
             requested: match gateway.config.is_multitenant() {
                 true => tenant.map_or(Requested::Nothing, Requested::Header),

@@ -229,6 +229,8 @@ impl Authenticator {
         let ask = Ask {
             scope,
             filters: endpoint.filters,
+            has_label_header: scope == Scope::Read
+                && request.headers.contains_key(grant::LABEL_HEADER),
             allows_several_tenants: endpoint.tenants == Tenants::Several
                 && config.query_frontend.multi_tenant_queries_enabled,
             requested: self.requested(endpoint, presented, request)?,

@@ -230,6 +230,41 @@ fn a_label_header_only_narrows() {
 }
 
 #[test]
+fn a_policy_can_require_the_label_header() {
+    simulate(5, async |_, folder| {
+        let replica = Replica::first(folder, "").await;
+        let conditions = json!({"require_label_policy_header": true});
+        let token = replica
+            .token("teams", json!({"conditions": conditions}))
+            .await;
+        let pay = "a:%7Bresource.service.name%3D%22pay%22%7D";
+        for path in [READ, "/tempopb.StreamingQuerier/Search"] {
+            let request = ask(path).bearer(&token);
+            let refused = replica.check(request.clone()).await;
+            assert!(refused.is_err_and(
+                |refusal| refusal.status == 403 && refusal.text.contains("X-Prom-Label-Policy")
+            ));
+            assert_eq!(
+                replica
+                    .status(request.clone().with("x-prom-label-policy", ""))
+                    .await,
+                400
+            );
+            let passed = replica
+                .check(request.with("x-prom-label-policy", pay))
+                .await;
+            assert!(grant(passed.unwrap()).is_restricted());
+        }
+        for path in [WRITE, "/api/echo"] {
+            assert_eq!(replica.status(ask(path).bearer(&token)).await, 200);
+        }
+        let writer = json!({"name": "writer", "scopes": ["traces:write"], "realms": [{"tenant": "a"}], "conditions": conditions});
+        let answer = replica.call("POST", "accesspolicies", "", writer).await;
+        assert_eq!(answer.outcome(), (422, "invalid"));
+    });
+}
+
+#[test]
 fn limits_hold_for_each_principal() {
     simulate(4, async |_, folder| {
         let replica = Replica::first(folder, "limits: {read_requests_per_second: 3}").await;
