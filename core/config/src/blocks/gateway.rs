@@ -65,6 +65,9 @@ block! {
         jwks_url: String;
         /// Path to the CA certificates that verify the provider. Empty means the system's.
         ca_file: String;
+        /// File with a bearer token for the requests of the discovery document and the keys, as the Kubernetes API server needs. It is
+        /// reloaded when it changes.
+        bearer_token_file: String;
         /// Header that carries the JWT instead of `Authorization`. Use `X-Id-Token` for Grafana's forwarded OAuth identity.
         header: String;
         /// Claim that names the user in the audit log and in limits.

@@ -130,9 +130,16 @@ impl Provider {
     }
 
     async fn get(&self, url: &str) -> Result<Value, String> {
-        let got = match self.call(self.client.get().get(url)).await {
+        let mut request = self.client.get().get(url);
+        if let Some(token) = &self.bearer_token {
+            request = request.bearer_auth(token.get());
+        }
+        let got = match self.call(request).await {
             Ok((200, Value::Null)) => Err("the response is not JSON".to_owned()),
             Ok((200, body)) => Ok(body),
+            Ok((status @ (401 | 403), _)) => Err(format!(
+                "HTTP {status}; check gateway.oidc.bearer_token_file"
+            )),
             Ok((status, _)) => Err(format!("HTTP {status}")),
             Err(error) => Err(error),
         };

@@ -28,6 +28,8 @@ pub struct Provider {
     rules: Vec<(String, Rule)>,
     /// Made again when `ca_file` changes.
     client: Arc<Watched<reqwest::Client>>,
+    /// From `bearer_token_file`.
+    bearer_token: Option<Arc<Watched<String>>>,
     published: Mutex<Option<Arc<Published>>>,
     /// Grows when the keys change or get too old: JWTs are verified again then.
     generation: AtomicU64,
@@ -56,6 +58,19 @@ fn unavailable() -> Problem {
     )
 }
 
+fn read_token(path: &str) -> Result<String, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| {
+        format!("gateway.oidc.bearer_token_file: failed to read {path}: {error}")
+    })?;
+    let token = text.trim();
+    match !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(token.to_owned()),
+        false => Err(format!(
+            "gateway.oidc.bearer_token_file: {path} must have one token and nothing else"
+        )),
+    }
+}
+
 impl Provider {
     pub fn new(settings: &Oidc, metrics: &Metrics) -> Result<Self, BoxError> {
         let mut rules = Vec::new();
@@ -69,10 +84,17 @@ impl Provider {
         let client = Watched::new(files, move || {
             client::new(&issuer, &ca_file, PROVIDER_TIMEOUT)
         });
+        let token_file = settings.bearer_token_file.clone();
+        let bearer_token = (!token_file.is_empty()).then(|| {
+            Watched::new(vec![token_file.as_str().into()], move || {
+                read_token(&token_file)
+            })
+        });
         Ok(Self {
             settings: settings.clone(),
             rules,
             client: client.map_err(|error| format!("gateway.oidc.ca_file: {error}"))?,
+            bearer_token: bearer_token.transpose()?,
             published: Mutex::default(),
             generation: AtomicU64::new(0),
             fetching: Arc::default(),

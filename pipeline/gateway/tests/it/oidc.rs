@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -11,6 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use http::StatusCode;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
+use vivace_gateway::Gateway;
 use vivace_protocol::internal::Caller;
 use vivace_shards::http::{Methods, RequestContext, Router, ServerOptions, response, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
@@ -18,7 +20,7 @@ use vivace_shards::testing::on_shard;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{Class, Task, shutdown, spawn};
 
-use crate::support::{Ask, CART, READ, Replica, WRITE, ask, grant, unknown_token};
+use crate::support::{Ask, CART, READ, Replica, WRITE, ask, config, grant, unknown_token};
 
 fn key(id: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[id; 32]).unwrap()
@@ -383,6 +385,35 @@ fn a_token_beside_a_jwt_may_be_new_and_keeps_its_limits() {
         assert_eq!(second.status(ask(READ).bearer(&token)).await, 429);
         drop(running);
         assert_eq!(second.status(forwarded(READ, &token, "team")).await, 200);
+        Ok(())
+    });
+}
+
+#[test]
+fn keys_are_fetched_with_the_bearer_token_of_a_file() {
+    on_shard(|| async {
+        let (address, _provider) =
+            provider(|_, request, _| match request.header("authorization") {
+                Some("Bearer account") => (200, key_set(&[1])),
+                _ => (403, json!({})),
+            });
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("token");
+        let keys = settings(address, &format!("bearer_token_file: '{}'", file.display()));
+        let started = Gateway::new(Arc::new(config(folder.path(), &keys)), "replica");
+        assert!(
+            started
+                .is_err_and(|error| error.to_string().contains("gateway.oidc.bearer_token_file"))
+        );
+        std::fs::write(&file, "account\n")?;
+        let replica = Replica::first(folder.path(), &keys).await;
+        replica.token("team", json!({})).await;
+        assert_eq!(
+            replica
+                .status(ask(READ).bearer(&jwt(1, "ann", &["traces-team"])))
+                .await,
+            200
+        );
         Ok(())
     });
 }
