@@ -11,7 +11,7 @@ x-guarded: &guarded
 services:
   # Creates the cluster key and the admin token on the first start.
   init:
-    image: &image buildpack-deps:bookworm-curl
+    image: &image docker.io/library/buildpack-deps:bookworm-curl
     volumes: &volumes ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
     environment: [TARGET=gateway, NAME=gateway-0, GATEWAY=true]
     working_dir: /var/tempo

@@ -2,7 +2,7 @@
 # compose.gateway.yaml puts a gateway in front.
 x-vivace: &vivace
   # Debian 12 with OpenSSL 3, which the binary links.
-  image: buildpack-deps:bookworm-curl
+  image: docker.io/library/buildpack-deps:bookworm-curl
   entrypoint: ["/vivace", "-config.file=/etc/vivace.yaml", "-config.expand-env=true"]
   volumes: ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
   depends_on: [kafka]
@@ -10,7 +10,7 @@ x-vivace: &vivace
 
 services:
   kafka:
-    image: apache/kafka:4.1.0
+    image: docker.io/apache/kafka:4.1.0
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller

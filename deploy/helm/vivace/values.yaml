@@ -310,6 +310,7 @@ compactor:
 memcached:
   enabled: true
   replicas: 1
+  # Without a registry here or in global.image, it is docker.io/library/memcached.
   image: {repository: memcached, tag: 1.6.38-alpine}
   # In MiB. The default resources follow it. It is lowered to fit a memory limit of your own.
   allocatedMemory: 1024

@@ -1,6 +1,7 @@
 """Ten things that users of Tempo's charts keep reporting. The soak also sends requests for those of the gateway."""
 
 import copy
+import re
 
 import pytest
 from chart import CHART, CLUSTER, LAYOUTS, ROOT, helm, load, render
@@ -106,3 +107,18 @@ def test_data_below_tmp_is_on_the_volume(values, volume):
 ])  # fmt: skip
 def test_memcached_fits_its_memory_limit(values, mebibytes):
     assert f"--memory-limit={mebibytes}" in render(*CLUSTER, f"memcached: {values}").container("vivace-memcached")["args"]
+
+
+@pytest.mark.parametrize(("values", "name"), [
+    ("image: {registry: registry.example}", "docker.io/library/memcached"),
+    ("global: {image: {registry: registry.example}}", "registry.example/memcached"),
+    ("memcached: {image: {repository: registry.example/cache}}", "registry.example/cache"),
+])  # fmt: skip
+def test_the_image_of_memcached_names_a_registry(values, name):
+    assert render(*CLUSTER, values).container("vivace-memcached")["image"].startswith(f"{name}:")
+
+
+def test_the_images_that_compose_pulls_name_a_registry():
+    text = "".join(path.read_text() for path in ROOT.glob("deploy/*/compose*.yaml"))
+    images = re.findall(r"^ *image: (?:&\w+ )?(\w\S+)", text, re.MULTILINE)
+    assert images and [image for image in images if not re.match(r"[^/]+\.[^/]+/", image)] == []

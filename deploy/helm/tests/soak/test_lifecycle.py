@@ -49,7 +49,7 @@ def test_install_upgrade_and_uninstall(kubernetes, next_chart, layout):
     namespace.install(*values, chart=next_chart)
     assert identities() == before
     images = {one["spec"]["template"]["spec"]["containers"][0]["image"] for one in namespace.workloads()}
-    assert {image for image in images if not image.startswith("memcached:")} == {"vivace:99.0.0"}
+    assert {image for image in images if "/memcached:" not in image} == {"vivace:99.0.0"}
     namespace.helm("rollback", "vivace")
     assert identities() == before
 

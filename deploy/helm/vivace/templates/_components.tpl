@@ -118,6 +118,10 @@ Adds to the state:
   {{- end }}
 {{- end }}
 
+{{- /* CRI-O refuses short names. This is no default of the values: below a registry of your own, the path is `memcached`. */}}
+{{- if and (not $values.image.registry) (eq ($values.image.repository | default "") "memcached") }}
+  {{- $_ := set $values.image "registry" "docker.io/library" }}
+{{- end }}
 {{- if not $values.resources }}
   {{- $memory := $c.memory | default (printf "%dMi" (add (div (mul $values.allocatedMemory 5) 4) 64)) }}
   {{- $_ := set $values "resources" (dict "requests" (dict "cpu" (ternary "100m" "1" $isCache) "memory" $memory) "limits" (dict "memory" $memory)) }}
