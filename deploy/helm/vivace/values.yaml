@@ -121,7 +121,7 @@ externalConfigVersion: "0"
 externalRuntimeConfigName: ""
 
 tempo:
-  # Hours, or days such as 14d.
+  # Such as 336h, 14d, 2w or 1y.
   retention: 336h
   # Merged over the configuration last.
   structuredConfig: {}

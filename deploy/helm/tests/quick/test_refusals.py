@@ -36,7 +36,7 @@ PINNED_CLUSTER = LAYOUTS["distributed-pinned"]
     ([], "tempo: {metricsGenerator: {enabled: true}}", "remoteWriteUrl"),
     ([], "distributor: {replica: 3}", "'/distributor'.*'replica'"),
     ([], "persistance: {}", "persistance"),
-    ([], "tempo: {retention: 2 weeks}", "/tempo/retention"),
+    ([], "tempo: {retention: 2 weeks}", "expected a duration such as 336h, 14d, 2w"),
     ([], "gateway: {auth: {modes: [basic]}}", "/gateway/auth/modes"),
     ([PINNED], "tempo: {resources: {requests: {cpu: 1}}}", "tempo.resources has the cpu request 1 and the limit 2"),
     ([PINNED], "tempo: {resources: {limits: {memory: 8Gi}}}", "memory request 4Gi and the limit 8Gi"),

@@ -143,7 +143,11 @@ def test_tempo_distributed_manifests():
     assert "`ingester` have no effect" in said and ".svc:9411" in said
 
 
-def test_a_receiver_can_be_switched_off_and_retention_given_in_days():
-    release = render(*CLUSTER, {"traces": {"otlp": {"http": {"enabled": False}}}, "tempo": {"retention": "14d"}}).verify()
+def test_a_receiver_can_be_switched_off():
+    release = render(*CLUSTER, {"traces": {"otlp": {"http": {"enabled": False}}}}).verify()
     assert "4318" not in str(release.objects)
-    assert release.config["backend_worker"]["compaction"]["block_retention"] == "336h"
+
+
+@pytest.mark.parametrize(("given", "duration"), {"14d": "336h", "2w": "336h", "1y": "8760h", "1w1d12h": "192h12h", "1.5h30m": "1.5h30m"}.items())
+def test_the_retention_may_have_days_weeks_and_years(given, duration):
+    assert render({"tempo": {"retention": given}}).verify().config["backend_worker"]["compaction"]["block_retention"] == duration

@@ -107,6 +107,18 @@ http-zipkin: {kind: zipkin, port: 9411}
 {{- toJson $receivers }}
 {{- end }}
 
+{{/* `tempo.retention` as a duration of the configuration, whose largest unit is the hour. A year has 365 days. */}}
+{{- define "vivace.retention" -}}
+{{- if not (and . (regexMatch "^([0-9]+[ywd])*([0-9.]+[hms])*$" (toString .))) }}
+  {{- fail (printf "tempo.retention is %s: expected a duration such as 336h, 14d, 2w or 1y" (toJson .)) }}
+{{- end }}
+{{- $days := 0 }}
+{{- range regexFindAll "[0-9]+[ywd]" . -1 }}
+  {{- $days = add $days (mul (trimAll "ywd" . | atoi) (get (dict "y" 365 "w" 7 "d" 1) (trunc -1 .))) }}
+{{- end }}
+{{- regexReplaceAll "^([0-9]+[ywd])+" . (printf "%dh" (mul $days 24)) }}
+{{- end }}
+
 {{/* What both modes need. The paths are those of Tempo's charts, so that their volumes can be reused. */}}
 {{- define "vivace.config.base" -}}
 {{- $v := .root.Values }}
@@ -128,9 +140,7 @@ overrides:
   per_tenant_override_config: /runtime-config/overrides.yaml
 backend_worker:
   compaction:
-    {{- $retention := $v.tempo.retention }}
-    {{- if regexMatch "^[0-9]+d$" $retention }}{{ $retention = printf "%dh" (trimSuffix "d" $retention | atoi | mul 24) }}{{ end }}
-    block_retention: {{ quote $retention }}
+    block_retention: {{ include "vivace.retention" $v.tempo.retention | quote }}
 {{- if $v.gateway.enabled }}
 internal_server: {enable: true, http_listen_port: 3101}
 gateway:
