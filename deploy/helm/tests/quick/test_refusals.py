@@ -32,6 +32,8 @@ PINNED_CLUSTER = LAYOUTS["distributed-pinned"]
     ([], "{gateway: {enabled: true}, config: 'target: all'}", "Use tempo.structuredConfig"),
     ([], "minio: {enabled: true}", "bundles no object store"),
     ([], "tempo: {repository: grafana/tempo}", "cannot run this chart's configuration"),
+    (CLUSTER, "global_overrides: {metrics_generator_processors: [span-metrics]}", "becomes overrides.defaults.metrics_generator.processors"),
+    ([], "tempo: {global_overrides: {max_bytes_per_trace: 1}}", "global_overrides is overrides.defaults here"),
     ([], "replicas: 2", "replicas must be 1"),
     ([], "tempo: {metricsGenerator: {enabled: true}}", "remoteWriteUrl"),
     ([], "distributor: {replica: 3}", "'/distributor'.*'replica'"),

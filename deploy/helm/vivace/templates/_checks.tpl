@@ -34,6 +34,9 @@
     {{- fail (printf "%s.enabled: this chart bundles no object store, and an upgrade would delete that one with its traces. Run it as a release of its own, and name it in storage.trace" $store) }}
   {{- end }}
 {{- end }}
+{{- if or $v.global_overrides $v.tempo.global_overrides }}
+  {{- fail "global_overrides is overrides.defaults here, with scoped names: metrics_generator_processors becomes overrides.defaults.metrics_generator.processors. Move its limits there, and any tenants from overrides to per_tenant_overrides" }}
+{{- end }}
 {{- if ($v.gateway.basicAuth).enabled }}
   {{- fail "gateway.basicAuth is not supported, and ignoring it would open the gateway. Set gateway.auth.modes: [token]; clients send a token as their basic auth password" }}
 {{- end }}
