@@ -111,6 +111,15 @@ storage: {trace: {backend: local, local: {path: /var/tempo/traces}}}
     assert release.reach("vivace", 3200) == {"vivace": 3300}
 
 
+def test_config_may_name_missing_values_that_it_does_not_read():
+    text = """{{/* {{ .Values.a.b }} */}}
+{{- if .Values.mcp.enabled }}{{ with 1 }}{{ end }}{{ .Values.a.b }}{{ end }}
+{{- if and .Values.a .Values.a.b }}{{ end }}
+shards: {{ (.Values.a).b | default 2 }}
+"""
+    assert render({"config": text}).config == {"shards": 2}
+
+
 @pytest.mark.parametrize(("path", "value"), {
     "distributor.receivers.otlp.protocols.http": {"endpoint": "0.0.0.0:4318", "max_request_body_size": 50_000_000},
     "distributor.log_received_spans.enabled": True,

@@ -26,6 +26,29 @@
 {{- end }}
 {{- end }}
 
+{{- define "vivace.removeConfig" -}}
+If config comes from Tempo's chart, remove it: this chart generates the file. Put your own changes in tempo.structuredConfig
+{{- end }}
+
+{{/* Names a missing value that `config` reads unconditionally. Helm's own error would quote the whole template. */}}
+{{- define "vivace.check.template" -}}
+{{- $depth := 0 }}
+{{- range $action := regexFindAll `(?s)\{\{(-? ?/\*.*?\*/)?.*?\}\}` .root.Values.config -1 }}
+  {{- if and (eq $depth 0) (regexMatch `^\{\{-?\s*((if|with|range|toYaml) +)?\.Values\.` $action) }}
+    {{- $path := regexFind `\.Values(\.\w+)+` $action | trimPrefix ".Values." }}
+    {{- $parent := $.root.Values }}
+    {{- range splitList "." $path | initial }}
+      {{- $parent = index $parent . }}
+      {{- if not (kindIs "map" $parent) }}
+        {{- fail (printf "config reads the value %s, which does not exist. %s" $path (include "vivace.removeConfig" $)) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- if regexMatch `^\{\{-?\s*(if|with|range|define|block)\b` $action }}{{ $depth = add1 $depth }}{{ end }}
+  {{- if regexMatch `^\{\{-?\s*end\b` $action }}{{ $depth = sub $depth 1 }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Parts of Tempo's charts that must not vanish unnoticed. */}}
 {{- define "vivace.check.unsupported" -}}
 {{- $v := .root.Values }}
@@ -71,7 +94,9 @@
 {{- $v := .root.Values }}
 {{- $kafka := (.config.ingest).kafka | default dict }}
 {{- $partitions := int $v.liveStore.replicas }}
-{{- if not $kafka.address }}
+{{- if and $v.config (not $kafka.address) }}
+  {{- fail (printf "config has no ingest.kafka.address, which distributed mode needs. %s" (include "vivace.removeConfig" .)) }}
+{{- else if not $kafka.address }}
   {{- fail "ingest.kafka.address must be set in distributed mode: the chart does not bundle Kafka" }}
 {{- end }}
 {{- if eq (((.config.storage).trace).backend | default "local") "local" }}

@@ -8,9 +8,11 @@ with it: `ports` and `appProtocols` by name, `listeners` (the settings of each r
 {{- $config := dict }}
 {{- $text := "" }}
 {{- if $v.config }}
-  {{- $text = include "vivace.tpl" (list $v.config .root) }}
+  {{- include "vivace.check.template" . }}
+  {{- /* Helm cannot catch the errors of a template, but quotes this call in them. */}}
+  {{- $text = include "vivace.tpl" (list $v.config .root | and "If config comes from Tempo's chart, remove it") }}
   {{- $config = fromYaml $text }}
-  {{- with $config.Error }}{{ fail (printf "config is not valid YAML: %s" .) }}{{ end }}
+  {{- with $config.Error }}{{ fail (printf "config is not valid YAML: %s. %s" . (include "vivace.removeConfig" $)) }}{{ end }}
 {{- else }}
   {{- include "vivace.merge" (list $config (include "vivace.config.base" . | fromYaml)) }}
   {{- if .distributed }}{{ include "vivace.merge" (list $config (include "vivace.config.cluster" . | fromYaml)) }}{{ end }}
