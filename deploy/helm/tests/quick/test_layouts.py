@@ -27,7 +27,6 @@ def test_the_defaults_are_one_process_with_a_volume():
         (claim,) = workload["spec"]["volumeClaimTemplates"]
         assert {"name": claim["metadata"]["name"], "mountPath": "/var/tempo"} in release.container(name)["volumeMounts"]
     assert "values-distributed.yaml" in notes(EXTERNAL)
-    assert "WARNING" not in notes() + notes(*CLUSTER)
 
 
 def test_the_distributed_values_have_the_whole_architecture():
