@@ -8,6 +8,8 @@ from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, load, notes
 IMAGE = "image: {registry: registry.example}"
 PLAIN = [EXTERNAL, "mode: distributed"]
 HOSTS = "hosts: [{host: t.example}]"
+REMOTE_WRITE = "metricsGenerator: {enabled: true, config: {storage: {remote_write: [{url: 'http://prometheus/write'}]}}}"
+PROCESSORS = "{metrics_generator: {processors: [span-metrics]}}"
 
 
 def warnings(*values):
@@ -39,6 +41,10 @@ def test_the_copy_of_the_defaults_is_current():
     ([], "{config: 'a: {{ .Values.tempo.retention }}', tempo: {retention: 1h}, mcp: {enabled: true}}", "^`mcp` has no effect with `config`"),
     ([], "{useExternalConfig: true, adaptiveTraces: {keep: 5%}}", "with `useExternalConfig`"),
     ([], "externalConfigSecretName: mine", "without `useExternalConfig`"),
+    (PLAIN, REMOTE_WRITE, "without `overrides.defaults.metrics_generator.processors`"),
+    ([REMOTE_WRITE], "overrides: {defaults: {metrics_generator: {processors: [local-blocks]}}}", "without `overrides.defaults.metrics_generator.processors`"),
+    (CLUSTER, f"overrides: {{defaults: {PROCESSORS}}}", "without `metricsGenerator.config.storage.remote_write`"),
+    (PLAIN, f"overrides: {{defaults: {PROCESSORS}}}", "without `metricsGenerator.enabled` and"),
 ])  # fmt: skip
 def test_one_warning(layout, values, warning):
     (said,) = warnings(*layout, values)
@@ -49,6 +55,8 @@ def test_one_warning(layout, values, warning):
     *((layout, "{}") for layout in LAYOUTS.values()),
     ([], "{adaptiveTraces: {keep: 5%}, querier: {config: {max_concurrent_queries: 5}}, memcached: {enabled: false}}"),
     (CLUSTER, "adaptiveTraces: {keep: 5%}"),
+    ([*CLUSTER, REMOTE_WRITE], f"per_tenant_overrides: {{a: {PROCESSORS}}}"),
+    ([], "tempo: {metricsGenerator: {enabled: true, remoteWriteUrl: 'http://prometheus/write'}}"),
     ([*CLUSTER, PINNED], "{sampler: {enabled: false}, samplerGateway: {enabled: false}}"),
     ([], f"gateway: {{enabled: true, auth: {{modes: [token]}}, ingress: {{enabled: true, {HOSTS}}}}}"),
     ([], "{metaMonitoring: {serviceMonitor: {enabled: true}}, serviceMonitor: {interval: 1m}}"),
@@ -56,3 +64,7 @@ def test_one_warning(layout, values, warning):
 ])  # fmt: skip
 def test_no_warning(layout, values):
     assert warnings(*layout, values) == []
+
+
+def test_an_idle_metrics_generator_is_mentioned():
+    assert re.search("metrics generator has no effect without .*remote_write.* and .*processors", notes(*CLUSTER))
