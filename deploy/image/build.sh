@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the image vivace:VERSION for this machine's architecture, without pulling anything. Runs on Debian and Ubuntu.
 #   deploy/image/build.sh [OPTION...]
-#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile
+#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile.
+#                     cargo and the crates' sources are still needed, for the licence notices and the SBOM
 #   --engine NAME     docker or podman (default: docker if its daemon answers, otherwise podman)
 #   --tag NAME        the image's name (default: vivace:VERSION)
 #   --sbom FILE       also write the image's SBOM to FILE

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the Debian package, the RPM package and the tarball, for this machine's architecture.
 #   deploy/packages/build.sh [OPTION...]
-#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile
+#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile.
+#                     cargo and the crates' sources are still needed, for the licence notices and the SBOM
 #   --output DIR      where to write them (default: target/packages)
 #   --formats LIST    some of deb,rpm,tar (default: all)
 #   --revision N      the revision of the packages (default: 1)
