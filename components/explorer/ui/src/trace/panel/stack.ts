@@ -12,6 +12,10 @@ const LOCATED = /^\s+at \S|^\s+File ".*", line \d|^\s+\S+\.\w+:\d+|^#\d+ \S+\(\d
 /** Where a frame is in the source, if that follows its name. */
 const LOCATION = /\([^()]*:\d+(?::\d+)?\)$| in \S+:line \d+$/
 const MAX_FRAME_LENGTH = 1000
+/** The first line of a Python frame, also in an exception group. Source lines and carets follow it. */
+const PYTHON_FRAME = /^[\s|]+File "/
+/** What stays in sight of a long run: its first lines and its last frames. */
+const SHOWN = { first: 4, last: 2 }
 
 export const isStackTrace = (key: string, text: string): boolean =>
   text.includes('\n') && (/stack(_?trace)?$/i.test(key) || (text.match(LOCATED)?.length ?? 0) >= 2)
@@ -31,4 +35,11 @@ export function formatStack(text: string): StackSection[] {
     ])
   }
   return sections
+}
+
+/** The range of lines to collapse, if any. Python has the innermost frame last, so that end shows whole frames. */
+export function collapsedLines({ frames, lines }: StackSection): [from: number, to: number] | null {
+  const starts = lines.flatMap(([first], i) => (PYTHON_FRAME.test(first?.text ?? '') ? [i] : []))
+  const to = starts.slice(-SHOWN.last)[0] ?? lines.length - SHOWN.last
+  return frames && to - SHOWN.first >= 3 ? [SHOWN.first, to] : null
 }

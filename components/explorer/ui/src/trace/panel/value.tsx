@@ -3,13 +3,12 @@ import type { VNode } from 'preact'
 import { count } from '../../format'
 import { formatJson } from './json'
 import { formatSql } from './sql'
-import { formatStack, isStackTrace, type StackSection } from './stack'
+import { collapsedLines, formatStack, isStackTrace, type StackSection } from './stack'
 import type { Token } from './token'
 
 /** What is shown of a long value at first. */
 const CHARACTERS = 240
 const LINES = 24
-const FRAMES = { first: 4, last: 2 }
 /** Longer values are not highlighted: that takes an element for each token. */
 const MAX_FORMATTED = 200_000
 const SQL_KEY = /^db\.(statement|query\.text)$|(^|[._])(sql|query)$/
@@ -60,16 +59,18 @@ function Code({ lines }: { lines: Token[][] }): VNode {
   )
 }
 
-/** The middle of a long run of frames is collapsed, so that every cause is in sight. Python has the innermost frame last. */
-function Section({ section: { frames, lines } }: { section: StackSection }): VNode {
+/** The middle of a long run of frames is collapsed, so that every cause is in sight. */
+function Section({ section }: { section: StackSection }): VNode {
   const open = useSignal(false)
-  const hidden = lines.length - FRAMES.first - FRAMES.last
-  if (!frames || hidden < 3 || open.value) return <>{lines.map(line)}</>
+  const { lines } = section
+  const collapsed = collapsedLines(section)
+  if (!collapsed || open.value) return <>{lines.map(line)}</>
+  const [from, to] = collapsed
   return (
     <>
-      {lines.slice(0, FRAMES.first).map(line)}
-      <More open={false} what={count(hidden, 'more line')} onClick={() => (open.value = true)} />
-      {lines.slice(-FRAMES.last).map(line)}
+      {lines.slice(0, from).map(line)}
+      <More open={false} what={count(to - from, 'more line')} onClick={() => (open.value = true)} />
+      {lines.slice(to).map(line)}
     </>
   )
 }

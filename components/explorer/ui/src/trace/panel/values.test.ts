@@ -3,7 +3,7 @@ import type { Attribute } from '../model'
 import { readConversation } from './gen-ai'
 import { formatJson, parseLeniently } from './json'
 import { formatSql } from './sql'
-import { formatStack, isStackTrace } from './stack'
+import { collapsedLines, formatStack, isStackTrace } from './stack'
 import type { Token } from './token'
 import { reachedLimit } from './truncation'
 
@@ -70,6 +70,16 @@ test.each([
 ])('a stack trace is messages and frames, %#', (text, sections) => {
   expect(isStackTrace('details', text)).toBe(true)
   expect(formatStack(text).map(({ frames, lines }) => (frames ? 1 : -1) * lines.length)).toEqual(sections)
+})
+
+test.each([
+  ['\tat a.b(A.java:1)\n', [4, 8]],
+  ['  File "a.py", line 1, in f\n    g()\n', [4, 16]],
+  ['  File "a.py", line 1, in f\n    g()\n    ^^^\n', [4, 24]],
+  ['    |   File "a.py", line 1, in f\n    |     g(\n    |       1)\n    |     ^^^\n', [4, 32]],
+])('the last two of ten frames are not collapsed, %#', (frame, range) => {
+  expect(formatStack(frame.repeat(10)).map(collapsedLines)).toEqual([range])
+  expect(formatStack(frame.repeat(3)).map(collapsedLines)).toEqual([null])
 })
 
 test.each([
