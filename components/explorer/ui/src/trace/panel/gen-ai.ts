@@ -34,6 +34,8 @@ const LISTS: [key: string, role: string][] = [
   ['gen_ai.completion', 'assistant'],
 ]
 const INDEXED = /^(?:gen_ai\.(prompt|completion)|llm\.(input|output)_messages)\.(\d+)\.(?:message\.)?(.+)$/
+const INDEXED_CALL = /^(?:tool_calls\.(\d+)\.(?:.*\.)?|function_call[._])(name|arguments)(?:_json)?$/
+const INDEXED_PART = /^contents\.(\d+)\.message_content\.(type|text|.+\.url)$/
 const MESSAGE_EVENT = /^gen_ai\.(?:(system|user|assistant|tool)\.message|choice)$/
 
 const asText = (value: unknown): string => (typeof value === 'string' ? value : (JSON.stringify(value) ?? ''))
@@ -74,6 +76,7 @@ function message(given: Fields, role: string, sources: Attribute[]): Message {
     parts: [
       ...contentParts(fields['parts'] ?? fields['content']).map(part),
       ...list(decoded(fields['tool_calls'])).map(toolCall),
+      ...list(decoded(fields['function_call'])).map(toolCall),
     ],
     finishReason: text(fields['finish_reason']),
     sources,
@@ -91,29 +94,53 @@ function fromList(source: Attribute, role: string): Message[] {
   )
 }
 
+interface IndexedMessage {
+  fields: Fields
+  parts: Map<number, Fields>
+  calls: Map<number, Fields>
+  sources: Attribute[]
+}
+
+const inOrder = <T>(items: Map<number, T>): T[] =>
+  [...items].toSorted(([a], [b]) => a - b).map(([, item]) => item)
+
+/** Adds an attribute by what follows the index in its key. False if a message does not show it. */
+function addField({ fields, parts, calls }: IndexedMessage, key: string, value: unknown): boolean {
+  const add = (items: Map<number, Fields>, index: string, field: string): unknown =>
+    items.set(Number(index), { ...items.get(Number(index)), [field]: value })
+  const [, call = '-1', callField] = INDEXED_CALL.exec(key) ?? []
+  const [, index = '', partField] = INDEXED_PART.exec(key) ?? []
+  if (callField) add(calls, call, callField)
+  else if (partField) add(parts, index, partField === 'type' ? 'type' : 'text')
+  else if (['role', 'content', 'finish_reason'].includes(key)) fields[key] = value
+  else return false
+  return true
+}
+
 /** `gen_ai.prompt.0.content`, `gen_ai.completion.0.tool_calls.0.name`, and OpenInference's `llm.input_messages.0.…`. */
 function fromIndexed(attributes: Attribute[], output: boolean): Message[] {
-  const byIndex = new Map<number, { fields: Fields; calls: Map<string, Fields>; sources: Attribute[] }>()
+  const byIndex = new Map<number, IndexedMessage>()
   for (const source of attributes) {
     const [, own, other, index, key = ''] = INDEXED.exec(source.key) ?? []
-    const [, call = '', field] = /^tool_calls\.(\d+)\.(?:.*\.)?(name|arguments)$/.exec(key) ?? []
     if (index === undefined || output !== (own === 'completion' || other === 'output')) continue
-    if (!field && !['role', 'content', 'finish_reason'].includes(key)) continue
-    const entry = byIndex.get(Number(index)) ?? {
-      fields: {} as Fields,
-      calls: new Map<string, Fields>(),
+    const entry: IndexedMessage = byIndex.get(Number(index)) ?? {
+      fields: {},
+      parts: new Map(),
+      calls: new Map(),
       sources: [],
     }
+    if (!addField(entry, key, source.value)) continue
     byIndex.set(Number(index), entry)
     entry.sources.push(source)
-    if (field) entry.calls.set(call, { ...entry.calls.get(call), [field]: source.value })
-    else entry.fields[key] = source.value
   }
-  return [...byIndex]
-    .toSorted(([a], [b]) => a - b)
-    .map(([, { fields, calls, sources }]) =>
-      message({ ...fields, tool_calls: [...calls.values()] }, output ? 'assistant' : 'user', sources),
-    )
+  return inOrder(byIndex).map(({ fields, parts, calls, sources }) => {
+    // A part may repeat the content, or only mark the place of a tool call.
+    const listed = inOrder(parts).filter((item) => item['type'] !== 'tool_use')
+    const isRepeated = listed.some((item) => item['text'] === fields['content'])
+    const all = [...(isRepeated ? [] : contentParts(fields['content'])), ...listed]
+    const role = output ? 'assistant' : 'user'
+    return message({ ...fields, parts: all, tool_calls: inOrder(calls) }, role, sources)
+  })
 }
 
 function fromAttributes(attributes: Attribute[]): Message[] {

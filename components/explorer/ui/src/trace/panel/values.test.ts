@@ -140,6 +140,20 @@ test.each<[string, Record<string, unknown>, [string, Record<string, unknown>][]]
     },
     [],
   ],
+  [
+    "OpenInference's parts",
+    {
+      'llm.input_messages.0.message.role': 'system',
+      'llm.input_messages.0.message.content': 'Be brief',
+      'llm.input_messages.0.message.contents.0.message_content.text': 'Be brief',
+      'llm.input_messages.1.message.contents.0.message_content.type': 'text',
+      'llm.input_messages.1.message.contents.0.message_content.text': 'Hello',
+      'llm.output_messages.0.message.contents.0.message_content.type': 'tool_use',
+      'llm.output_messages.0.message.function_call_name': 'find',
+      'llm.output_messages.0.message.function_call_arguments_json': '{"id":7}',
+    },
+    [],
+  ],
 ])('a conversation as %s', (_, own, events) => {
   const { messages } = readConversation({
     attributes: attributes(own),
@@ -150,4 +164,20 @@ test.each<[string, Record<string, unknown>, [string, Record<string, unknown>][]]
     ['user', [{ label: '', text: 'Hello' }]],
     ['assistant', [{ label: 'Tool call: find', text: '{"id":7}' }]],
   ])
+})
+
+test('the parts of a message are in order, and what they do not show stays an attribute', () => {
+  const prefix = 'llm.input_messages.0.message.contents'
+  const given = attributes({
+    [`${prefix}.10.message_content.text`]: 'What is this?',
+    [`${prefix}.2.message_content.type`]: 'image',
+    [`${prefix}.2.message_content.image.image.url`]: 'https://example.com/a.png',
+    [`${prefix}.2.message_content.id`]: 'a',
+  })
+  const { messages, used } = readConversation({ attributes: given, events: [] })
+  expect(messages[0]?.parts).toEqual([
+    { label: 'image', text: 'https://example.com/a.png' },
+    { label: '', text: 'What is this?' },
+  ])
+  expect(given.map((item) => used.has(item))).toEqual([true, true, true, false])
 })
