@@ -65,6 +65,13 @@ pub const BLOCKS_ASKED_FOR: usize = 8;
 /// Times a read is sent, whatever `hedge_requests_up_to` says.
 pub const MOST_HEDGES: u32 = 8;
 
+/// A read with a version is sent again after this time without an answer, whatever `hedge_requests_at` says. Such objects are polled,
+/// and a copy of the pending redactions expires before [`STALL_TIMEOUT`].
+pub const VERSIONED_HEDGE_AFTER: Duration = Duration::from_secs(2);
+
+/// Times such a read is sent.
+pub const VERSIONED_HEDGES: u32 = 3;
+
 /// Listings of one tenant at once, whatever `list_blocks_concurrency` says.
 pub const MOST_LISTINGS: u32 = 64;
 

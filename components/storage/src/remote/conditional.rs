@@ -8,11 +8,16 @@ use object_store::{
     Error as StoreError, GetOptions, ObjectStore, PutMode, PutOptions, UpdateVersion,
 };
 
-use super::Remote;
 use super::failure::NOT_IMPLEMENTED;
+use super::{Hedge, Remote};
 use crate::conditional::{BORDER, CONDITIONAL_WRITE, Version};
 use crate::error::Error;
-use crate::limits::GET_BYTES;
+use crate::limits::{GET_BYTES, VERSIONED_HEDGE_AFTER, VERSIONED_HEDGES};
+
+const HEDGE: Hedge = Hedge {
+    after: Some(VERSIONED_HEDGE_AFTER),
+    most: VERSIONED_HEDGES,
+};
 
 fn version(tag: Option<String>, number: Option<String>) -> Version {
     format!(
@@ -39,7 +44,7 @@ impl Remote {
             let version = version(found.meta.e_tag.clone(), found.meta.version.clone());
             Ok((found.bytes().await?, version))
         };
-        let (bytes, version) = self.run("read", key, get).await?;
+        let (bytes, version) = self.hedged(HEDGE, || self.run("read", key, get)).await?;
         Ok((self.within_limit(key, bytes)?, version))
     }
 
@@ -63,7 +68,8 @@ impl Remote {
                 Ok(Some((found.bytes().await?, version)))
             }
         };
-        let Some((bytes, version)) = self.run("read", key, get).await? else {
+        let read = self.hedged(HEDGE, || self.run("read", key, get));
+        let Some((bytes, version)) = read.await? else {
             return Ok(None);
         };
         Ok(Some((self.within_limit(key, bytes)?, version)))

@@ -248,7 +248,9 @@ impl Remote {
     }
 
     pub(crate) async fn get(&self, key: &str) -> Result<Bytes, Error> {
-        let bytes = self.hedged(|| self.get_once(key, None)).await?;
+        let bytes = self
+            .hedged(self.0.hedge, || self.get_once(key, None))
+            .await?;
         let (bytes_read, limit) = (bytes.len() as u64, GET_BYTES);
         if bytes_read > limit {
             return Err(Error::TooLarge {
@@ -276,7 +278,7 @@ impl Remote {
             });
         }
         let got = match self
-            .hedged(|| self.get_once(key, Some(range.clone())))
+            .hedged(self.0.hedge, || self.get_once(key, Some(range.clone())))
             .await
         {
             Ok(bytes) if bytes.len() as u64 == asked => return Ok(bytes),
@@ -309,16 +311,17 @@ impl Remote {
     /// the last.
     async fn hedged<T, F: Future<Output = Result<T, Error>>>(
         &self,
+        hedge: Hedge,
         read: impl Fn() -> F,
     ) -> Result<T, Error> {
-        let Some(after) = self.0.hedge.after.filter(|_| self.0.hedge.most > 1) else {
+        let Some(after) = hedge.after.filter(|_| hedge.most > 1) else {
             return read().await;
         };
         let mut running = FuturesUnordered::from_iter([read()]);
         let mut sent = 1;
         loop {
             let next = running.next();
-            let answer = if sent < self.0.hedge.most {
+            let answer = if sent < hedge.most {
                 let timer =
                     std::pin::pin!(side::spawn(async move { tokio::time::sleep(after).await }));
                 match select(next, timer).await {

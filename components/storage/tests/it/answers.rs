@@ -603,3 +603,31 @@ fn a_large_tenant_is_listed_in_many_ranges_at_once() -> Result {
     }
     Ok(())
 }
+
+#[test]
+fn a_versioned_read_without_an_answer_is_hedged() -> Result {
+    let bucket = Bucket::default();
+    bucket.put("polled.json", "content");
+    let reads = AtomicUsize::new(0);
+    let server = StandIn::start(move |request| {
+        if reads.fetch_add(1, Ordering::SeqCst).is_multiple_of(2) {
+            std::thread::sleep(Duration::from_secs(3600));
+        }
+        bucket.answer(request)
+    })?;
+    let config = configure(StoreKind::S3, server.address);
+    on_shard(move || {
+        let config = config.clone();
+        async move {
+            // Without retries, only a hedged request can succeed.
+            let storage = Storage::open_with(&config, |patience| patience.attempts = 1)?;
+            let read = storage.get_versioned("polled.json").await?;
+            let (bytes, version) = read.ok_or("the object exists")?;
+            assert_eq!(bytes, "content");
+            let again = storage.get_if_changed("polled.json", Some(&version));
+            assert_eq!(again.await?, Fetched::Unchanged);
+            Ok(())
+        }
+    });
+    Ok(())
+}
