@@ -216,8 +216,8 @@ impl Store {
                     },
                     &rules,
                 ) {
-                    Verdict::Accepted { became_live } => {
-                        created += u64::from(became_live);
+                    Verdict::Accepted { created: is_new } => {
+                        created += u64::from(is_new);
                         traces[accepted] = (hash, bytes);
                         accepted += 1;
                         continue;

@@ -2,6 +2,7 @@
 //!
 //! A trace is *live* from its first span until it was quiet for `max_trace_idle` or is `max_trace_live` old; more spans make it live again.
 //! Its *size* is added up longer than that: it is forgotten only when the trace was quiet for `max_trace_idle` and one check period more.
+//! It counts as *created* again only then, or after `max_trace_live`: Tempo ends an idle trace at its next periodic check, not at once.
 //! Bytes that are rejected for its size are added too, so a trace once over the limit stays over while it is active (write-path.md §7.3).
 
 use hashbrown::HashTable;
@@ -46,8 +47,8 @@ pub struct Rules {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Accepted {
-        /// The trace was not live before this piece.
-        became_live: bool,
+        /// The piece counts in `tempo_live_store_traces_created_total`.
+        created: bool,
     },
     TooLarge {
         /// Bytes of the trace including this piece.
@@ -83,7 +84,11 @@ fn millis(duration: Duration) -> u32 {
 impl Ages {
     fn is_over(&self, trace: &Tracked, now: u32) -> bool {
         now.wrapping_sub(trace.last_seen) > millis(self.max_trace_idle)
-            || now.wrapping_sub(trace.live_since) > millis(self.max_trace_live)
+            || self.is_too_old(trace, now)
+    }
+
+    fn is_too_old(&self, trace: &Tracked, now: u32) -> bool {
+        now.wrapping_sub(trace.live_since) > millis(self.max_trace_live)
     }
 
     fn is_forgotten(&self, trace: &Tracked, now: u32) -> bool {
@@ -140,8 +145,8 @@ impl Tracker {
                         total: trace.offered,
                     };
                 }
-                let became_live = !trace.live;
-                if became_live {
+                let mut created = false;
+                if !trace.live {
                     if limits.max_live_traces > 0
                         && live_elsewhere + u64::from(self.live) >= limits.max_live_traces
                     {
@@ -149,13 +154,14 @@ impl Tracker {
                         trace.offered = trace.offered.saturating_sub(bytes);
                         return Verdict::TooManyLive;
                     }
+                    created = trace.offered == bytes || ages.is_too_old(trace, now);
                     trace.live = true;
                     trace.live_since = now;
                     self.live += 1;
                 }
                 trace.live_bytes += bytes;
                 self.live_bytes += bytes;
-                Verdict::Accepted { became_live }
+                Verdict::Accepted { created }
             }
             None => {
                 let too_large = over(bytes);
@@ -181,7 +187,7 @@ impl Tracker {
                 if too_large {
                     Verdict::TooLarge { total: bytes }
                 } else {
-                    Verdict::Accepted { became_live: true }
+                    Verdict::Accepted { created: true }
                 }
             }
         }
@@ -248,6 +254,8 @@ mod tests {
     struct Naive {
         /// Per trace: offered, live since, last seen, accepted since live.
         traces: HashMap<u64, (u64, Option<u32>, u32, u64)>,
+        /// When each trace last became live.
+        since: HashMap<u64, u32>,
     }
 
     impl Naive {
@@ -275,8 +283,8 @@ mod tests {
             if entry.0 > limits.max_bytes_per_trace {
                 return Verdict::TooLarge { total: entry.0 };
             }
-            let became_live = entry.1.is_none();
-            if became_live {
+            let mut created = false;
+            if entry.1.is_none() {
                 if live >= limits.max_live_traces {
                     entry.0 -= bytes;
                     if !known {
@@ -285,9 +293,11 @@ mod tests {
                     return Verdict::TooManyLive;
                 }
                 entry.1 = Some(now);
+                let before = self.since.insert(trace, now);
+                created = !known || before.is_some_and(|since| now - since > 300);
             }
             entry.3 += bytes;
-            Verdict::Accepted { became_live }
+            Verdict::Accepted { created }
         }
     }
 
@@ -332,11 +342,27 @@ mod tests {
                 &rules(limits),
             )
         };
-        assert_eq!(offer(90, 0), Verdict::Accepted { became_live: true });
+        assert_eq!(offer(90, 0), Verdict::Accepted { created: true });
         assert_eq!(offer(20, 10), Verdict::TooLarge { total: 110 });
         assert_eq!(offer(1, 70), Verdict::TooLarge { total: 111 });
         assert_eq!(offer(1, 160), Verdict::TooLarge { total: 112 });
-        assert_eq!(offer(1, 300), Verdict::Accepted { became_live: true });
+        assert_eq!(offer(1, 300), Verdict::Accepted { created: true });
+    }
+
+    #[test]
+    fn a_pause_that_ends_before_the_next_check_creates_no_trace() {
+        let (mut tracker, rules) = (Tracker::default(), rules(TraceLimits::default()));
+        // Pauses above `max_trace_idle`, then one above that and a check period.
+        for (now, created) in [(0, true), (60, false), (160, false), (261, true)] {
+            tracker.sweep(now, &AGES);
+            assert_eq!(tracker.live(), 0);
+            let piece = Piece {
+                hash: 1,
+                bytes: 1,
+                now,
+            };
+            assert_eq!(tracker.offer(piece, &rules), Verdict::Accepted { created });
+        }
     }
 
     #[test]
@@ -355,7 +381,7 @@ mod tests {
                 },
                 &rules(limits)
             ),
-            Verdict::Accepted { became_live: true }
+            Verdict::Accepted { created: true }
         );
         tracker.retract(1, 90);
         assert!(tracker.is_empty() && tracker.live() == 0 && tracker.live_bytes() == 0);
@@ -382,7 +408,7 @@ mod tests {
                 },
                 &rules(limits)
             ),
-            Verdict::Accepted { became_live: true }
+            Verdict::Accepted { created: true }
         );
     }
 
@@ -405,7 +431,7 @@ mod tests {
                     ..rules(limits)
                 }
             ),
-            Verdict::Accepted { became_live: true }
+            Verdict::Accepted { created: true }
         );
         assert_eq!(
             tracker.offer(
