@@ -1,5 +1,6 @@
 //! What the rings of a process are made from.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,9 +48,15 @@ pub struct Settings {
     pub host: String,
     /// The port that queriers ask live stores on.
     pub grpc_port: u16,
+    /// `server.grpc_listen_address`, if it is one IP address.
+    pub(crate) grpc_address: Option<IpAddr>,
     /// Gossip listens on any free port in place of `memberlist.bind_port`.
     pub(crate) listens_anywhere: bool,
     pub(crate) memory: Memory,
+}
+
+fn parse_ip(text: &str) -> Option<IpAddr> {
+    text.trim_matches(['[', ']']).parse().ok()
 }
 
 impl Settings {
@@ -70,6 +77,8 @@ impl Settings {
             resolver: Resolver::default(),
             host: host.to_owned(),
             grpc_port: config.server.grpc_listen_port,
+            grpc_address: parse_ip(&config.server.grpc_listen_address)
+                .filter(|ip| !ip.is_unspecified()),
             listens_anywhere: false,
             memory: Memory::default(),
         }
@@ -93,7 +102,7 @@ impl Settings {
             id => id,
         };
         let host = match ring.instance_addr.as_str() {
-            "" => of_interfaces(&ring.instance_interface_names, ring.enable_inet6).to_string(),
+            "" => self.own_address(ring).to_string(),
             address => address.to_owned(),
         };
         let port = match ring.instance_port {
@@ -105,6 +114,21 @@ impl Settings {
             false => format!("{host}:{port}"),
         };
         Instance::new(id, address, &ring.instance_zone)
+    }
+
+    /// The address of the gRPC listener, else that of an interface. A loopback address serves only a cluster that gossips on one: otherwise
+    /// a sidecar may forward to it.
+    fn own_address(&self, ring: &Ring) -> IpAddr {
+        let gossip = self
+            .memberlist
+            .bind_addr
+            .first()
+            .and_then(|one| parse_ip(one));
+        let is_one_host = gossip.is_some_and(|ip| ip.is_loopback());
+        (self
+            .grpc_address
+            .filter(|ip| is_one_host || !ip.is_loopback()))
+        .unwrap_or_else(|| of_interfaces(&ring.instance_interface_names, ring.enable_inet6))
     }
 
     /// These, with rings that no other process sees.
@@ -292,5 +316,21 @@ mod tests {
             );
             assert_eq!(me.partition(), Some(7));
         }
+    }
+
+    #[test]
+    fn the_listen_address_is_announced() {
+        let announced = |listening: &str, gossip: &str| {
+            let mut config = Config::default();
+            config.server.grpc_listen_address = listening.into();
+            config.memberlist.bind_addr = vivace_config::types::Csv(vec![gossip.into()]);
+            Settings::new(&config, "live-store-0").instance().address
+        };
+        assert_eq!(announced("10.1.2.3", "0.0.0.0"), "10.1.2.3:9095");
+        assert_eq!(announced("[fd00::1]", "0.0.0.0"), "[fd00::1]:9095");
+        assert_eq!(announced("127.0.0.9", "127.0.0.1"), "127.0.0.9:9095");
+        let of_interface = announced("", "0.0.0.0");
+        assert_eq!(announced("0.0.0.0", "0.0.0.0"), of_interface);
+        assert_eq!(announced("127.0.0.9", "0.0.0.0"), of_interface);
     }
 }

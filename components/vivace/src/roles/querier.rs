@@ -19,6 +19,7 @@ use vivace_storage::{CommitSource, Duties, Poller, Storage};
 
 use super::{FIRST_POLL_MAX, Role, Shard};
 use crate::cluster::Cluster;
+use crate::listeners::Surface;
 use crate::modules::State;
 use crate::process::Process;
 use crate::settings;
@@ -101,7 +102,10 @@ pub fn serve(
             {
                 sleep(JOIN_STEP).await;
             }
-            vivace_query::join(&process.config, tls, stop).await;
+            let mut listeners = process.listeners.iter();
+            let grpc = listeners.find(|one| matches!(one.surface, Surface::Grpc));
+            let listening = grpc.map(|grpc| grpc.address.ip());
+            vivace_query::join(&process.config, listening, tls, stop).await;
         })
     });
     shard.set("querier", State::Running);

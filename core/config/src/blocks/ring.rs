@@ -95,7 +95,7 @@ block! {
         instance_id: String;
         /// Network interfaces to take the advertised address from.
         instance_interface_names: Csv = Csv::of(&["eth0", "en0"]);
-        /// Address advertised in the ring. Empty uses `instance_interface_names`.
+        /// Address advertised in the ring. Empty uses `server.grpc_listen_address` if that is one IP address, else `instance_interface_names`.
         instance_addr: String;
         /// Port advertised in the ring. 0 means the gRPC listen port.
         instance_port: u16;

@@ -1,7 +1,7 @@
 //! A querier tells the query front ends of itself, again and again.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -22,9 +22,14 @@ const PERIOD: Duration = Duration::from_secs(3);
 /// For a call, and for finding out whom to call.
 const CALL_MOST: Duration = Duration::from_secs(2);
 
-/// Runs until `stop`; then the front ends are told that this querier leaves.
+/// Runs until `stop`; then the front ends are told that this querier leaves. `listening`: the address of its gRPC listener.
 #[boxed]
-pub async fn join(config: &Config, tls: Option<tls::Client>, stop: Signal) {
+pub async fn join(
+    config: &Config,
+    listening: Option<IpAddr>,
+    tls: Option<tls::Client>,
+    stop: Signal,
+) {
     let names = config.querier.frontend_worker.frontend_address.split(',');
     let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();
     if names.is_empty() {
@@ -35,7 +40,7 @@ pub async fn join(config: &Config, tls: Option<tls::Client>, stop: Signal) {
         return stop.wait().await;
     }
     let mut joining = Joining {
-        address: None,
+        address: listening.filter(|address| !address.is_unspecified()),
         port: config.server.grpc_listen_port,
         leaves: false,
     };
@@ -148,9 +153,19 @@ async fn tell(
         timeout: Some(CALL_MOST),
         ..CallOptions::default()
     };
+    let joining = Joining {
+        address: (joining.address).filter(|own| is_reachable(*own, frontend.ip())),
+        ..*joining
+    };
     let told = client.unary(JOIN, joining.encode(), &options).await;
     told.map_err(|status| status.to_string())?;
     Ok(client)
+}
+
+/// A frontend on another host would call itself at a loopback address. It gets none, and calls the source address, where a sidecar may listen.
+fn is_reachable(own: IpAddr, frontend: IpAddr) -> bool {
+    // Only addresses of this host can be bound.
+    !own.is_loopback() || frontend.is_loopback() || UdpSocket::bind((frontend, 0)).is_ok()
 }
 
 #[cfg(test)]
@@ -225,5 +240,30 @@ mod tests {
             Ok(())
         });
         run.unwrap();
+    }
+
+    #[test]
+    fn a_querier_announces_the_address_that_it_listens_on() {
+        for (listening, announced) in [
+            ([10, 1, 2, 3], Some([10, 1, 2, 3])),
+            ([127, 0, 0, 9], Some([127, 0, 0, 9])),
+            ([0, 0, 0, 0], None),
+        ] {
+            let run = Sim::new(1).run(move || async move {
+                let joined = Arc::<Joined>::default();
+                frontend(([127, 0, 0, 1], 1).into(), &joined, false)?;
+                let _joining = spawn(Class::Background, async move {
+                    let mut config = Config::default();
+                    config.querier.frontend_worker.frontend_address = "127.0.0.1:1".into();
+                    join(&config, Some(listening.into()), None, Signal::new()).await;
+                });
+                sleep(PERIOD).await;
+                let source = [127, 0, 0, 1];
+                let expected = SocketAddr::from((announced.unwrap_or(source), 9095));
+                assert_eq!(joined.now(), [expected]);
+                Ok(())
+            });
+            run.unwrap();
+        }
     }
 }
