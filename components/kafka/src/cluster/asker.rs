@@ -63,10 +63,26 @@ impl Asker {
         })
     }
 
-    /// Creates the topic, unless another process does, and waits until the brokers know it.
-    pub fn create(&self, partitions: u32, settings: &[(&str, String)]) -> Result<Topic, Failure> {
+    /// Creates the topic, unless another process does, and waits until the brokers know it. If they reject `max_message_bytes`, the topic
+    /// gets their default.
+    pub fn create(&self, partitions: u32, max_message_bytes: u64) -> Result<Topic, Failure> {
+        let settings = [
+            ("max.message.bytes", max_message_bytes.to_string()),
+            ("cleanup.policy", "delete".to_owned()),
+        ];
         retry(OPEN_TIMEOUT, |timeout| {
-            match admin::create(self.client(), &self.topic, partitions, settings, timeout) {
+            let create = |settings: &[(&str, String)]| {
+                admin::create(self.client(), &self.topic, partitions, settings, timeout)
+            };
+            let created = create(&settings).or_else(|failure| match failure.code {
+                Some(Code::PolicyViolation | Code::InvalidConfig | Code::InvalidRequest) => {
+                    create(&settings[1..]).inspect(|()| {
+                        tracing::warn!(topic = self.topic, max_message_bytes, error = %failure, "Kafka rejected the new topic's max.message.bytes; using the brokers' default");
+                    })
+                }
+                _ => Err(failure),
+            });
+            match created {
                 Ok(()) => tracing::info!(topic = self.topic, partitions, "created the Kafka topic"),
                 Err(failure) if failure.code == Some(Code::TopicAlreadyExists) => {}
                 Err(failure) => return Err(failure),

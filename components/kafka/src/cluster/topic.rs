@@ -47,15 +47,9 @@ impl Cluster {
     }
 
     async fn create(&self, partitions: u32) -> Result<Topic, Error> {
-        let settings = [
-            // Kafka's own limit is a sixteenth of Tempo's.
-            (
-                "max.message.bytes",
-                self.settings.request_bytes().to_string(),
-            ),
-            ("cleanup.policy", "delete".to_owned()),
-        ];
-        let created = self.ask("create", move |asker| asker.create(partitions, &settings));
+        // Kafka's own limit is a sixteenth of Tempo's.
+        let bytes = self.settings.request_bytes();
+        let created = self.ask("create", move |asker| asker.create(partitions, bytes));
         created.await.map_err(|error| match error {
             Error::Unavailable { topic, cause, .. } => Error::NotCreated { topic, cause },
             other => other,
@@ -173,5 +167,31 @@ impl Cluster {
         let topic = self.ask("describe", Asker::topic).await?;
         *seen = Some((Instant::now(), topic));
         Ok(topic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_shards::BoxError;
+
+    use super::*;
+    use crate::testing;
+
+    #[test]
+    fn a_topic_whose_size_limit_is_rejected_gets_the_default() -> Result<(), BoxError> {
+        let Some(kafka) = testing::Cluster::start()? else {
+            return Ok(());
+        };
+        let cluster = Cluster::new(&kafka.config("limited"))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        runtime.block_on(async {
+            // The setting has 32 bits.
+            let create = |asker: &Asker| asker.create(1, u64::MAX);
+            let created = cluster.ask("create", create).await?;
+            assert_eq!(cluster.open().await?, created);
+            let fitting = DEFAULT_MAX_MESSAGE_BYTES - FRAMING_BYTES;
+            assert_eq!(cluster.max_record_bytes(), fitting);
+            Ok(())
+        })
     }
 }
