@@ -9,7 +9,7 @@ pub const BUFFERED_BYTES: u64 = 64 << 20;
 pub const OVERHEAD_BYTES: u64 = 16_384;
 
 /// `producer_max_record_size_bytes` may lie between these.
-pub const RECORD_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=15_983_616;
+pub const RECORD_BYTES: std::ops::RangeInclusive<u64> = (512 << 10)..=15_983_616;
 
 /// A batch that has this many bytes is sent, before they are compressed. A topic with Kafka's own limit takes it.
 pub const BATCH_BYTES: u64 = 1_000_000;

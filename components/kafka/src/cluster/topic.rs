@@ -103,7 +103,8 @@ impl Cluster {
 
     /// The `batch.size` of a producer that fits the topic.
     pub(super) fn batch_bytes(&self) -> u64 {
-        BATCH_BYTES.min(self.lock_known().max_message_bytes.unwrap_or(u64::MAX))
+        let of_topic = self.lock_known().max_message_bytes.unwrap_or(u64::MAX);
+        BATCH_BYTES.min(self.settings.request_bytes()).min(of_topic)
     }
 
     pub fn max_record_bytes(&self) -> u64 {
@@ -193,5 +194,17 @@ mod tests {
             assert_eq!(cluster.max_record_bytes(), fitting);
             Ok(())
         })
+    }
+
+    #[test]
+    fn records_and_batches_fit_a_size_below_one_mebibyte() -> Result<(), BoxError> {
+        let cluster = Cluster::new(&vivace_config::blocks::ingest::Kafka {
+            topic: "traces".into(),
+            producer_max_record_size_bytes: 900_000,
+            ..Default::default()
+        })?;
+        assert_eq!(cluster.max_record_bytes(), 900_000 - FRAMING_BYTES);
+        assert_eq!(cluster.batch_bytes(), 916_384);
+        Ok(())
     }
 }
