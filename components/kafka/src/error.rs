@@ -93,6 +93,12 @@ pub enum ProduceError {
     #[error("Kafka has not acknowledged a record within {after:?}")]
     Timeout { after: Duration },
 
+    /// ACLs deny the producer its ID, or a write with one.
+    #[error(
+        "Kafka denies idempotent writes: grant Write on the topic and IdempotentWrite on the cluster (with Amazon MSK's IAM, kafka-cluster:WriteDataIdempotently)"
+    )]
+    IdempotenceDenied,
+
     #[error("cannot write to Kafka: {cause}")]
     Other { cause: String },
 }
@@ -110,7 +116,7 @@ impl ProduceError {
             Self::RecordTooLarge { .. } => "record-too-large",
             Self::BufferFull { .. } => "buffer-full",
             Self::Timeout { .. } => "timeout",
-            Self::Other { .. } => "other",
+            Self::IdempotenceDenied | Self::Other { .. } => "other",
         }
     }
 }

@@ -95,6 +95,16 @@ impl Kafka {
         }
     }
 
+    /// Whether the brokers reject this client as an idempotent producer. Writes nothing, and takes [`crate::limits::PRODUCER_ID_WAIT`] if they do not.
+    #[boxed]
+    pub async fn check_producer(&self) -> Result<(), ProduceError> {
+        match &self.0 {
+            Backend::Cluster(cluster) => cluster.check_producer().await,
+            #[cfg(feature = "sim")]
+            Backend::Simulated(_) => Ok(()),
+        }
+    }
+
     /// The largest record that the settings and, once it is opened, the topic take without compression.
     pub fn max_record_bytes(&self) -> u64 {
         match &self.0 {

@@ -20,6 +20,9 @@ pub const LINGER: Duration = Duration::from_millis(50);
 /// Added to `write_timeout`, as in Tempo.
 pub const WRITE_GRACE: Duration = Duration::from_secs(2);
 
+/// How long a check waits for the brokers to reject a connected producer. librdkafka asks for its producer ID every 500 ms.
+pub const PRODUCER_ID_WAIT: Duration = Duration::from_millis(1500);
+
 /// Longest key.
 pub const KEY_BYTES: usize = 1 << 10;
 

@@ -1,9 +1,10 @@
-//! Kafka: brokers, topics and ACLs. Only metadata and offsets are read.
+//! Kafka: brokers, topics and ACLs. Only metadata, offsets and a producer ID are requested.
 
 use std::time::Duration;
 
 use vivace_config::Config;
-use vivace_kafka::{Error, Inspection, Kafka};
+use vivace_kafka::limits::PRODUCER_ID_WAIT;
+use vivace_kafka::{Error, Inspection, Kafka, ProduceError};
 use vivace_shards::side;
 
 use crate::finding::{Finding, Status};
@@ -43,6 +44,23 @@ pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> V
         }
     };
     let mut findings = judge(config, host, topic, &found);
+    // Brokers also deny a producer ID to a client that may write to no topic, which is reported above.
+    let writes = topic.rights.write && found.rights.is_none_or(|rights| rights.write);
+    let has_time = timeout > 2 * PRODUCER_ID_WAIT;
+    if writes
+        && has_time
+        && let Err(error) = side.block_on(kafka.check_producer())
+    {
+        let finding = Finding::new(
+            CHECK,
+            Status::Failure,
+            format!("topic {}: {error}", topic.name),
+        );
+        findings.push(finding.fix(match error {
+            ProduceError::IdempotenceDenied => "grant IdempotentWrite on the cluster",
+            _ => NETWORK,
+        }));
+    }
     if let Some(group) = &topic.group {
         findings.push(match side.block_on(kafka.commits(group)) {
             Ok(_) => Finding::new(

@@ -57,6 +57,7 @@ use topic::Known;
 use crate::error::Error;
 use crate::limits::REQUESTS;
 use crate::member::Commit;
+use crate::quiet::Quiet;
 use crate::record::{End, Topic};
 
 type Offsets = BTreeMap<u32, u64>;
@@ -69,6 +70,9 @@ pub struct Cluster {
     producer: RwLock<Option<Arc<Producer>>>,
     /// Held while a producer is made.
     making: tokio::sync::Mutex<()>,
+    /// Why the last producer that was replaced had given up.
+    fatal: Mutex<Option<Failure>>,
+    write_logs: Quiet,
     /// A place for each request that blocks a thread.
     places: Arc<Semaphore>,
     ends: Arc<Ends<u64>>,
@@ -103,6 +107,8 @@ impl Cluster {
             asker: OnceCell::new(),
             producer: RwLock::default(),
             making: tokio::sync::Mutex::default(),
+            fatal: Mutex::default(),
+            write_logs: Quiet::default(),
             places: Arc::new(Semaphore::new(REQUESTS)),
             ends: Arc::default(),
             available_ends: Arc::default(),

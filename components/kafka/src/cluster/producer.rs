@@ -134,7 +134,13 @@ impl Producer {
 
     /// Whether the client has given up for good.
     pub fn is_dead(&self) -> bool {
-        self.client.client().fatal_error().is_some()
+        self.fatal_error().is_some()
+    }
+
+    /// Why the client has given up for good.
+    pub fn fatal_error(&self) -> Option<Failure> {
+        let (code, reason) = self.client.client().fatal_error()?;
+        Some(Failure::new(Some(code), reason))
     }
 
     /// Has the client behave as if brokers had answered what must not be.

@@ -1,6 +1,8 @@
 //! From a caller's record to its offset.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Instant;
 
 use bytes::Bytes;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
@@ -8,10 +10,11 @@ use vivace_shards::mailbox::Promise;
 use vivace_shards::{breathe_short, side};
 
 use super::context::Context;
+use super::failure::Failure;
 use super::producer::{Delivered, Producer};
 use super::{Cluster, beside};
 use crate::error::{Error, ProduceError};
-use crate::limits::{CLOSE_GRACE, KEY_BYTES, REQUEST_TIMEOUT};
+use crate::limits::{CLOSE_GRACE, KEY_BYTES, PRODUCER_ID_WAIT, REQUEST_TIMEOUT, TICK};
 
 /// Bytes that are copied before others have a turn.
 const COPIED_AT_ONCE: usize = 256 << 10;
@@ -19,6 +22,14 @@ const COPIED_AT_ONCE: usize = 256 << 10;
 fn other(cause: impl ToString) -> ProduceError {
     let cause = cause.to_string();
     ProduceError::Other { cause }
+}
+
+/// Of a producer's fatal error.
+fn given_up(failure: Failure) -> ProduceError {
+    match failure.code {
+        Some(Code::ClusterAuthorizationFailed) => ProduceError::IdempotenceDenied,
+        _ => other(failure),
+    }
 }
 
 impl Cluster {
@@ -140,10 +151,55 @@ impl Cluster {
                 .producer
                 .write()
                 .unwrap_or_else(PoisonError::into_inner);
-            producer.take_if(|producer| producer.is_dead())
+            let dead = producer.take_if(|producer| producer.is_dead());
+            if let Some(dead) = &dead {
+                *self.lock_fatal() = dead.fatal_error();
+            }
+            dead
         };
         // It waits for its threads.
         beside(move || drop(dead)).await.map_err(other)
+    }
+
+    fn lock_fatal(&self) -> MutexGuard<'_, Option<Failure>> {
+        // Replaced as a whole.
+        self.fatal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Connects a producer, and fails if it gives up. Writes nothing.
+    pub async fn check_producer(&self) -> Result<(), ProduceError> {
+        self.make_producer().await?;
+        let producer = self.producer().ok_or(ProduceError::Canceled)?;
+        let topic = self.settings.topic.clone();
+        let watch = move || {
+            let connected = producer.refresh(&topic, REQUEST_TIMEOUT);
+            let until = Instant::now() + PRODUCER_ID_WAIT;
+            while connected.is_ok() && !producer.is_dead() && Instant::now() < until {
+                thread::sleep(TICK);
+            }
+            match producer.fatal_error() {
+                Some(failure) => Err(given_up(failure)),
+                None => connected.map_err(other),
+            }
+        };
+        beside(watch).await.map_err(other)?
+    }
+
+    /// Why a record was dropped unsent: librdkafka does that to all of them when it gives up, and does not tell them the reason.
+    fn purged(&self) -> ProduceError {
+        let producer = self.producer.read().unwrap_or_else(PoisonError::into_inner);
+        let current = producer
+            .as_ref()
+            .and_then(|producer| producer.fatal_error());
+        let failure = current.or_else(|| self.lock_fatal().clone());
+        let Some(failure) = failure.filter(|_| !self.is_closed()) else {
+            return ProduceError::Canceled;
+        };
+        let error = given_up(failure);
+        self.write_logs.tell(|suppressed| {
+            tracing::error!(topic = self.settings.topic, %error, suppressed, "the Kafka producer has failed; the next write starts another one");
+        });
+        error
     }
 
     /// Takes the producer out of use. The result blocks until everything is written or has failed, and ends the producer.
@@ -191,7 +247,8 @@ impl Cluster {
                     after: self.settings.write_timeout,
                 }
             }
-            Some(Code::PurgeQueue | Code::PurgeInflight) => ProduceError::Canceled,
+            Some(Code::PurgeQueue | Code::PurgeInflight | Code::Fatal) => self.purged(),
+            Some(Code::ClusterAuthorizationFailed) => ProduceError::IdempotenceDenied,
             _ => other(error),
         }
     }

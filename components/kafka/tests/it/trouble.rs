@@ -261,3 +261,28 @@ fn partitions_without_a_leader_do_not_delay_the_others() {
         Ok(())
     });
 }
+
+/// On librdkafka's own test brokers: Kafka 2.8 and later give a producer ID to whoever may write to a topic.
+#[test]
+fn a_denied_producer_id_is_named() {
+    use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+    on_shard(|| async {
+        let brokers = rdkafka::mocking::MockCluster::new(1)?;
+        brokers.create_topic("traces", 1, 1)?;
+        let denials = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED; 10];
+        brokers.request_errors(RDKafkaApiKey::InitProducerId, &denials);
+        let kafka = Kafka::new(&vivace_config::blocks::ingest::Kafka {
+            address: brokers.bootstrap_servers(),
+            topic: "traces".into(),
+            ..Default::default()
+        })?;
+        let error = kafka.produce(0, "t", vec!["a".into()]).await.unwrap_err();
+        assert_eq!(error, ProduceError::IdempotenceDenied);
+        assert!(error.is_retryable() && error.to_string().contains("IdempotentWrite"));
+        assert_eq!(kafka.check_producer().await, Err(error));
+        brokers.clear_request_errors(RDKafkaApiKey::InitProducerId);
+        assert_eq!(write(&kafka, 0, "a").await?, 0);
+        assert_eq!(kafka.check_producer().await, Ok(()));
+        Ok(())
+    });
+}

@@ -118,6 +118,8 @@ fn push_error(error: ProduceError) -> PushError {
         ProduceError::BufferFull { .. } => PushError::Busy(text),
         ProduceError::RecordTooLarge { .. } => PushError::TooLarge(text),
         ProduceError::Timeout { .. } => PushError::Timeout(text),
-        ProduceError::Canceled | ProduceError::Other { .. } => PushError::Unavailable(text),
+        ProduceError::Canceled | ProduceError::IdempotenceDenied | ProduceError::Other { .. } => {
+            PushError::Unavailable(text)
+        }
     }
 }
