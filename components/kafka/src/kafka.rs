@@ -16,7 +16,7 @@ use crate::inspection::Inspection;
 use crate::limits;
 use crate::member::{Commit, Kind as MemberKind, Member, Membership};
 use crate::reader::{Kind, Reader};
-use crate::record::{End, Record, Topic};
+use crate::record::{End, KeyInCommits, Record, Topic};
 #[cfg(feature = "sim")]
 use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 
@@ -64,6 +64,18 @@ impl Kafka {
     #[cfg(feature = "sim")]
     pub fn simulated(topic: SimTopic) -> Self {
         Self(Backend::Simulated(SimClient::new(topic)))
+    }
+
+    /// A topic that gets an id is not taken for a recreated one: it goes on without the id for as long as these commits name its old key.
+    /// Its readers still end once with [`crate::ReadError::Replaced`].
+    #[must_use]
+    pub fn finding_key_in(self, commits: KeyInCommits) -> Self {
+        match &self.0 {
+            Backend::Cluster(cluster) => cluster.find_key_in(commits),
+            #[cfg(feature = "sim")]
+            Backend::Simulated(_) => {}
+        }
+        self
     }
 
     /// Waits for a broker, for at most [`crate::limits::OPEN_TIMEOUT`], and makes the topic if it is missing and

@@ -22,4 +22,4 @@ pub use inspection::{Inspection, Rights};
 pub use kafka::Kafka;
 pub use member::{Commit, Member, Membership};
 pub use reader::{Fetched, Reader};
-pub use record::{End, Record, Topic};
+pub use record::{End, KeyInCommits, Record, Topic};

@@ -122,6 +122,9 @@ pub const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
 /// `open` reads the topic's configuration at most this often.
 pub const CONFIG_CHECK: Duration = Duration::from_secs(60);
 
+/// Until a commit names the topic's id, the commits are asked this often which key is in use.
+pub const NAMING_CHECK: Duration = Duration::from_secs(60);
+
 /// What key, record header and batch header add to a record's value, at most.
 pub const FRAMING_BYTES: u64 = 2 << 10;
 

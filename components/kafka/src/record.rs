@@ -7,7 +7,8 @@ use bytes::Bytes;
 /// The topic at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// From Kafka's own id of the topic: one that was deleted and made again has another. 0 on brokers without topic ids.
+    /// From Kafka's own id of the topic: one that was deleted and made again has another. 0 on brokers without topic ids, and for
+    /// a topic that was in use before they had any: see [`crate::Kafka::finding_key_in`].
     pub id: u64,
     /// Names the log: `id`, or without topic ids a stable hash of the cluster id and the topic's name.
     pub key: u64,
@@ -20,6 +21,14 @@ impl Topic {
     pub fn has_id(&self) -> bool {
         self.id != 0
     }
+}
+
+/// A consumer group whose commits have the [`Topic::key`] in their metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyInCommits {
+    pub group: &'static str,
+    /// The key in a commit's metadata.
+    pub parse: fn(&str) -> Option<u64>,
 }
 
 /// Where a partition ends, according to its leader.

@@ -108,6 +108,11 @@ impl Asker {
         Ok(found)
     }
 
+    /// The key that the topic has on brokers without topic ids.
+    pub fn key_without_id(&self) -> u64 {
+        admin::key_without_id(self.client(), &self.topic, REQUEST_TIMEOUT)
+    }
+
     /// Whether the topic was found missing since the previous call.
     pub fn take_missing(&self) -> bool {
         self.was_missing.swap(false, Relaxed)

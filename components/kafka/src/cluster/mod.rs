@@ -15,6 +15,7 @@ mod groups;
 mod lag;
 mod lookup;
 mod member;
+mod naming;
 mod native;
 mod oauth;
 mod producer;
@@ -48,6 +49,7 @@ use groups::Groups;
 use lag::Lag;
 use lookup::Lookup;
 pub use member::ClusterMember;
+use naming::Naming;
 use producer::Producer;
 pub use reader::ClusterReader;
 use service::{Desk, Service};
@@ -81,6 +83,7 @@ pub struct Cluster {
     groups: Groups,
     lookup: Lookup,
     known: Mutex<Known>,
+    naming: Naming,
     /// The topic when it was looked at last, for readers.
     seen: tokio::sync::Mutex<Option<(Instant, Option<Topic>)>>,
     lag: Lag,
@@ -115,6 +118,7 @@ impl Cluster {
             groups: Groups::default(),
             lookup: Lookup::default(),
             known: Mutex::default(),
+            naming: Naming::default(),
             seen: tokio::sync::Mutex::default(),
             lag: Lag::default(),
             lag_is_shown: AtomicBool::new(false),

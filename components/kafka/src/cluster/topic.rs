@@ -43,7 +43,7 @@ impl Cluster {
         if checked.is_none_or(|at| at.elapsed() >= CONFIG_CHECK) {
             self.check_config().await?;
         }
-        Ok(topic)
+        self.named(topic).await
     }
 
     async fn create(&self, partitions: u32) -> Result<Topic, Error> {
@@ -114,7 +114,8 @@ impl Cluster {
     }
 
     pub async fn topic(&self) -> Result<Topic, Error> {
-        self.remember(self.ask("describe", Asker::topic).await?)
+        let topic = self.remember(self.ask("describe", Asker::topic).await?)?;
+        self.named(topic).await
     }
 
     pub async fn inspect(&self) -> Result<Option<Inspection>, Error> {
@@ -143,7 +144,7 @@ impl Cluster {
     fn renew_clients(&self) {
         tracing::warn!(
             topic = self.settings.topic,
-            "the Kafka topic was recreated; reconnecting"
+            "the Kafka topic was recreated, or its ID has changed; reconnecting"
         );
         if let Ok(side) = side::handle() {
             side.spawn_blocking(self.retire_producer());

@@ -13,7 +13,7 @@ use vivace_follower::{Health, needs_operator};
 use vivace_forwarder::{ClusterKeys, Upstreams};
 use vivace_ingest::Shortfalls;
 use vivace_kafka::{Kafka, Topic};
-use vivace_partition::ReportedSkips;
+use vivace_partition::{Mirror, ReportedSkips};
 use vivace_query::Joined;
 use vivace_ring::{Instance, Rings, Settings};
 use vivace_shards::BoxError;
@@ -82,6 +82,15 @@ pub async fn open(kafka: &Kafka, health: &Health) -> Result<Topic, BoxError> {
     }
 }
 
+/// Components that only write to the topic need no key for it, and no right on the block builders' group.
+fn ingest_topic(config: &Config, target: Target) -> Result<Kafka, vivace_kafka::Error> {
+    let kafka = Kafka::new(&config.ingest.kafka)?;
+    Ok(match target {
+        Target::Distributor | Target::SamplerGateway | Target::Sampler => kafka,
+        _ => kafka.finding_key_in(Mirror::KEY),
+    })
+}
+
 impl Cluster {
     /// Begins to follow the rings, where the target needs them.
     pub fn start(config: &Config, target: Target, host: &str) -> Result<Self, BoxError> {
@@ -98,7 +107,7 @@ impl Cluster {
         Ok(Self {
             instance: Arc::new(settings.instance()),
             kafka: has_kafka
-                .then(|| Kafka::new(&config.ingest.kafka))
+                .then(|| ingest_topic(config, target))
                 .transpose()?,
             rings,
             clients: Clients::new(config, target)?,

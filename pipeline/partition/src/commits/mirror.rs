@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use vivace_block::commit_names::Position;
 use vivace_boxed::boxed;
 use vivace_follower::Checkpoint;
-use vivace_kafka::{Commit, Error, Kafka, Topic};
+use vivace_kafka::{Commit, Error, Kafka, KeyInCommits, Topic};
 use vivace_shards::time::unix_nanos;
 
 use super::entry::Reached;
@@ -44,6 +44,12 @@ pub struct Note {
 }
 
 impl Mirror {
+    /// Tells which key the block builders use for the topic.
+    pub const KEY: KeyInCommits = KeyInCommits {
+        group: BLOCKS_GROUP,
+        parse: |metadata| Some(serde_json::from_str::<Note>(metadata).ok()?.log),
+    };
+
     /// Of each partition that has one. What a late builder has committed for a topic that is no more is left out.
     #[boxed]
     pub async fn read(kafka: &Kafka, topic: Topic) -> Result<BTreeMap<u32, Self>, Error> {
@@ -138,5 +144,10 @@ mod tests {
         assert_eq!(ahead(100, NOTE, at(0, 150, 0)), at(1, 100, 120));
         assert_eq!(ahead(100, NOTE, at(1, 130, 120)), None);
         assert_eq!(ahead(100, NOTE, at(2, 0, 0)), None);
+    }
+
+    #[test]
+    fn only_a_note_names_a_key() {
+        assert_eq!([NOTE, ""].map(Mirror::KEY.parse), [Some(7), None]);
     }
 }

@@ -184,7 +184,7 @@ pub fn describe(
         Topic {
             id,
             key: match id {
-                0 => key_without_id(&cluster_id(client, timeout), name.as_bytes()),
+                0 => key_without_id(client, name, timeout),
                 id => id,
             },
             partitions: u32::try_from(partitions).unwrap_or(u32::MAX),
@@ -193,8 +193,9 @@ pub fn describe(
 }
 
 /// Part of the names of stored objects: it must never change.
-fn key_without_id(cluster: &str, topic: &[u8]) -> u64 {
-    xxh64(&[cluster.as_bytes(), b"/", topic].concat(), 0)
+pub fn key_without_id(client: &Client<Context>, topic: &str, timeout: Duration) -> u64 {
+    let cluster = cluster_id(client, timeout);
+    xxh64(format!("{cluster}/{topic}").as_bytes(), 0)
 }
 
 /// From the metadata that the client has. Empty if the brokers report none.
