@@ -50,6 +50,15 @@ impl Partition {
         Ok(record.as_ref().map(Checkpoint::of))
     }
 
+    /// Whether Kafka has the newest of these records at its offset. Then they are of this log, whatever its key was at the time.
+    #[boxed]
+    pub async fn continues(&self, consumed: &Checkpoints) -> Result<bool, Error> {
+        let Some(newest) = consumed.newest() else {
+            return Ok(false);
+        };
+        Ok(self.checkpoint_before(newest.offset + 1).await? == Some(newest))
+    }
+
     /// Holds the log against what was consumed from it, up to the offset `next`. None: it is the same.
     #[boxed]
     pub async fn divergence(

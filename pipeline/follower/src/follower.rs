@@ -133,6 +133,14 @@ impl Follower {
     /// Goes on after a divergence, with the records that were not handed over yet, as far as leader epochs and timestamps tell. For consumers
     /// that can't take back what they have done.
     pub fn rewind(&mut self, divergence: Divergence) {
+        // It may be the same topic, on upgraded brokers. The checkpoints tell, as they did without ids.
+        if let Divergence::Recreated(topic) = divergence
+            && topic.has_id()
+            && !self.partition.topic.has_id()
+        {
+            self.partition.topic = topic;
+            return self.share_position();
+        }
         let newest = self.newest.take();
         (self.next, self.repeated) = match (divergence, newest) {
             (Divergence::Recreated(topic), _) => {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use vivace_kafka::Kafka;
 use vivace_kafka::sim::SimTopic;
+use vivace_kafka::{Kafka, Topic};
 use vivace_shards::BoxError;
 use vivace_shards::sim::Sim;
 use vivace_shards::time::{Instant, sleep, timeout};
@@ -153,6 +153,39 @@ fn retriable_errors_are_waited_out_and_a_deleted_topic_is_created() {
         assert_eq!(drain(&mut follower).await, "!");
         world.write("x").await;
         assert_eq!(drain(&mut follower).await, "x");
+    });
+}
+
+#[test]
+fn a_topic_that_gets_an_id_is_read_again_only_if_its_records_differ() {
+    worlds(async |world: World| {
+        world.write("abc").await;
+        let consumed: Checkpoints = Some(Checkpoint::of(&world.topic.records(0)[2])).into();
+        let without_id = Partition {
+            kafka: world.kafka.clone(),
+            topic: Topic {
+                id: 0,
+                key: 0,
+                partitions: 1,
+            },
+            number: 0,
+        };
+        let follower = || {
+            Follower::new(
+                "test",
+                without_id.clone(),
+                3,
+                consumed.clone(),
+                Rc::new(|_| {}),
+            )
+        };
+        world.write("d").await;
+        assert!(without_id.continues(&consumed).await.unwrap());
+        assert_eq!(drain(&mut follower()).await, "!d");
+        world.topic.replace();
+        world.write("wxyz").await;
+        assert!(!without_id.continues(&consumed).await.unwrap());
+        assert!(drain(&mut follower()).await.starts_with("!!"));
     });
 }
 

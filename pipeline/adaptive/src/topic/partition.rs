@@ -223,6 +223,12 @@ impl Own<'_> {
         {
             restored.last = saved;
         }
+        // The key changes when upgraded brokers give the topic an id.
+        if restored.last.position.log != spans.topic.key
+            && spans.continues(&checkpoints_of(&restored.last)).await?
+        {
+            restored.last.position.log = spans.topic.key;
+        }
         let is_same_log = restored.last.number > 0 && restored.last.position.log == spans.topic.key;
         restored.belongs_to(spans.topic.key);
         match spans
