@@ -46,7 +46,7 @@ pub struct Partition {
     pub sampler: RefCell<Sampler>,
     /// The floor of the last step that is durable and forwarded.
     pub logged_floor: Cell<u64>,
-    /// By the batch of a pending redaction: the floor that leaves its traces behind.
+    /// By the batch of a pending redaction: the floor that leaves its traces behind. The redaction waits until they expire.
     pub wanted_floors: RefCell<BTreeMap<String, u64>>,
     /// No record below this offset is undecided, or part of a step that is not forwarded.
     pub forwarded: Cell<u64>,
@@ -78,13 +78,11 @@ impl Partition {
         (Rc::new(partition), marks, last)
     }
 
-    fn wanted_floor(&self) -> u64 {
-        self.wanted_floors
-            .borrow()
-            .values()
-            .copied()
-            .max()
-            .unwrap_or(0)
+    /// Whether a redaction waits for a floor that is reached and not logged yet.
+    fn has_floor_to_log(&self) -> bool {
+        let unlogged = self.logged_floor.get() + 1..=self.sampler.borrow().floor();
+        let wanted = self.wanted_floors.borrow();
+        wanted.values().any(|floor| unlogged.contains(floor))
     }
 
     /// What goes on while a step waits for its destination: gauges, the disk, and the limit on the size of traces.
@@ -250,12 +248,7 @@ impl<'s, L: Logs> Session<'s, L> {
 
     /// Whether a record without decisions is worth writing: to close the last step, or for a redaction.
     fn has_news(&self) -> bool {
-        let (wanted, floor) = (
-            self.partition.wanted_floor(),
-            self.partition.sampler.borrow().floor(),
-        );
-        let redaction_waits = self.partition.logged_floor.get() < wanted && wanted <= floor;
-        redaction_waits
+        self.partition.has_floor_to_log()
             || self
                 .open
                 .is_some_and(|since| since.elapsed() >= CLOSE_AFTER)
@@ -375,9 +368,7 @@ impl<'s, L: Logs> Session<'s, L> {
             recent, sampler, ..
         } = self.partition;
         let start = recent.log.start_offset(recent.partition).unwrap_or(0);
-        sampler
-            .borrow_mut()
-            .forget_before(start.max(self.partition.wanted_floor()));
+        sampler.borrow_mut().forget_before(start);
         while sampler.borrow_mut().expire() {
             breathe().await;
         }

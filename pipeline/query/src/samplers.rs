@@ -71,7 +71,7 @@ pub trait Samplers {
         question: &'a SearchQuestion,
     ) -> LocalBoxFuture<'a, Result<Vec<TraceId>, BoxError>>;
 
-    /// Asks them never to read the spans of a tenant's pending redaction again. True: that is durable everywhere. Else ask again.
+    /// Whether the spans of a tenant's pending redaction have expired in all samplers, durably. If not, ask again.
     fn forget<'a>(
         &'a self,
         tenant: &'a str,

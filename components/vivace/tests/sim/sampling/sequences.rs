@@ -6,11 +6,11 @@ use super::books::Kind;
 use super::world::{SETTLED, Settings, World};
 use crate::common::Result;
 
-/// A trace stays undecided while it is redacted, and would stay recent until the end.
+/// A trace stays undecided while it is redacted, and recent for longer than its blocks take.
 pub const FOR_REDACTIONS: Settings = Settings {
     is_configured: true,
     wait: 20,
-    recent: 3000,
+    recent: 400,
 };
 
 /// And a little more.
@@ -80,21 +80,21 @@ pub fn pinned_traces_are_whole(world: &World, sampler: &'static str) -> Result {
 }
 
 /// Dropped, undecided and pinned traces are redacted. Pins and errors come for them during the redaction, after it, and after a restart.
+/// Older dropped traces are not redacted, and late errors bring them back whole.
 pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16) -> Result {
     let begin = |kinds: [Kind; 3]| -> Result<Vec<usize>> {
         kinds.into_iter().map(|kind| world.begin(kind)).collect()
     };
+    let bystanders = [begin([Kind::Ordinary; 3])?, begin([Kind::Ordinary; 3])?].concat();
     let dropped = begin([Kind::Ordinary; 3])?;
     let pinned = world.begin(Kind::Ordinary)?;
     let kept = world.begin(Kind::Error)?;
     world.verify()?;
-    // That of `verify`. If a partition ended with a trace that is not redacted, its files would be erased only after `recent`.
-    let last = world.books().traces.len() - 1;
     // In a cluster the kept trace is in a fresh block now, which workers don't list yet.
     let undecided = begin([Kind::Error, Kind::Ordinary, Kind::SlowRoot])?;
     world.pin(pinned, 200)?;
     world.pin(undecided[1], 200)?;
-    let all = [&dropped[..], &undecided, &[kept, pinned, last]].concat();
+    let all = [&dropped[..], &undecided, &[kept, pinned]].concat();
     all.iter().try_for_each(|trace| world.find(*trace))?;
 
     let batch = world.redact(port, &all)?;
@@ -110,8 +110,15 @@ pub fn redacted_traces_stay_away(world: &World, sampler: &'static str, port: u16
         let pending = objects.get("vivace_redactions.json");
         pending.is_some_and(|json| String::from_utf8_lossy(json).contains(&batch))
     };
+    world.go_on(Duration::from_secs(200))?;
     assert!(is_pending());
-    for _ in 0..120 {
+    restart(world, sampler, Duration::ZERO)?;
+    for trace in bystanders {
+        world.deliver(trace, Kind::Error)?;
+    }
+    world.verify()?;
+    // The spans expire. Then a single process waits as long again for the files that it overwrites.
+    for _ in 0..180 {
         if is_pending() {
             world.go_on(SETTLED)?;
         }

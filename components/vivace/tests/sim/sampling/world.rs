@@ -252,10 +252,7 @@ impl World {
     pub fn redact(&self, port: u16, traces: &[usize]) -> Result<String> {
         let ids = traces.iter().map(|trace| self.books().traces[*trace].id);
         let batch = self.call(clients::redact(port, ids.collect()))?;
-        let mut books = self.books();
-        // Recent spans before them are forgotten too.
-        books.expect(|conditions| conditions.is_cut = true);
-        for span in &mut books.spans {
+        for span in &mut self.books().spans {
             span.is_redacted |= traces.contains(&span.trace);
         }
         Ok(batch)
