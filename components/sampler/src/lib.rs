@@ -1,5 +1,6 @@
 //! The sampler of one partition as a state machine without I/O; see README.md.
 
+mod adopt;
 mod decide;
 mod explain;
 mod joins;
@@ -17,6 +18,7 @@ mod step;
 mod table;
 mod tenant;
 
+pub use adopt::Adopted;
 pub use explain::{Decision, Outcome};
 pub use joins::{Joiner, RecentRecords, Unresolved};
 pub use learning::Learning;

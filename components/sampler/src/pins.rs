@@ -56,13 +56,8 @@ impl Sampler {
         if new.is_empty() {
             return (None, results);
         }
-        let mut step = self.decide(&Due::default(), &[]);
-        // Its parts only have borders, which those of the pins repeat.
-        step.parts
-            .retain(|part| !new.contains_key(part.tenant.as_str()));
-        for (name, new_pins) in new {
-            let tenant = &self.tenants[name];
-            let (border, compiled) = (tenant.border.max(step.done), tenant.compiled.as_ref());
+        let part = |(name, new_pins)| {
+            let compiled = self.tenants.get(name).and_then(|own| own.compiled.as_ref());
             let sampled = Sampled {
                 version: compiled.map_or(0, |own| own.version),
                 annotate: compiled.map_or(Annotate::None, |own| own.annotate),
@@ -70,6 +65,19 @@ impl Sampler {
                 new_pins,
                 ..Sampled::default()
             };
+            (name, sampled)
+        };
+        let parts = new.into_iter().map(part).collect();
+        (Some(self.step_without_records(parts)), results)
+    }
+
+    /// A step that only brings back earlier spans of some tenants.
+    pub(crate) fn step_without_records(&mut self, parts: Vec<(&str, Sampled)>) -> Step {
+        let mut step = self.decide(&Due::default(), &[]);
+        for (name, sampled) in parts {
+            // Its parts only have borders, which these repeat.
+            step.parts.retain(|part| part.tenant != name);
+            let border = self.tenants[name].border.max(step.done);
             step.parts.push(Part {
                 tenant: name.to_owned(),
                 from: border,
@@ -77,7 +85,7 @@ impl Sampler {
                 sampled: Some(sampled),
             });
         }
-        (Some(step), results)
+        step
     }
 
     /// Whether a trace is kept or pinned.
@@ -87,18 +95,18 @@ impl Sampler {
 }
 
 impl Tenant {
-    fn stores(&self, id: TraceId) -> bool {
+    pub(crate) fn stores(&self, id: TraceId) -> bool {
         self.keeps.get(id).is_some() || self.pins.get(id).is_some()
     }
 
     /// Of a trace that is not kept. After the policies were removed, only one that was dropped before is not forwarded whole.
-    fn may_lose(&self, id: TraceId, floor: u64) -> bool {
+    pub(crate) fn may_lose(&self, id: TraceId, floor: u64) -> bool {
         let trace = self.traces.get(id).filter(|trace| trace.offset >= floor);
         trace.is_some_and(|trace| self.compiled.is_some() || trace.voted > 0)
     }
 
     /// Or renews it.
-    fn add_pin(&mut self, id: TraceId, now: u32) {
+    pub(crate) fn add_pin(&mut self, id: TraceId, now: u32) {
         let reason = (PIN_POLICY, 0);
         self.pins
             .insert(id, Threshold::ALWAYS, Charge::default(), reason, now);

@@ -48,7 +48,10 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             .map(TraceId)
             .map_err(|_| "a trace ID must have 16 bytes")
     };
-    let mut response = Response::default();
+    let mut response = Response {
+        counts: context.shared.counts(),
+        ..Response::default()
+    };
     match question.ok_or("the request is of a newer release")? {
         Question::Find(trace) => {
             let id = id(trace)?;

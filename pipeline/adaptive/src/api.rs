@@ -54,19 +54,22 @@ async fn decision(client: &Client, request: RequestContext, ask: Ask) -> Result<
     if !client.may_have(&caller.tenant) || redaction.is_some_and(|own| own.traces.contains(&id)) {
         return Err(unknown());
     }
-    let (partition, response) = client.ask_about(&caller, id, ask).await;
-    let failed = |error| {
-        Refusal::unavailable(format!(
-            "failed to ask the sampler of partition {partition}: {error}"
-        ))
-    };
-    let response = response.map_err(failed)?;
-    if response.has_too_many_pins {
-        let message = format!(
-            "too many pins in partition {partition}: {PIN_QUEUE} may wait, and {TENANT_PINS} of a tenant are remembered within late.retention, fewer if the sampler's memory is short"
-        );
-        let status = StatusCode::TOO_MANY_REQUESTS;
-        return Err(Refusal::new(status, "too_many_pins", message));
+    let mut decision = None;
+    for (partition, response) in client.ask_about(&caller, id, ask).await {
+        let failed = |error| {
+            Refusal::unavailable(format!(
+                "failed to ask the sampler of partition {partition}: {error}"
+            ))
+        };
+        let response = response.map_err(failed)?;
+        if response.has_too_many_pins {
+            let message = format!(
+                "too many pins in partition {partition}: {PIN_QUEUE} may wait, and {TENANT_PINS} of a tenant are remembered within late.retention, fewer if the sampler's memory is short"
+            );
+            let status = StatusCode::TOO_MANY_REQUESTS;
+            return Err(Refusal::new(status, "too_many_pins", message));
+        }
+        decision = decision.or(response.decision);
     }
-    response.decision.ok_or_else(unknown)
+    decision.ok_or_else(unknown)
 }

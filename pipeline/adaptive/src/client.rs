@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{LocalBoxFuture, try_join_all};
+use futures_util::future::{LocalBoxFuture, join_all, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
@@ -16,6 +16,7 @@ use vivace_query_frontend::SourceError;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, tls};
 
+use crate::counts::partitions_of;
 use crate::directory::Directory;
 use crate::limits::{ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, SEARCH_TIMEOUT};
 use crate::message::{self, Message, Question, Request, Response, Search};
@@ -58,23 +59,35 @@ impl Client {
         }
     }
 
-    /// Asks the sampler of a trace. Also returns the partition.
+    /// Asks the samplers of a trace: one, and more for some time after the number of partitions has changed. Also returns their partitions.
     pub(crate) async fn ask_about(
         &self,
         caller: &Caller,
         trace: TraceId,
         question: fn(Vec<u8>) -> Question,
-    ) -> (u32, Result<Response, BoxError>) {
-        let partition = Partitions::new(self.partitions()).of_trace(&caller.tenant, trace);
+    ) -> Vec<(u32, Result<Response, BoxError>)> {
+        let first = Partitions::new(self.partitions()).of_trace(&caller.tenant, trace);
         let tenant = match caller.whole_tenant() {
             Ok(tenant) => tenant,
-            Err(refused) => return (partition, Err(refused.into())),
+            Err(refused) => return vec![(first, Err(refused.into()))],
         };
-        let question = question(trace.0.to_vec());
-        (
-            partition,
-            self.ask(partition, tenant, question, LOOKUP_TIMEOUT).await,
-        )
+        let ask = async |partition| {
+            let question = question(trace.0.to_vec());
+            let response = self.ask(partition, tenant, question, LOOKUP_TIMEOUT);
+            (partition, response.await)
+        };
+        let mut responses = vec![ask(first).await];
+        let counts = responses[0].1.as_ref().map_or(&[][..], |own| &own.counts);
+        let mut others: BTreeSet<u32> = partitions_of(counts, tenant, trace).collect();
+        others.remove(&first);
+        if !others.is_empty() {
+            // A partition that has never had a record has no sampler after the number was lowered.
+            if let Ok(sampled) = self.all_partitions().await {
+                others.retain(|partition| sampled.contains(partition));
+            }
+            responses.extend(join_all(others.into_iter().map(ask)).await);
+        }
+        responses
     }
 
     /// Also those that gateways no longer write to, while they have a sampler.
@@ -193,6 +206,11 @@ impl Client {
     }
 }
 
+pub(crate) fn add_gap(gaps: &mut Gaps, partition: u32, cause: impl std::fmt::Display) {
+    let cause = format!("of the adaptive log: {cause}");
+    gaps.add(Gap::Partition(partition), &cause);
+}
+
 fn fragments(response: Response) -> Result<Vec<Fragment>, BoxError> {
     let fragment = |bytes| {
         let batch = SpanBatch::verify(bytes)?;
@@ -216,15 +234,13 @@ impl Samplers for Client {
         trace: TraceId,
     ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
         async move {
-            let (partition, response) = self.ask_about(caller, trace, Question::Find).await;
-            let mut gaps = Gaps::default();
-            let found = response.and_then(fragments).unwrap_or_else(|error| {
-                gaps.add(
-                    Gap::Partition(partition),
-                    &format!("of the adaptive log: {error}"),
-                );
-                Vec::new()
-            });
+            let (mut found, mut gaps) = (Vec::new(), Gaps::default());
+            for (partition, response) in self.ask_about(caller, trace, Question::Find).await {
+                match response.and_then(fragments) {
+                    Ok(fragments) => found.extend(fragments),
+                    Err(error) => add_gap(&mut gaps, partition, error),
+                }
+            }
             (found, gaps)
         }
         .boxed_local()

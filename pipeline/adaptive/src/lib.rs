@@ -4,6 +4,7 @@ mod anomaly;
 mod answer;
 mod api;
 mod client;
+mod counts;
 mod destination;
 mod directory;
 mod embedded;

@@ -47,6 +47,16 @@ pub const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
 /// Partitions beyond the configured ones are checked for records this often.
 pub const EXTRA_PARTITIONS_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A former `adaptive_traces.partitions` matters for the longest `late.retention`, and an hour for the rollout. So many are remembered.
+pub const FORMER_COUNT_RETENTION: Duration = Duration::from_secs(25 * 3600);
+pub const FORMER_COUNTS: usize = 8;
+/// Meanwhile a shard reads the decisions of other partitions this often.
+pub const NEIGHBOURS_INTERVAL: Duration = Duration::from_secs(1);
+/// Shards that do so at once. A Kafka client has five readers of a partition at most, and its own sampler needs some.
+pub const NEIGHBOUR_READERS: usize = 3;
+/// Keeps and pins of other partitions that wait for one session.
+pub const WAITING_ADOPTIONS: usize = 1 << 17;
+
 /// Forgotten records leave the disk with their segment. One that has not filled up after this time is ended.
 pub const LINGER: Duration = Duration::from_secs(600);
 /// Offsets of the decision log are remembered this far apart, to delete it by age.

@@ -112,6 +112,9 @@ pub struct Response {
     /// Of `Stats`.
     #[prost(message, optional, tag = 21)]
     pub stats: Option<crate::stats::Answer>,
+    /// In a cluster: the numbers of partitions that traces under way were spread over.
+    #[prost(uint32, repeated, tag = 30)]
+    pub counts: Vec<u32>,
 }
 
 pub fn encode(message: &impl prost::Message) -> Bytes {

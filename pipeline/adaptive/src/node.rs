@@ -129,8 +129,8 @@ impl Node {
         health: impl Fn() -> Health + 'static,
     ) -> Result<Self, BoxError> {
         let node = Self::new(deps, None);
-        let assigning = topic::start(&node.context, member, health)?;
-        node.serve(vec![assigning])
+        let tasks = topic::start(&node.context, member, health)?;
+        node.serve(tasks)
     }
 
     fn serve(self, mut tasks: Vec<Task<()>>) -> Result<Self, BoxError> {

@@ -24,6 +24,7 @@ use crate::limits::{
 use crate::node::Context;
 use crate::pin::PinQueue;
 use crate::recent::{Next, RecentStore};
+use crate::topic::Adoptions;
 
 /// What differs between embedded logs and Kafka's topics.
 pub trait Logs {
@@ -53,6 +54,7 @@ pub struct Partition {
     /// Unix nanoseconds: when this process took it over.
     pub restored: u64,
     pub pins: PinQueue,
+    pub adoptions: Adoptions,
 }
 
 impl Partition {
@@ -74,6 +76,7 @@ impl Partition {
             forwarded: Cell::new(last.first_needed()),
             restored: unix_nanos(),
             pins: PinQueue::default(),
+            adoptions: Adoptions::default(),
         };
         (Rc::new(partition), marks, last)
     }
@@ -199,6 +202,7 @@ impl<'s, L: Logs> Session<'s, L> {
         if last.number > 0 {
             self.logs.finished(&last).await;
         }
+        let done_before = last.end();
         drop(last);
         // Nothing is decided blindly.
         let known = self.context.shared.policies.until_known();
@@ -208,6 +212,15 @@ impl<'s, L: Logs> Session<'s, L> {
             let has_more = self.observe().await;
             if !has_more {
                 self.confirm_end().await;
+            }
+            if self.partition.sampler.borrow().lead() >= done_before {
+                self.adopt().await?;
+            }
+            if self.partition.adoptions.is_awaited.get() {
+                if !has_more || self.is_due() {
+                    let _ = timeout(BUSY_PAUSE, stop.wait()).await;
+                }
+                continue;
             }
             self.pin().await?;
             self.forget().await;
@@ -387,6 +400,24 @@ impl<'s, L: Logs> Session<'s, L> {
         self.partition.resolve_due(&mut self.joiner, &records).await;
         let step = self.partition.sampler.borrow_mut().decide(due, &records);
         self.carry_out(step, records).await
+    }
+
+    /// Takes over what other partitions have kept or pinned.
+    async fn adopt(&mut self) -> Result<(), BoxError> {
+        let Partition {
+            sampler, adoptions, ..
+        } = self.partition;
+        while let Some(adopted) = adoptions.pop() {
+            if !sampler.borrow().knows(&adopted.tenant) {
+                self.set_policies(&adopted.tenant);
+            }
+            let step = sampler.borrow_mut().adopt(&adopted);
+            if let Some(step) = step {
+                self.carry_out(step, Vec::new()).await?;
+            }
+            breathe().await;
+        }
+        Ok(())
     }
 
     /// Pins have a step of their own, without records.

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Acquire;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use tokio::sync::{OnceCell, Semaphore};
 use vivace_anomaly::Detectors;
 use vivace_boxed::boxed;
 use vivace_config::Config;
@@ -17,7 +18,8 @@ use vivace_shards::grpc::{Code, Status};
 use vivace_shards::mailbox::{self, Receiver, Sender};
 use vivace_shards::peer::Peers;
 
-use crate::limits::MAILBOX;
+use crate::counts::Counts;
+use crate::limits::{MAILBOX, NEIGHBOUR_READERS};
 use crate::message::{self, Message, Request, Response};
 use crate::topic::Topics;
 
@@ -34,6 +36,9 @@ pub struct Shared {
     pub(crate) decision_log: vivace_ingest_log::Shared,
     /// Of the embedded adaptive log. 0: no shard has opened it.
     pub(crate) partitions: AtomicU32,
+    /// Of a cluster's sampler, once it has restored a partition.
+    pub(crate) counts: OnceCell<Counts>,
+    pub(crate) neighbour_readers: Semaphore,
     pub(crate) previews: crate::preview::Running,
     senders: Arc<[Sender<Message>]>,
     receivers: Mutex<Vec<Option<Receiver<Message>>>>,
@@ -67,6 +72,8 @@ impl Shared {
             adaptive_log: vivace_ingest_log::Shared::new(),
             decision_log: vivace_ingest_log::Shared::new(),
             partitions: AtomicU32::new(0),
+            counts: OnceCell::new(),
+            neighbour_readers: Semaphore::new(NEIGHBOUR_READERS),
             previews: Default::default(),
             senders: senders.into(),
             receivers: Mutex::new(receivers),
@@ -88,6 +95,11 @@ impl Shared {
     /// Of the embedded adaptive log, if it is open.
     pub(crate) fn embedded_partitions(&self) -> Option<u32> {
         Some(self.partitions.load(Acquire)).filter(|count| *count > 0)
+    }
+
+    /// Of a cluster's sampler: the numbers of partitions that traces under way were spread over.
+    pub(crate) fn counts(&self) -> Vec<u32> {
+        self.counts.get().map(Counts::in_use).unwrap_or_default()
     }
 
     /// The shard that samples a partition of this process.

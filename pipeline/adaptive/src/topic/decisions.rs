@@ -26,55 +26,16 @@ impl Decisions {
         health: Health,
     ) -> Result<Self, BoxError> {
         let (kept, number) = (partition.range().await?, partition.number);
-        let decisions = Self {
+        if !kept.is_empty() {
+            let from = index_start(&partition, &kept).await?;
+            let each = |record: Record| Ok(restored.read(number, record.offset, &record.value)?);
+            read(&partition, from..kept.end, each).await?;
+        }
+        Ok(Self {
             partition,
             next: kept.end,
             health,
-        };
-        if !kept.is_empty() {
-            let last = decisions
-                .partition
-                .kafka
-                .record_at(number, kept.end - 1)
-                .await?;
-            let from = last.and_then(|record| Step::decode(&record.value).ok());
-            let from = from
-                .map(|step| step.position.index_from)
-                .filter(|from| kept.contains(from));
-            let read = |record: Record| Ok(restored.read(number, record.offset, &record.value)?);
-            decisions
-                .read(from.unwrap_or(kept.start)..kept.end, read)
-                .await?;
-        }
-        Ok(decisions)
-    }
-
-    async fn read(
-        &self,
-        offsets: Range<u64>,
-        mut each: impl FnMut(Record) -> Result<(), BoxError>,
-    ) -> Result<(), BoxError> {
-        let mut reader = self
-            .partition
-            .kafka
-            .read(self.partition.number, offsets.start)?;
-        loop {
-            let fetched = timeout(FETCH_PATIENCE, reader.fetch()).await;
-            let fetched = fetched.map_err(|_| {
-                format!("Kafka has not delivered the decision log within {FETCH_PATIENCE:?}")
-            })??;
-            for record in fetched
-                .records
-                .into_iter()
-                .filter(|record| record.offset < offsets.end)
-            {
-                each(record)?;
-                breathe().await;
-            }
-            if fetched.next_offset >= offsets.end {
-                return Ok(());
-            }
-        }
+        })
     }
 
     /// Returns the offset of the step. Fails if another sampler's step counts instead, or if that can't be told.
@@ -103,7 +64,7 @@ impl Decisions {
             }
             Ok(())
         };
-        self.read(expected..written, find).await?;
+        read(&self.partition, expected..written, find).await?;
         match first {
             None => Ok(written),
             Some(first) if first.value == record => Ok(first.offset),
@@ -139,6 +100,45 @@ impl Decisions {
             {
                 (self.health)(Some(&error.to_string()));
             }
+        }
+    }
+}
+
+/// The offset from which a log has all keeps that have not expired. `kept`: the offsets that Kafka has.
+pub async fn index_start(partition: &Partition, kept: &Range<u64>) -> Result<u64, BoxError> {
+    if kept.is_empty() {
+        return Ok(kept.end);
+    }
+    let last = partition.kafka.record_at(partition.number, kept.end - 1);
+    let last = last.await?;
+    let last = last.and_then(|record| Step::decode(&record.value).ok());
+    let from = last.map(|step| step.position.index_from);
+    Ok(from
+        .filter(|from| kept.contains(from))
+        .unwrap_or(kept.start))
+}
+
+pub async fn read(
+    partition: &Partition,
+    offsets: Range<u64>,
+    mut each: impl FnMut(Record) -> Result<(), BoxError>,
+) -> Result<(), BoxError> {
+    let mut reader = partition.kafka.read(partition.number, offsets.start)?;
+    loop {
+        let fetched = timeout(FETCH_PATIENCE, reader.fetch()).await;
+        let fetched = fetched.map_err(|_| {
+            format!("Kafka has not delivered the decision log within {FETCH_PATIENCE:?}")
+        })??;
+        for record in fetched
+            .records
+            .into_iter()
+            .filter(|record| record.offset < offsets.end)
+        {
+            each(record)?;
+            breathe().await;
+        }
+        if fetched.next_offset >= offsets.end {
+            return Ok(());
         }
     }
 }

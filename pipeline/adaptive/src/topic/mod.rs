@@ -3,6 +3,7 @@
 mod backup;
 mod copy;
 mod decisions;
+mod neighbours;
 mod partition;
 
 use std::rc::Rc;
@@ -14,6 +15,7 @@ use vivace_shards::time::sleep;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
 use vivace_storage::Storage;
 
+pub(crate) use self::neighbours::Adoptions;
 use crate::limits::EXTRA_PARTITIONS_INTERVAL;
 use crate::node::Context;
 
@@ -76,18 +78,22 @@ pub fn ordinal(config: &Config, host: &str) -> Result<u32, BoxError> {
     }
 }
 
-/// Starts the samplers of this shard's partitions. The returned task adds partitions beyond the configured ones that have records: they
-/// are left over from a higher setting, or gateways have a higher one already.
+/// Starts the samplers of this shard's partitions. One returned task adds partitions beyond the configured ones that have records: they
+/// are left over from a higher setting, or gateways have a higher one already. The other follows their neighbours.
 pub(crate) fn start(
     context: &Rc<Context>,
     member: Member,
     health: impl Fn() -> Health + 'static,
-) -> Result<Task<()>, BoxError> {
+) -> Result<Vec<Task<()>>, BoxError> {
     let topics = context
         .shared
         .topics
         .clone()
         .ok_or("ingest.kafka is not configured")?;
+    let (own, decisions) = (Rc::clone(context), topics.decisions.clone());
+    let following = spawn(Class::Background, async move {
+        neighbours::follow(&own, &decisions).await
+    });
     let config = &context.shared.config.adaptive_traces;
     let (configured, replicas, ordinal) =
         (config.partitions, config.replicas.max(1), member.ordinal);
@@ -117,7 +123,7 @@ pub(crate) fn start(
         }
     };
     add(own);
-    Ok(spawn(Class::Background, async move {
+    let assigning = spawn(Class::Background, async move {
         loop {
             let with_records = async || {
                 let extra: Vec<u32> = (configured..kafka.open().await?.partitions)
@@ -135,7 +141,8 @@ pub(crate) fn start(
                 .await);
             sleep(EXTRA_PARTITIONS_INTERVAL).await;
         }
-    }))
+    });
+    Ok(vec![assigning, following])
 }
 
 #[cfg(test)]

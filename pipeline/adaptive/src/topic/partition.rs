@@ -22,6 +22,7 @@ use super::backup::{Backup, position_of};
 use super::copy::{Copying, Folder};
 use super::decisions::Decisions;
 use super::{Member, Topics};
+use crate::counts::{Counts, neighbours};
 use crate::directory::Heartbeat;
 use crate::index::Restored;
 use crate::limits::{
@@ -143,6 +144,8 @@ impl Own<'_> {
             RecentStore::open(&self.context.deps, log, self.number, floor, u64::MAX / 2).await?;
         recent.verification = Some(follower.verification());
         let (partition, marks, last) = Partition::new(recent, restored);
+        let has_neighbours = !neighbours(&self.context.shared.counts(), self.number).is_empty();
+        partition.adoptions.is_awaited.set(has_neighbours);
         self.context
             .partitions
             .borrow_mut()
@@ -212,6 +215,8 @@ impl Own<'_> {
         let decisions = self
             .open(&self.topics.decisions, &config.kafka.decisions_topic)
             .await?;
+        let counts = &self.context.shared.counts;
+        counts.get_or_try_init(|| self.register_count()).await?;
         let own = config.partitions.div_ceil(config.replicas.max(1));
         let mut restored = Restored::new(self.context.sampler(config.partitions, own));
         let decisions = Decisions::restore(decisions, &mut restored, self.health.clone()).await?;
@@ -262,7 +267,18 @@ impl Own<'_> {
         })
     }
 
-    /// Nothing is restored from the consumer group. It shows the lag, and tells query frontends where this sampler is.
+    /// Earlier releases have not stored their count, but have committed each of their partitions. The group is read first: samplers
+    /// of this release commit only after they have stored theirs.
+    async fn register_count(&self) -> Result<Counts, BoxError> {
+        let config = &self.context.shared.config.adaptive_traces;
+        let commits = self.topics.spans.commits(&config.kafka.consumer_group);
+        let commits = timeout(KAFKA_PATIENCE, commits).await;
+        let commits = commits.ok().and_then(Result::ok).unwrap_or_default();
+        let assumed = commits.keys().next_back().map(|last| last + 1);
+        Counts::register(&self.member.storage, config.partitions, assumed).await
+    }
+
+    /// No position is restored from the consumer group. It shows the lag, and tells query frontends where this sampler is.
     async fn commit(&self, partition: &Partition) -> Infallible {
         let group = &self
             .context

@@ -4,19 +4,14 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use vivace_protocol::internal::{Gap, Gaps, QueryJob, Source, wire};
+use vivace_protocol::internal::{Gap, QueryJob, Source, wire};
 use vivace_query::{FromSamplers, RecentRange};
 use vivace_query_frontend::SourceError;
 
 use super::message::{RangeJob, Window};
-use crate::client::Client;
+use crate::client::{Client, add_gap};
 use crate::limits::{ASKS_AT_ONCE, LOOKUP_TIMEOUT, RANGE_TIMEOUT};
 use crate::message::Question;
-
-fn add_gap(gaps: &mut Gaps, partition: u32, cause: impl std::fmt::Display) {
-    let cause = format!("of the adaptive log: {cause}");
-    gaps.add(Gap::Partition(partition), &cause);
-}
 
 impl Client {
     pub(crate) async fn list_ranges(

@@ -34,8 +34,10 @@ pub enum Kind {
 pub struct Conditions {
     /// The floors that were in force, in percent.
     pub floors: BTreeSet<u32>,
-    /// Its sampler may not have had its earlier spans: it changed partitions, or recent spans had to go.
+    /// Its sampler may not have had its earlier spans: recent spans had to go, or only gateways knew of other partitions.
     pub is_cut: bool,
+    /// It may have spans in two partitions. One hears of the other's keep a little later, and brings back what it has dropped.
+    pub is_split: bool,
     /// A step may have been forwarded twice.
     pub may_repeat: bool,
     /// A gateway may not have known the policies: spans of all tenants wait in the adaptive log, where lookups miss those of [`PLAIN`].
@@ -237,6 +239,7 @@ impl Books {
             let own = &mut trace.conditions;
             own.floors.extend(&now.floors);
             own.is_cut |= now.is_cut;
+            own.is_split |= now.is_split;
             own.may_repeat |= now.may_repeat;
             own.is_diverted |= now.is_diverted;
             own.is_forgotten |= now.is_forgotten;

@@ -94,7 +94,9 @@ impl Fate<'_> {
         let covers = |reason: &Span, span: &Span| {
             let acknowledged = requests[reason.request].acknowledged;
             let is_before = acknowledged.is_some_and(|at| at < requests[span.request].sent);
-            reason.request == span.request || is_before && !self.trace.conditions.is_cut
+            let conditions = &self.trace.conditions;
+            reason.request == span.request
+                || is_before && !conditions.is_cut && !conditions.is_split
         };
         let all = || self.trace.spans.iter().map(|span| &self.books.spans[*span]);
         self.reasons.iter().any(|reason| match self.floors.len() {
@@ -115,7 +117,7 @@ impl Fate<'_> {
         };
         let mut all = self.trace.spans.iter().map(|span| &books.spans[*span]);
         let is_plain = self.floors.len() == 1 && !conditions.is_cut && !conditions.is_forgotten;
-        is_plain && own.sends == 1 && all.all(is_in_order)
+        is_plain && !conditions.is_split && own.sends == 1 && all.all(is_in_order)
     }
 
     fn needs(&self, span: &Span) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::troubles::change_partitions;
 use super::world::{Layout, SAMPLERS, SCHEDULER, SamplingCluster};
 use crate::common::Result;
 use crate::sampling::books::{Kind, SAMPLED};
@@ -197,4 +198,41 @@ fn pins_survive_crashes() -> Result {
 fn nothing_brings_redacted_traces_back() -> Result {
     let cluster = SamplingCluster::start(1, Layout::Redacting, FOR_REDACTIONS)?;
     sequences::redacted_traces_stay_away(&cluster.world, SAMPLERS, SCHEDULER)
+}
+
+/// It is raised, and later lowered. Of twelve traces some move to the new partition, some between the old ones, and some stay.
+#[test]
+fn traces_stay_whole_when_the_number_of_partitions_changes() -> Result {
+    let settings = Settings {
+        recent: 200,
+        ..Settings::USUAL
+    };
+    let cluster = SamplingCluster::start(1, Layout::Storing, settings)?;
+    let world = &cluster.world;
+    let begin = |kind| {
+        (0..12)
+            .map(|_| world.begin(kind))
+            .collect::<Result<Vec<_>>>()
+    };
+    let deliver =
+        |traces: &[usize], kind| traces.iter().try_for_each(|at| world.deliver(*at, kind));
+    for is_restarted in [false, true] {
+        let (kept, pinned) = (begin(Kind::Error)?, begin(Kind::Ordinary)?);
+        pinned.iter().try_for_each(|trace| world.pin(*trace, 200))?;
+        let dropped = begin(Kind::Ordinary)?;
+        change_partitions(&cluster, true)?;
+        dropped.iter().try_for_each(|trace| world.find(*trace))?;
+        deliver(&dropped, Kind::Error)?;
+        world.verify()?;
+        if is_restarted {
+            // Only the decision logs know the keeps.
+            cluster.without_samplers(|| world.go_on(Duration::from_secs(200)))?;
+        }
+        let first = world.books().spans.len();
+        deliver(&kept, Kind::Ordinary)?;
+        deliver(&pinned, Kind::Ordinary)?;
+        let stored = world.verify()?;
+        assert!((first..first + kept.len()).all(|span| stored[&span].weight == 1.0));
+    }
+    Ok(())
 }

@@ -33,7 +33,7 @@ pub enum Trouble {
     Twin,
     /// One sampler takes over all partitions, and gives them back. Each time both run for a while.
     Replicas,
-    /// `adaptive_traces.partitions` is raised or lowered in a rolling restart.
+    /// `adaptive_traces.partitions` is raised or lowered in a rolling restart, of the gateways first or last.
     Partitions,
     Policies,
     /// The bucket fails always or often, also while a sampler starts.
@@ -117,6 +117,26 @@ fn roll(cluster: &SamplingCluster, member: &Member, from: &str, to: &str) -> Res
     cluster.world.go_on(SETTLED)
 }
 
+/// The manual has the gateways last.
+pub fn change_partitions(cluster: &SamplingCluster, are_gateways_last: bool) -> Result {
+    let processes = &cluster.world.cluster;
+    cluster.world.books().expect(|all| {
+        all.is_split = true;
+        all.is_cut |= !are_gateways_last;
+    });
+    let before = cluster.partitions.get();
+    cluster.partitions.set(2 + PARTITIONS - before);
+    let key = |count| format!("partitions: {count}, replicas");
+    let (from, to) = (key(before), key(cluster.partitions.get()));
+    (processes.twin).configure(|config| config.replace(&from, &to));
+    let mut members = Vec::from_iter(&processes.members);
+    members.sort_by_key(|one| one.name.starts_with("gateway") == are_gateways_last);
+    for member in members {
+        roll(cluster, member, &from, &to)?;
+    }
+    Ok(())
+}
+
 pub fn happens(cluster: &SamplingCluster, trouble: Trouble) -> Result {
     let world = &cluster.world;
     let processes = &world.cluster;
@@ -178,21 +198,7 @@ pub fn happens(cluster: &SamplingCluster, trouble: Trouble) -> Result {
             world.go_on_for_some(5)?;
             roll(cluster, samplers[0], "replicas: 1", "replicas: 2")?;
         }
-        Trouble::Partitions => {
-            world.books().expect(|all| all.is_cut = true);
-            let before = cluster.partitions.get();
-            cluster.partitions.set(2 + PARTITIONS - before);
-            let key = |count| format!("partitions: {count}, replicas");
-            let (from, to) = (key(before), key(cluster.partitions.get()));
-            (processes.twin).configure(|config| config.replace(&from, &to));
-            let mut members = Vec::from_iter(&processes.members);
-            if world.is_heads() {
-                members.reverse();
-            }
-            for member in members {
-                roll(cluster, member, &from, &to)?;
-            }
-        }
+        Trouble::Partitions => change_partitions(cluster, world.is_heads())?,
         Trouble::Policies => {
             world.change_policies(*world.one_of(&[FLOOR, 50, 50, UNSAMPLED]))?;
             if world.is_heads() {
