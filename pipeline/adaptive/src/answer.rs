@@ -7,10 +7,10 @@ use vivace_engine::AnswerOptions;
 use vivace_model::{SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{self, Caller, Found, QueryJob, SearchQuestion, Source, TraceSet};
 use vivace_sampler::{Decision, Pinning};
-use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
-use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES};
+use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES, OVERDUE_AFTER};
 use crate::message::{Question, Request, Response, Search};
 use crate::node::Context;
 use crate::pin;
@@ -39,7 +39,10 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             (Some(_), false) => Err("this sampler does not own the partition".into()),
         };
     };
-    if !matches!(question, Some(Question::Ranges(_) | Question::Run(_))) {
+    if !matches!(
+        question,
+        Some(Question::Ranges(_) | Question::Run(_) | Question::Progress(_))
+    ) {
         catch_up(context, &partition).await?;
     }
     let id = |bytes: Vec<u8>| {
@@ -86,6 +89,7 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             response.drawn = Some(preview::draw::answer(context, &partition, &tenant, draw).await?)
         }
         Question::Stats(first) => response.stats = Some(stats::answer(&partition, &tenant, first)),
+        Question::Progress(_) => check_progress(context, &partition)?,
         // Answered above.
         Question::Anomalies(_) => {}
         Question::Forget(batch) => {
@@ -93,6 +97,17 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
         }
     }
     Ok(response)
+}
+
+fn check_progress(context: &Context, partition: &Partition) -> Result<(), BoxError> {
+    // The end of a copy is not that of the log.
+    let is_drained =
+        context.shared.topics.is_none() && partition.forwarded.get() >= partition.recent.end();
+    let lag = Duration::from_nanos(unix_nanos().saturating_sub(partition.settled.get()));
+    if is_drained || lag <= OVERDUE_AFTER {
+        return Ok(());
+    }
+    Err(format!("the sampler lags by more than {OVERDUE_AFTER:?}").into())
 }
 
 /// Waits until the local copy has everything that was acknowledged before the request.

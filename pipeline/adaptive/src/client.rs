@@ -18,7 +18,9 @@ use vivace_shards::{BoxError, Class, tls};
 
 use crate::counts::partitions_of;
 use crate::directory::Directory;
-use crate::limits::{ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, SEARCH_TIMEOUT};
+use crate::limits::{
+    ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, PROBE_TIMEOUT, SEARCH_TIMEOUT,
+};
 use crate::message::{self, Message, Question, Request, Response, Search};
 use crate::shared::Shared;
 
@@ -242,6 +244,30 @@ impl Samplers for Client {
                 }
             }
             (found, gaps)
+        }
+        .boxed_local()
+    }
+
+    fn overdue<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Gaps> {
+        async move {
+            let (mut gaps, policies) = (Gaps::default(), &self.shared.policies);
+            if policies.is_known() && !policies.has_or_had(tenant) {
+                return gaps;
+            }
+            let partitions = self.all_partitions().await.unwrap_or_else(|error| {
+                gaps.add(Gap::LiveData, &error.to_string());
+                BTreeSet::new()
+            });
+            let ask = async |partition| {
+                let response = self.ask(partition, tenant, Question::Progress(true), PROBE_TIMEOUT);
+                (partition, response.await)
+            };
+            for (partition, response) in join_all(partitions.into_iter().map(ask)).await {
+                if let Err(error) = response {
+                    add_gap(&mut gaps, partition, error);
+                }
+            }
+            gaps
         }
         .boxed_local()
     }

@@ -74,6 +74,10 @@ pub const CATCH_UP_PATIENCE: Duration = Duration::from_secs(2);
 /// A lookup of one trace, and a redaction's search through a partition.
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
 pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a search waits to hear how far a sampler is.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Searches are partial while a sampler is further behind than this. It exceeds `IDLE_CONFIRMATION`.
+pub const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 /// A redaction's search stops beyond this many traces of one partition. That is more than a redaction takes.
 pub const MATCHING_TRACES: usize = 1_000_001;
 /// Partitions that a redaction asks at once.

@@ -34,7 +34,7 @@ pub struct Request {
     pub partition: u32,
     #[prost(string, tag = 2)]
     pub tenant: String,
-    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15, 20, 21, 25")]
+    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15, 20, 21, 25, 31")]
     pub question: Option<Question>,
 }
 
@@ -69,6 +69,9 @@ pub enum Question {
     /// From this minute since the Unix epoch on.
     #[prost(uint64, tag = 21)]
     Stats(u64),
+    /// Fails if the sampler lags. The value means nothing.
+    #[prost(bool, tag = 31)]
+    Progress(bool),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

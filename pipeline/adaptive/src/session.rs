@@ -51,6 +51,8 @@ pub struct Partition {
     pub wanted_floors: RefCell<BTreeMap<String, u64>>,
     /// No record below this offset is undecided, or part of a step that is not forwarded.
     pub forwarded: Cell<u64>,
+    /// Unix nanoseconds: all records that were due by then are forwarded.
+    pub settled: Cell<u64>,
     /// Unix nanoseconds: when this process took it over.
     pub restored: u64,
     pub pins: PinQueue,
@@ -74,6 +76,7 @@ impl Partition {
             logged_floor: Cell::new(0),
             wanted_floors: RefCell::default(),
             forwarded: Cell::new(last.first_needed()),
+            settled: Cell::new(last.time),
             restored: unix_nanos(),
             pins: PinQueue::default(),
             adoptions: Adoptions::default(),
@@ -388,6 +391,7 @@ impl<'s, L: Logs> Session<'s, L> {
         let (floor, bytes) = (sampler.borrow().floor(), sampler.borrow().own_bytes());
         recent.store.forget_before(recent.partition, floor).await;
         self.partition.forwarded.set(sampler.borrow().done());
+        (self.partition.settled).update(|before| before.max(sampler.borrow().clock()));
         self.charge = memory::charge(bytes + sampler.borrow().stats().bytes(), Kind::LiveData);
     }
 

@@ -46,6 +46,9 @@ pub trait Samplers {
         trace: TraceId,
     ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)>;
 
+    /// The partitions whose sampler is down or lags: traces that it will keep are overdue.
+    fn overdue<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Gaps>;
+
     /// Whether the tenant's spans go through samplers now.
     fn has_policies(&self, tenant: &str) -> bool;
 

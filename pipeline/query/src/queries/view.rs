@@ -82,8 +82,16 @@ impl Inner {
     ) -> Result<Rc<Held>, SourceError> {
         let tenant = &caller.tenant;
         let (start, end) = (window.start() / NANOS, window.end() / NANOS);
+        // Spans move from samplers to live data, so samplers are asked first. A redaction has searched them itself.
+        let overdue = match &self.samplers {
+            Some(samplers) if need != Need::Everything && samplers.may_have(tenant) => {
+                samplers.overdue(tenant).await
+            }
+            _ => Gaps::default(),
+        };
         let (blocks, live, coverage) = self.places(caller, need).await?;
         let mut gaps: Gaps = self.querier.unreadable(tenant, |_| true);
+        gaps.merge(&overdue);
         let blocks = self
             .querier
             .without_replaced(tenant, blocks, start, end, &mut gaps);

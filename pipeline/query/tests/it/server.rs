@@ -228,6 +228,10 @@ impl Samplers for Store {
         async { (found, self.gaps.clone()) }.boxed_local()
     }
 
+    fn overdue<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Gaps> {
+        async { Gaps::default() }.boxed_local()
+    }
+
     fn has_policies(&self, _: &str) -> bool {
         false
     }

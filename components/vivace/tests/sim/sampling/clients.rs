@@ -215,6 +215,17 @@ impl Clients {
         eventually(async || self.look_up(trace).await).await
     }
 
+    /// What a whole search finds is not behind. Returns whether it was whole.
+    pub async fn search_once(&self) -> Result<bool> {
+        let Ok(stored) = stored().await? else {
+            return Ok(false);
+        };
+        match self.books.borrow().judge(&stored, true)? {
+            None => Ok(true),
+            Some(why) => Err(format!("a search is not partial, but {why}").into()),
+        }
+    }
+
     /// Waits until what is stored and what samplers say is right. Returns what is stored.
     pub async fn verify(&self) -> Result<Stored> {
         let last = RefCell::default();

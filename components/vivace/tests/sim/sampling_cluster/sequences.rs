@@ -236,3 +236,26 @@ fn traces_stay_whole_when_the_number_of_partitions_changes() -> Result {
     }
     Ok(())
 }
+
+/// A sampler is down, and then cannot forward.
+#[test]
+fn searches_are_partial_while_kept_traces_are_overdue() -> Result {
+    let cluster = SamplingCluster::start(1, Layout::Storing, Settings::USUAL)?;
+    let (world, sim) = (&cluster.world, &cluster.world.cluster.sim);
+    let is_whole_after = |seconds| {
+        (0..6).try_for_each(|_| world.begin(Kind::Error).map(drop))?;
+        world.go_on(Duration::from_secs(seconds))?;
+        let clients = world.clients.clone();
+        world.call(async move { clients.search_once().await })
+    };
+    world.verify()?;
+    assert!(is_whole_after(30)?);
+    cluster.without_samplers(|| {
+        assert!(!is_whole_after(3)?);
+        Ok(())
+    })?;
+    world.verify()?;
+    (cluster.decisions).away_until(sim.now() + Duration::from_secs(40));
+    assert!(!is_whole_after(15)?);
+    world.verify().map(drop)
+}
