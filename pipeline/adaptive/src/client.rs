@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -237,7 +238,18 @@ impl Samplers for Client {
     ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
         async move {
             let (mut found, mut gaps) = (Vec::new(), Gaps::default());
-            for (partition, response) in self.ask_about(caller, trace, Question::Find).await {
+            let asked = self.ask_about(caller, trace, Question::Find);
+            let responses = if self.may_have(&caller.tenant) {
+                asked.await
+            } else if self.shared.has_samplers.load(Relaxed) {
+                // Gateways may know of its first policies already. Otherwise it does not depend on samplers.
+                let mut responses = timeout(PROBE_TIMEOUT, asked).await.unwrap_or_default();
+                responses.retain(|(_, response)| response.is_ok());
+                responses
+            } else {
+                Vec::new()
+            };
+            for (partition, response) in responses {
                 match response.and_then(fragments) {
                     Ok(fragments) => found.extend(fragments),
                     Err(error) => add_gap(&mut gaps, partition, error),

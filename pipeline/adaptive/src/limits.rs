@@ -42,6 +42,8 @@ pub const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a query frontend uses the addresses of samplers, and how long after a failure at least.
 pub const DIRECTORY_TTL: Duration = Duration::from_secs(30);
 pub const DIRECTORY_RETRY: Duration = Duration::from_millis(200);
+/// The shortest pause of a query frontend that looks for the first sampler.
+pub const DISCOVERY_PAUSE: Duration = Duration::from_millis(250);
 /// The newest finished step is copied to the bucket this often.
 pub const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
 /// Partitions beyond the configured ones are checked for records this often.
@@ -74,7 +76,7 @@ pub const CATCH_UP_PATIENCE: Duration = Duration::from_secs(2);
 /// A lookup of one trace, and a redaction's search through a partition.
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
 pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a search waits to hear how far a sampler is.
+/// How long a search waits to hear how far a sampler is, and a lookup for the sampler of a tenant without policies.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Searches are partial while a sampler is further behind than this. It exceeds `IDLE_CONFIRMATION`.
 pub const OVERDUE_AFTER: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! What the shards of a process share, made before they start.
 
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering::Acquire;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -17,9 +17,11 @@ use vivace_shards::BoxError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::mailbox::{self, Receiver, Sender};
 use vivace_shards::peer::Peers;
+use vivace_shards::time::{Instant, sleep};
+use vivace_storage::Storage;
 
-use crate::counts::Counts;
-use crate::limits::{MAILBOX, NEIGHBOUR_READERS};
+use crate::counts::{self, Counts};
+use crate::limits::{DISCOVERY_PAUSE, MAILBOX, NEIGHBOUR_READERS};
 use crate::message::{self, Message, Request, Response};
 use crate::topic::Topics;
 
@@ -39,6 +41,8 @@ pub struct Shared {
     /// Of a cluster's sampler, once it has restored a partition.
     pub(crate) counts: OnceCell<Counts>,
     pub(crate) neighbour_readers: Semaphore,
+    /// Of a cluster's query frontend: a sampler has run.
+    pub(crate) has_samplers: AtomicBool,
     pub(crate) previews: crate::preview::Running,
     senders: Arc<[Sender<Message>]>,
     receivers: Mutex<Vec<Option<Receiver<Message>>>>,
@@ -74,6 +78,7 @@ impl Shared {
             partitions: AtomicU32::new(0),
             counts: OnceCell::new(),
             neighbour_readers: Semaphore::new(NEIGHBOUR_READERS),
+            has_samplers: AtomicBool::new(false),
             previews: Default::default(),
             senders: senders.into(),
             receivers: Mutex::new(receivers),
@@ -90,6 +95,19 @@ impl Shared {
     pub fn exporter(&self) -> Option<Exporter> {
         let settings = self.forward.clone()?;
         Some(Exporter::new(settings, self.config.is_multitenant()))
+    }
+
+    /// Resolves once the bucket shows that the cluster has samplers. One without them never asks Kafka about their topics.
+    #[boxed]
+    pub async fn discover_samplers(&self, storage: &Storage) {
+        let interval = self.config.adaptive_traces.poll_interval.as_std();
+        let began = Instant::now();
+        // The poll of the policies reports a bucket that fails.
+        while !matches!(storage.head(counts::KEY).await, Ok(Some(_))) {
+            // The processes of a new cluster start together.
+            sleep((began.elapsed() / 10).min(interval).max(DISCOVERY_PAUSE)).await;
+        }
+        self.has_samplers.store(true, Relaxed);
     }
 
     /// Of the embedded adaptive log, if it is open.

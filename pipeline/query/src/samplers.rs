@@ -36,10 +36,11 @@ pub struct FromSamplers<T> {
 
 /// The samplers of a process or of a cluster.
 pub trait Samplers {
-    /// Whether they may have spans of a tenant. If not, the other methods need not be called.
+    /// Whether they are known to have had spans of a tenant. If not, only [`Samplers::find`] needs to be called.
     fn may_have(&self, tenant: &str) -> bool;
 
-    /// The recent spans of a trace, whether it is kept, dropped or undecided. A sampler that does not answer is a gap.
+    /// The recent spans of a trace, whether it is kept, dropped or undecided. A sampler that does not answer is a gap, for a
+    /// tenant that they [`Samplers::may_have`].
     fn find<'a>(
         &'a self,
         caller: &'a Caller,

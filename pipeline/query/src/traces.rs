@@ -106,7 +106,7 @@ impl TraceSource for Traces {
                 return Ok(Recent::default());
             }
             // Spans move from samplers to live data, so samplers are asked first.
-            let (unsampled, gaps) = match self.queries.samplers_of(&caller.tenant) {
+            let (unsampled, gaps) = match self.queries.samplers() {
                 Some(samplers) => samplers.find(caller, trace_id).await,
                 None => Default::default(),
             };

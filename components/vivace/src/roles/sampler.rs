@@ -19,18 +19,24 @@ use crate::target::Target;
 const MODULE: &str = "sampler";
 
 /// Keeps the policies up to date, and in a cluster's sampler the pending redactions, which other targets read with the blocklist.
+/// A query frontend also looks for samplers.
 pub fn poll_bucket(shard: &Shard) -> Result<Role, BoxError> {
     let process = &shard.process;
     let (policies, storage) = (process.policies.clone(), process.storage()?);
     let redactions = (process.target == Target::Sampler)
         .then(|| Arc::clone(&process.redactions).load(storage.clone(), true));
     let redactions = redactions.map(|loading| spawn(Class::Background, loading));
+    let discovery = (process.target == Target::QueryFrontend).then(|| {
+        let (shared, storage) = (Arc::clone(&process.sampling), storage.clone());
+        let discovery = async move { shared.discover_samplers(&storage).await };
+        spawn(Class::Background, discovery)
+    });
     let polling = spawn(
         Class::Background,
         async move { policies.run(&storage).await },
     );
     Ok(Role::new("overrides", async move {
-        drop((polling, redactions));
+        drop((polling, redactions, discovery));
         Ok(())
     }))
 }

@@ -85,10 +85,11 @@ async fn eventually(attempt: impl AsyncFn() -> Result<Pending>) -> Result {
     Ok(())
 }
 
-pub async fn store_policies(tenant: &str, set: String) -> Result {
+/// `port`: of a query frontend.
+pub async fn store_policies(port: u16, tenant: &str, set: String) -> Result {
     eventually(async || {
         let put = Request::put(format!("{API}/policy-set")).header("if-match", "*");
-        match exchange(FRONTEND, tenant, put, set.clone().into()).await {
+        match exchange(port, tenant, put, set.clone().into()).await {
             Some((200, _)) => Ok(None),
             refused @ (None | Some((503, _))) => Ok(Some(format!("{refused:?}"))),
             Some(other) => Err(format!("the policies were refused: {other:?}").into()),

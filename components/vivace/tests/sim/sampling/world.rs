@@ -15,6 +15,7 @@ use super::clients::{self, Clients};
 use super::oracle::Stored;
 use super::receiver::Receiver;
 use crate::bucket::{remove_orphans, spans_of_blocks};
+use crate::cluster_clients::FRONTEND;
 use crate::cluster_crashes::log_if_replayed;
 use crate::cluster_world::{Cluster, Member, is_replayed};
 use crate::common::{Result, hex};
@@ -90,6 +91,8 @@ pub struct World {
     pub settings: Settings,
     /// The newest one.
     pub floor: Cell<u32>,
+    /// Of the query frontend that takes policies.
+    pub policy_port: Cell<u16>,
     writer: ProcessId,
     caller: ProcessId,
 }
@@ -117,6 +120,7 @@ impl World {
             writer: cluster.sim.add_process("sampling-writer", 1),
             caller: cluster.sim.add_process("sampling-caller", 1),
             cluster,
+            policy_port: Cell::new(FRONTEND),
             clients: Clients {
                 books,
                 gateways,
@@ -270,7 +274,11 @@ impl World {
 
     fn store(&self, tenant: &'static str, floor: u32) -> Result {
         let yaml = format!("---\n{{{}}}", self.settings.set(floor));
-        self.call(clients::store_policies(tenant, yaml))
+        self.call(clients::store_policies(
+            self.policy_port.get(),
+            tenant,
+            yaml,
+        ))
     }
 
     /// Nothing special applies to what is sent from now on.

@@ -8,7 +8,7 @@ use super::world::{Layout, SAMPLERS, SCHEDULER, SamplingCluster};
 use crate::common::Result;
 use crate::sampling::books::{Kind, SAMPLED};
 use crate::sampling::sequences::{self, FOR_REDACTIONS};
-use crate::sampling::world::{SETTLED, Settings, World};
+use crate::sampling::world::{FLOOR, SETTLED, Settings, World};
 
 /// One that has sampled for a while, and is idle.
 fn busy_cluster(has_topic_ids: bool) -> Result<SamplingCluster> {
@@ -257,5 +257,28 @@ fn searches_are_partial_while_kept_traces_are_overdue() -> Result {
     world.verify()?;
     (cluster.decisions).away_until(sim.now() + Duration::from_secs(40));
     assert!(!is_whole_after(15)?);
+    world.verify().map(drop)
+}
+
+/// The frontend that is asked hears of them last.
+#[test]
+fn spans_are_found_right_after_the_first_policies() -> Result {
+    let settings = Settings {
+        is_configured: false,
+        ..Settings::USUAL
+    };
+    let cluster = SamplingCluster::start(1, Layout::Storing, settings)?;
+    let world = &cluster.world;
+    for frontend in world.cluster.named("query-frontend").take(1) {
+        frontend.configure(|config| config.replace("poll_interval: 2s", "poll_interval: 40s"));
+        cluster.restart(frontend);
+    }
+    world.go_on(SETTLED)?;
+    world.change_policies(FLOOR)?;
+    for _ in 0..10 {
+        world.go_on(Duration::from_secs(1))?;
+        world.find(world.begin(Kind::Ordinary)?)?;
+    }
+    world.go_on(Duration::from_secs(40))?;
     world.verify().map(drop)
 }

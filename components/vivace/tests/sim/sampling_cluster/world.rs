@@ -6,7 +6,7 @@ use std::rc::Rc;
 use vivace_kafka::sim::{SimTopic, SimTopics};
 use vivace_shards::sim::ProcessId;
 
-use crate::cluster_clients::RECEIVER;
+use crate::cluster_clients::{FRONTEND, RECEIVER};
 use crate::cluster_world::{Cluster, Member, Size};
 use crate::common::Result;
 use crate::sampling::books::span_number;
@@ -17,6 +17,8 @@ use crate::sampling::world::{SETTLED, Settings, World};
 pub const PARTITIONS: u32 = 3;
 /// The gRPC port of the backend scheduler.
 pub const SCHEDULER: u16 = 10_301;
+/// The HTTP port of a second query frontend, which takes the policies of a world that starts without any.
+const CONTROL: u16 = 3300;
 pub const SAMPLERS: &str = "sampler-";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +75,15 @@ impl SamplingCluster {
             more.push(cluster.member("backend-scheduler", "backend-scheduler", 30));
             more.push(cluster.member("backend-worker", "backend-worker", 31));
         }
+        let has_control = !settings.is_configured && layout != Layout::Exporting;
+        if has_control {
+            let control = cluster.member("query-frontend-1", "query-frontend", 25);
+            let port = |port: u16| format!("listen_port: {port}");
+            for own in 0..2 {
+                control.configure(|all| all.replace(&port(FRONTEND + own), &port(CONTROL + own)));
+            }
+            more.push(control);
+        }
         cluster.members.extend(more);
         cluster.twin = cluster.member("sampler-0", "sampler", 24);
 
@@ -97,6 +108,9 @@ backend_worker: {{backend_scheduler_addr: '127.0.0.1:{SCHEDULER}'}}\n"
         let endpoint = cluster.sim.add_process("endpoint", 1);
         let receiver = (layout == Layout::Exporting).then(|| (endpoint, Rc::<Receiver>::default()));
         let world = World::start(cluster, settings, 2, receiver)?;
+        if has_control {
+            world.policy_port.set(CONTROL);
+        }
         if layout != Layout::Exporting {
             // Until the partition of the ingest topic is active.
             world.go_on(SETTLED)?;
