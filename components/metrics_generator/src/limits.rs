@@ -72,6 +72,9 @@ pub const CLOCK_BACK_MS: i64 = 10 * 60_000;
 /// What is left to send when the process stops gets so much time; the rest goes after the next start.
 pub const STOP_PATIENCE: Duration = Duration::from_secs(5);
 
+/// How often a commit that waits for an endpoint looks at the queues.
+pub const DELIVERY_CHECK: Duration = Duration::from_millis(100);
+
 /// Samples of a tenant that wait in memory for a disk that works, after its settings changed.
 pub const MAX_KEPT_SAMPLES: usize = 1 << 20;
 

@@ -133,6 +133,12 @@ impl Writer {
         senders.all(|sender| *sender.durable.borrow() >= end)
     }
 
+    /// Grows whenever some endpoint gets further.
+    pub fn progress(&self) -> u64 {
+        let positions = self.senders.iter().map(|sender| *sender.durable.borrow());
+        positions.fold(0, u64::wrapping_add)
+    }
+
     /// Waits until everything is sent, or the deadline has passed. What is left is sent after the next start.
     ///
     /// May be awaited outside of the runtime.

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use vivace_config::TenantLimits;
 use vivace_shards::mailbox::{Sender, oneshot};
 use vivace_shards::shutdown::Signal;
-use vivace_shards::time::{Instant, timeout};
+use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, side};
 
 use super::ask::{Ask, Begin, Counted, CountedTenant, Order, Orders};
@@ -19,7 +19,7 @@ use super::metrics::CollectorMetrics;
 use super::outputs::{Due, Outputs, Round};
 use super::tenants::Common;
 use super::unix_ms;
-use crate::limits::{IDLE_LOOK, INTERVALS, READ_AGAIN, STOP_PATIENCE};
+use crate::limits::{DELIVERY_CHECK, IDLE_LOOK, INTERVALS, READ_AGAIN, STOP_PATIENCE};
 use crate::settings::Settings;
 
 /// What makes samples for the whole process.
@@ -31,6 +31,8 @@ pub struct Collector<S: Sinks> {
     outputs: Option<Outputs<S>>,
     known: HashMap<Arc<str>, Known>,
     last: Instant,
+    /// The offsets of the last collection, while its samples are at risk.
+    uncommitted: Option<BTreeMap<u32, u64>>,
     metrics: CollectorMetrics,
 }
 
@@ -60,6 +62,7 @@ impl<S: Sinks> Collector<S> {
             outputs: Some(Outputs::new(sinks, log, unix_ms())),
             known: HashMap::new(),
             last: Instant::now(),
+            uncommitted: None,
             metrics: CollectorMetrics::new(),
         }
     }
@@ -92,7 +95,12 @@ impl<S: Sinks> Collector<S> {
             let _ = timeout(IDLE_LOOK, stop.wait()).await;
         }
         if let Some(outputs) = self.outputs.take() {
-            let closed = side::blocking(move || outputs.close(STOP_PATIENCE));
+            // The next process may count what is not committed again, so it must not be sent now.
+            let patience = match self.uncommitted {
+                Some(_) => Duration::ZERO,
+                None => STOP_PATIENCE,
+            };
+            let closed = side::blocking(move || outputs.close(patience));
             if let Err(error) = closed.await {
                 tracing::error!(msg = "the metrics generator failed to shut down cleanly", %error);
             }
@@ -139,6 +147,10 @@ impl<S: Sinks> Collector<S> {
     /// Makes samples until the process stops or no tenant has a processor.
     async fn collect_until(&mut self, stop: &Signal) {
         loop {
+            let next = self.last + self.interval();
+            while self.uncommitted.is_some() && Instant::now() < next && !stop.is_set() {
+                self.commit_if_delivered().await;
+            }
             let pause = self.interval().saturating_sub(self.last.elapsed());
             let ends = timeout(pause, stop.wait()).await.is_ok();
             if let Err(error) = self.round(ends).await {
@@ -148,6 +160,10 @@ impl<S: Sinks> Collector<S> {
                 return;
             }
             if ends {
+                let began = Instant::now();
+                while self.uncommitted.is_some() && began.elapsed() < STOP_PATIENCE {
+                    self.commit_if_delivered().await;
+                }
                 return;
             }
             // Tenants stay known until their last samples are durable.
@@ -203,7 +219,32 @@ impl<S: Sinks> Collector<S> {
         for name in &collected.ended {
             self.known.remove(name);
         }
-        let committed = Arc::new(collected.committed);
+        let mut offsets = collected.committed;
+        self.uncommitted = self.is_at_risk().then(|| offsets.clone());
+        if self.uncommitted.is_some() {
+            // A commit never goes back, so this renews it, or stores where counting began.
+            offsets.values_mut().for_each(|offset| *offset = 0);
+        }
+        self.commit(offsets).await;
+        Ok(())
+    }
+
+    fn is_at_risk(&self) -> bool {
+        self.outputs.as_ref().is_some_and(Outputs::are_at_risk)
+    }
+
+    /// Pauses first.
+    async fn commit_if_delivered(&mut self) {
+        sleep(DELIVERY_CHECK).await;
+        if !self.is_at_risk()
+            && let Some(offsets) = self.uncommitted.take()
+        {
+            self.commit(offsets).await;
+        }
+    }
+
+    async fn commit(&self, offsets: BTreeMap<u32, u64>) {
+        let committed = Arc::new(offsets);
         let commits = self.shards.iter().map(|shard| {
             let (reply, done) = oneshot();
             let offsets = Arc::clone(&committed);
@@ -215,7 +256,6 @@ impl<S: Sinks> Collector<S> {
             }
         });
         join_all(commits).await;
-        Ok(())
     }
 
     /// What happens to the tenants that are known.

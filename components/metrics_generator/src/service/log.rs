@@ -104,6 +104,9 @@ pub trait Sink: Send + 'static {
     /// Everything was sent.
     fn is_sent(&self) -> bool;
 
+    /// The folder may be lost with the process, and no endpoint has taken anything since the last `finish`.
+    fn is_at_risk(&self) -> bool;
+
     /// Sends what is left, as long as there is time. The rest goes after the next start.
     fn close(self, patience: std::time::Duration);
 }

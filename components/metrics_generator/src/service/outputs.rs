@@ -149,6 +149,13 @@ impl<S: Sinks> Outputs<S> {
         committed
     }
 
+    /// Whether all queues are at risk. Then a process without them has to count their records again. While some are delivered, that would
+    /// count those twice.
+    pub fn are_at_risk(&self) -> bool {
+        let sinks = || self.tenants.values().filter_map(|one| one.sink.as_ref());
+        sinks().next().is_some() && sinks().all(Sink::is_at_risk)
+    }
+
     /// Sends what is left, as long as there is time.
     pub fn close(self, patience: Duration) {
         let end = Instant::now() + patience;

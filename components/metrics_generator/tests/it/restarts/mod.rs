@@ -323,3 +323,27 @@ fn a_record_from_the_future_does_not_stop_the_clock() {
         world.check_after(world.start(), 150);
     });
 }
+
+#[test]
+fn what_a_lost_folder_has_not_sent_is_counted_again() {
+    each_seed(true, |sim| {
+        let disk = disk(&sim, 60, 40);
+        let world = World::new(sim, disk);
+        for tenant in &TENANTS {
+            let mut queues = world.queues.0.lock().unwrap();
+            let queue = queues.entry(tenant.name.to_owned()).or_default();
+            queue.lock().unwrap().unsent = Some(Vec::new());
+        }
+        let process = world.start();
+        world.wait(20_000 + world.sim.below(40_000));
+        if world.sim.below(2) == 0 {
+            world.stop.set(true);
+            assert_eq!(world.sim.run_until_ended(process).unwrap(), Ended::Finished);
+            world.stop.set(false);
+        } else {
+            world.sim.crash(process);
+        }
+        world.queues.0.lock().unwrap().clear();
+        world.check_after(world.start(), 130);
+    });
+}

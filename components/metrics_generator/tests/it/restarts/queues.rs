@@ -14,6 +14,8 @@ use vivace_shards::{BoxError, rand};
 pub struct Queue {
     pub samples: Vec<Sample>,
     pub checkpoint: Option<Vec<u8>>,
+    /// While the receiver is away and the folder is scratch space: the samples that wait there.
+    pub unsent: Option<Vec<Sample>>,
 }
 
 #[derive(Default)]
@@ -53,13 +55,20 @@ impl Sink for TestSink {
             return Err("the disk is full".into());
         }
         let mut queue = self.queue.lock().unwrap();
-        queue.samples.extend(samples);
+        match &mut queue.unsent {
+            Some(unsent) => unsent.extend(samples),
+            None => queue.samples.extend(samples),
+        }
         queue.checkpoint = Some(checkpoint.to_vec());
         Ok(())
     }
 
     fn is_sent(&self) -> bool {
-        true
+        !self.is_at_risk()
+    }
+
+    fn is_at_risk(&self) -> bool {
+        self.queue.lock().unwrap().unsent.is_some()
     }
 
     fn close(self, _: Duration) {}

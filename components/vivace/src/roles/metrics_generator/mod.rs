@@ -203,7 +203,7 @@ impl Collector {
             process: Arc::clone(&shard.process),
             limits: Rc::new(Limits::new(shard)),
             instance: instance(shard),
-            queues: Arc::new(queues(&shard.process.config.metrics_generator)?),
+            queues: Arc::new(queues(&shard.process)?),
             log,
         })
     }
@@ -257,13 +257,15 @@ pub fn endpoints(config: &MetricsGenerator) -> Result<Endpoints, String> {
     endpoints.map_err(|problem| format!("{}: {}", problem.path, problem.message))
 }
 
-fn queues(config: &MetricsGenerator) -> Result<Queues, BoxError> {
+fn queues(process: &Process) -> Result<Queues, BoxError> {
+    let config = &process.config.metrics_generator;
     let storage = &config.storage;
     Ok(Queues {
         folder: storage.path.clone().into(),
         // Reads the certificates that are configured, once, before the shard takes requests.
         endpoints: Arc::new(endpoints(config)?),
         add_org_id: storage.remote_write_add_org_id_header,
+        is_scratch: process.target == Target::Sampler,
         runtime: side::handle()?,
     })
 }

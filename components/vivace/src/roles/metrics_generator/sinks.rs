@@ -18,6 +18,8 @@ pub struct Queues {
     pub endpoints: Arc<Endpoints>,
     /// Requests name the tenant.
     pub add_org_id: bool,
+    /// The folder may be lost with the process, as a sampler's.
+    pub is_scratch: bool,
     pub runtime: Handle,
 }
 
@@ -25,6 +27,9 @@ pub struct Queue {
     writer: Writer,
     samples: Samples,
     org_id: Option<String>,
+    is_scratch: bool,
+    /// The writer's, before the last samples were appended.
+    progress: u64,
     runtime: Handle,
 }
 
@@ -66,6 +71,8 @@ impl Sinks for Queues {
         let settings = settings(&org_id, limits);
         let (writer, checkpoint) = Writer::open(&folder, &self.endpoints, settings, &self.runtime)?;
         let queue = Queue {
+            is_scratch: self.is_scratch,
+            progress: writer.progress(),
             writer,
             samples: Samples::new(),
             org_id,
@@ -122,11 +129,16 @@ impl Sink for Queue {
 
     fn finish(&mut self, checkpoint: &[u8]) -> Result<(), BoxError> {
         let samples = std::mem::take(&mut self.samples);
+        self.progress = self.writer.progress();
         Ok(self.writer.append(checkpoint, &samples)?)
     }
 
     fn is_sent(&self) -> bool {
         self.writer.is_sent()
+    }
+
+    fn is_at_risk(&self) -> bool {
+        self.is_scratch && !self.writer.is_sent() && self.writer.progress() == self.progress
     }
 
     fn close(self, patience: Duration) {
