@@ -103,6 +103,7 @@ impl Tenant {
             version: compiled.version,
             annotate: compiled.annotate,
             writes_randomness: compiled.writes_randomness,
+            salt: compiled.rules.salt(),
             ..Sampled::default()
         };
         for trace in &due.traces {

@@ -62,6 +62,7 @@ impl Sampler {
                 version: compiled.map_or(0, |own| own.version),
                 annotate: compiled.map_or(Annotate::None, |own| own.annotate),
                 writes_randomness: compiled.is_some_and(|own| own.writes_randomness),
+                salt: compiled.and_then(|own| own.rules.salt()),
                 new_pins,
                 ..Sampled::default()
             };

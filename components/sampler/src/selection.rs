@@ -124,7 +124,7 @@ impl<'s> Selection<'s> {
             match &self.part.sampled {
                 None => builder
                     .append_row_ranges(&batch.view(), runs.iter().map(|run| run.rows.clone()))?,
-                Some(_) => {
+                Some(sampled) => {
                     let kept = runs.iter().filter_map(|run| {
                         let (stamp, policy) = run.label?;
                         Some(Kept {
@@ -133,7 +133,7 @@ impl<'s> Selection<'s> {
                             policy,
                         })
                     });
-                    stamper.copy(&self.set, batch, kept, builder)?;
+                    stamper.copy(&self.set, sampled.salt, batch, kept, builder)?;
                 }
             }
             self.copied += runs.len();

@@ -54,6 +54,8 @@ pub struct Sampled {
     pub annotate: Annotate,
     /// Kept spans get their randomness as `rv`.
     pub writes_randomness: bool,
+    /// Of `randomness: auto`: kept spans get their salted hash as `rv`.
+    pub salt: Option<u64>,
     /// Names of policies.
     pub policies: Vec<String>,
     /// Every trace that the step forwards, also those that an earlier step has kept.
@@ -143,6 +145,9 @@ struct SampledMessage {
     pinned: Vec<u8>,
     #[prost(bytes = "vec", tag = 9)]
     new_pins: Vec<u8>,
+    /// Earlier releases skip it, and write no `rv`.
+    #[prost(fixed64, optional, tag = 10)]
+    salt: Option<u64>,
 }
 
 impl Step {
@@ -272,6 +277,7 @@ impl Sampled {
                 Annotate::None => 2,
             },
             writes_randomness: self.writes_randomness,
+            salt: self.salt,
             policies: self.policies.clone(),
             ids: keeps().flat_map(|keep| keep.id.0).collect(),
             thresholds: keeps()
@@ -308,6 +314,7 @@ impl Sampled {
                 _ => Annotate::None,
             },
             writes_randomness: message.writes_randomness,
+            salt: message.salt,
             keeps: keeps.ok_or_else(|| malformed("a threshold or a policy is out of range"))?,
             policies: message.policies,
             pinned: trace_ids(&message.pinned)?,

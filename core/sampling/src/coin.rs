@@ -121,6 +121,17 @@ impl Coin {
         Self { mode, salted }
     }
 
+    /// That of `randomness: auto` with [`Coin::salt`].
+    pub(crate) fn salted(salted: u64) -> Self {
+        let mode = Randomness::Auto;
+        Self { mode, salted }
+    }
+
+    /// None: no randomness depends on it.
+    pub(crate) fn salt(&self) -> Option<u64> {
+        (self.mode == Randomness::Auto).then_some(self.salted)
+    }
+
     /// A trace that was sampled before must be judged by the same randomness again, or the probabilities would multiply.
     pub(crate) fn source(&self, upstream: Upstream) -> Source {
         match (upstream.rv(), self.mode) {

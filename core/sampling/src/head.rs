@@ -50,6 +50,7 @@ impl HeadSampler {
         let options = Options {
             coin: self.coin,
             writes_randomness: true,
+            writes_salted_hash: false,
             annotate: Annotate::None,
         };
         builder.clear();

@@ -139,6 +139,11 @@ impl Rules {
         })
     }
 
+    /// With `randomness: auto`, the hash of the salt, for [`Stamper::copy`](crate::Stamper::copy).
+    pub fn salt(&self) -> Option<u64> {
+        self.coin.salt()
+    }
+
     /// Adds a part of a trace to its summary. True if an enforced policy now votes differently, or the randomness has changed.
     pub fn merge(&self, into: &mut Summary, part: &Summary) -> bool {
         let old = *into;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use foldhash::HashMap;
 use vivace_model::{BatchFull, SpanBatch, SpanBatchBuilder, StringId, Value, View};
 
-use crate::coin::{Coin, States, Upstream};
+use crate::coin::{Coin, Source, States, Upstream};
 use crate::limits::MAX_RETAINED_ENTRIES;
 use crate::set::{Annotate, PolicySet, Randomness};
 use crate::threshold::Threshold;
@@ -45,6 +45,7 @@ pub struct Stamper {
 pub(crate) struct Options {
     pub coin: Coin,
     pub writes_randomness: bool,
+    pub writes_salted_hash: bool,
     pub annotate: Annotate,
 }
 
@@ -54,17 +55,20 @@ impl Stamper {
     }
 
     /// Appends rows of a batch to `builder`, which may have rows of other batches. Of the set only `annotate` and `randomness`
-    /// are read. After an error the builder has the first rows, as `span_count` tells.
+    /// are read. With `salt`, from [`Rules::salt`](crate::Rules::salt), a salted hash is written as `rv`. After an error the builder has
+    /// the first rows, as `span_count` tells.
     pub fn copy<'p>(
         &mut self,
         set: &PolicySet,
+        salt: Option<u64>,
         batch: &SpanBatch,
         kept: impl IntoIterator<Item = Kept<'p>>,
         builder: &mut SpanBatchBuilder,
     ) -> Result<(), BatchFull> {
         let options = Options {
-            // The salt matters only for spans without `th` and `rv`, whose randomness is neither compared nor written here.
-            coin: Coin::new(set.randomness, None),
+            // The salt matters only for spans without `th` and `rv`, whose randomness is compared with nothing here.
+            coin: salt.map_or_else(|| Coin::new(set.randomness, None), Coin::salted),
+            writes_salted_hash: salt.is_some(),
             writes_randomness: set.randomness == Randomness::Hash,
             annotate: set.annotate,
         };
@@ -90,7 +94,11 @@ impl Stamper {
             let rows = kept.rows.start..kept.rows.end.min(view.span_count());
             let upstream = Upstream::of_rows(view, rows.clone(), &mut states);
             let randomness = options.coin.randomness(view.trace_id(rows.start), upstream);
-            let written = options.writes_randomness.then_some(randomness);
+            // If the hash contradicts the threshold, other spans of the trace have brought the randomness that was used.
+            let is_hashed = options.writes_salted_hash
+                && options.coin.source(upstream) == Source::SaltedHash
+                && !matches!(kept.stamp, Stamp::Threshold(own) if !own.keeps(randomness));
+            let written = (options.writes_randomness || is_hashed).then_some(randomness);
             let mut annotation = None;
             for row in rows {
                 let own = states.get(view, row);

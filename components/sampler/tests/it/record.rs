@@ -158,6 +158,7 @@ fn random_sampled(random: &mut Rng) -> Sampled {
             .choice([Annotate::Root, Annotate::All, Annotate::None])
             .unwrap(),
         writes_randomness: random.bool(),
+        salt: random.bool().then(|| number(random)),
         pinned: (0..random.usize(..3)).map(|_| random_id(random)).collect(),
         new_pins: (0..random.usize(..3)).map(|_| random_id(random)).collect(),
         policies,

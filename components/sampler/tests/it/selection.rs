@@ -1,8 +1,10 @@
 //! Copying the spans of a step.
 
+use serde_json::json;
 use vivace_model::{Partitions, SpanBatch};
 use vivace_sampler::limits::BATCH_BYTES;
 use vivace_sampler::{Copier, Rows, Selection};
+use vivace_sampling::TraceState;
 
 use crate::support::*;
 
@@ -75,5 +77,39 @@ fn stamps_and_policy_names_survive_when_records_share_a_batch() {
             view.spans()
                 .all(|span| span.attributes().get("at.policy").is_some())
         );
+    }
+}
+
+/// A consistent sampler that follows takes `rv`, or else the last 7 bytes of the trace ID.
+#[test]
+fn the_randomness_of_a_kept_span_reaches_its_threshold() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let spans: Vec<Span> = (0..1000)
+        .map(|at| Span {
+            state: ["", "ot=th:0"][at as usize % 2],
+            ..span(random_id(&mut random), at)
+        })
+        .collect();
+    let log = Log::of(&spans);
+    let salted = json!({"sampling_percentage": 10, "hash_salt": "pepper"});
+    let with_randomness = |name| with(set_of(&[floor(10.0)]), "randomness", name);
+    let sets = ["auto", "hash", "trace_id"].map(with_randomness);
+    for set in sets
+        .into_iter()
+        .chain([set_of(&[policy("probabilistic", salted)])])
+    {
+        let mut driver = Driver::new(&log, &set);
+        assert_about(driver.finish().forwarded_spans(), spans.len(), 0.1);
+        for view in driver.forwarded.iter().map(|batch| batch.view()) {
+            for span in view.spans() {
+                let state = TraceState::parse(span.trace_state());
+                let of_id = u128::from_be_bytes(span.trace_id().0) as u64 & (u64::MAX >> 8);
+                let randomness = state.randomness.unwrap_or(of_id);
+                assert!(
+                    state.threshold.unwrap().keeps(randomness),
+                    "{set}: {state:?}"
+                );
+            }
+        }
     }
 }

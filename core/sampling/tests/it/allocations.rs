@@ -42,7 +42,7 @@ fn a_hundred_times_the_traces_need_few_more_allocations() {
                 policy: Some("errors"),
             });
             builder.clear();
-            stamper.copy(set, &batch, kept, &mut builder).unwrap();
+            stamper.copy(set, None, &batch, kept, &mut builder).unwrap();
         };
         measure(work).1.allocations
     };

@@ -20,7 +20,7 @@ fn stamped(state: &str, stamp: Stamp) -> String {
         policy: None,
     }];
     Stamper::new()
-        .copy(&PolicySet::default(), &source, kept, &mut builder)
+        .copy(&PolicySet::default(), None, &source, kept, &mut builder)
         .unwrap();
     states(&builder.finish().unwrap()).concat()
 }
@@ -195,7 +195,7 @@ fn several_batches_fill_one_builder_and_lose_nothing() {
             policy: None,
         }];
         stamper
-            .copy(&PolicySet::default(), &source, kept, &mut builder)
+            .copy(&PolicySet::default(), None, &source, kept, &mut builder)
             .unwrap();
         plain
             .append_rows(&batch([(id, &rich(name, after))]).view(), 0..1)

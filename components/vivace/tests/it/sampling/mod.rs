@@ -141,7 +141,7 @@ fn wait_for_stored(server: &Server, tenant: &str, spans: usize) -> Result {
     waited
 }
 
-/// The `tracestate` of each span that a lookup finds, by span id.
+/// The `tracestate` of each span that a lookup finds, by span id, without the `rv` that differs for each trace.
 fn states(server: &Server, tenant: &str, trace: u64) -> Result<Vec<String>> {
     let json = get(server, tenant, &format!("/api/v2/traces/{}", hex(trace)))?.json()?;
     assert_ne!(json["status"], "PARTIAL", "{json}");
@@ -150,10 +150,15 @@ fn states(server: &Server, tenant: &str, trace: u64) -> Result<Vec<String>> {
         .flat_map(|resource| list(&resource["scopeSpans"]));
     let mut spans: Vec<&Value> = scopes.flat_map(|scope| list(&scope["spans"])).collect();
     spans.sort_by_key(|span| common::base64_to_hex(span["spanId"].as_str().unwrap_or_default()));
-    Ok(spans
-        .iter()
-        .map(|span| span["traceState"].as_str().unwrap_or_default().to_owned())
-        .collect())
+    let state = |span: &&Value| {
+        let state = span["traceState"].as_str().unwrap_or_default();
+        match state.split_once("rv:") {
+            Some(("ot=", rest)) => rest[15..].to_owned(),
+            Some((before, rest)) => format!("{}{}", before.trim_end_matches(';'), &rest[14..]),
+            None => state.to_owned(),
+        }
+    };
+    Ok(spans.iter().map(state).collect())
 }
 
 fn decision(server: &Server, tenant: &str, trace: u64) -> Result<Value> {

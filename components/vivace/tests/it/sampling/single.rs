@@ -157,7 +157,9 @@ fn the_manuals_example_of_static_policies_works() -> Result {
     })?;
     eventually(PATIENCE, || {
         let weighted = metric(&server, "", "{ status != error } | count_over_time()")?;
-        Ok((weighted / (stored(&server, "")? - 10.0) - 19.999).abs() < 0.001)
+        // `rv` rounds a weight of 19.999 to 20, and to 19 for one span in 800.
+        let rounded_down = 20.0 * (stored(&server, "")? - 10.0) - weighted;
+        Ok([0.0, 1.0, 2.0].contains(&rounded_down))
     })
 }
 

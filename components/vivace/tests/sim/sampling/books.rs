@@ -99,11 +99,16 @@ pub struct Books {
     pub whole_lookups: usize,
 }
 
-/// Whether a floor keeps a trace: the collector keeps the lowest FNV-1a hashes of its salt and the id.
-pub fn is_within(id: &[u8; 16], percent: u32) -> bool {
+/// The collector's: FNV-1a of its salt and the id.
+pub fn salted_hash(id: &[u8; 16]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(1_099_511_628_211);
     let bytes = b"default-hash-seed".iter().chain(id);
-    u128::from(bytes.fold(14_695_981_039_346_656_037, step)) * 100 < u128::from(percent) << 64
+    bytes.fold(14_695_981_039_346_656_037, step)
+}
+
+/// Whether a floor keeps a trace: the collector keeps the lowest hashes.
+pub fn is_within(id: &[u8; 16], percent: u32) -> bool {
+    u128::from(salted_hash(id)) * 100 < u128::from(percent) << 64
 }
 
 pub fn span_number(id: [u8; 8]) -> usize {

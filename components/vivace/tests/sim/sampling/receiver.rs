@@ -12,7 +12,7 @@ use vivace_shards::http::{Methods, RequestContext, Response, Router, ServerOptio
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::{rand, shutdown};
 
-use super::books::{Books, REQUEST_SPANS, span_number};
+use super::books::{Books, REQUEST_SPANS, salted_hash, span_number};
 use super::oracle::{Found, Stored};
 use crate::common::Result;
 
@@ -75,11 +75,12 @@ impl Receiver {
             let number = span_number(span.span_id[..].try_into().expect("a span id"));
             let trace = &books.traces[books.spans[number].trace];
             assert_eq!((tenant, &span.trace_id[..]), (trace.tenant, &trace.id[..]));
-            let weight = match span.trace_state.as_str() {
-                "" | "ot=th:0" => 1.0,
-                "ot=th:8" => 2.0,
-                "ot=th:c" => 4.0,
-                "vivace=w:0" => 0.0,
+            let rv = format!("rv:{:014x}", !salted_hash(&trace.id) >> 8);
+            let weight = match span.trace_state.replace(&rv, "RV").as_str() {
+                "" | "ot=th:0;RV" => 1.0,
+                "ot=th:8;RV" => 2.0,
+                "ot=th:c;RV" => 4.0,
+                "ot=RV,vivace=w:0" => 0.0,
                 other => panic!("span {number} has the tracestate {other:?}"),
             };
             let first = Found {

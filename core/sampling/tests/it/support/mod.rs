@@ -257,7 +257,7 @@ impl Sampler {
         });
         let mut builder = SpanBatchBuilder::new();
         Stamper::new()
-            .copy(&self.set, batch, kept, &mut builder)
+            .copy(&self.set, None, batch, kept, &mut builder)
             .unwrap();
         builder.finish()
     }
