@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use futures_util::future::try_join;
 use http::StatusCode;
-use vivace_model::{TraceId, View};
+use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps};
 use vivace_protocol::tempopb::TraceByIdMetrics;
 use vivace_protocol::trace::{CombineOptions, Combined, Fragment, combine_pausing};
@@ -317,18 +317,17 @@ async fn add_missing(fragments: &mut Vec<Fragment>, more: Vec<Fragment>) {
     if more.is_empty() {
         return;
     }
-    let key = |view: &View<'_>, row| (view.span(row).span_id(), view.span(row).kind());
     let mut stored = HashSet::new();
     for fragment in fragments.iter() {
         let view = fragment.batch.view();
-        stored.extend(fragment.rows.clone().map(|row| key(&view, row)));
+        stored.extend(fragment.rows.clone().map(|row| view.identity(row)));
         vivace_shards::breathe().await;
     }
     for fragment in more {
         let view = fragment.batch.view();
         let rows = fragment.rows.clone();
         let missing: Vec<usize> = rows
-            .filter(|row| !stored.contains(&key(&view, *row)))
+            .filter(|row| !stored.contains(&view.identity(*row)))
             .collect();
         let runs = missing.chunk_by(|row, next| row + 1 == *next);
         fragments.extend(runs.map(|run| Fragment {

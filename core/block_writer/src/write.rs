@@ -59,13 +59,18 @@ pub async fn write_block(
     while let Some(id) = traces.next(&mut fragments) {
         sums.duplicates += gathered.collect(&sources, &fragments);
         groups.form(&gathered.spans, &contexts);
-        let nested = nested.compute(&gathered.by_id, |place| {
+        let child = |place: u32| {
             let placed = &gathered.spans[place as usize];
             let parents = sources[placed.batch as usize].view.parent_span_ids();
             Child {
                 parent_id: u64::from_be_bytes(parents.get(placed.row as usize)),
                 kind: placed.kind,
             }
+        };
+        let nested = nested.compute(&gathered.by_id, child, |place| {
+            let placed = &gathered.spans[place as usize];
+            let durations = sources[placed.batch as usize].view.duration_nanos();
+            (placed.start, durations.get(placed.row as usize))
         });
         let row = Row {
             id,

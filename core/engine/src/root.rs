@@ -1,6 +1,7 @@
 //! What answers call a trace after.
 
 use vivace_columns::{Bitmap, CellKind, Cells, Chunk, Column, Level, elements_of};
+use vivace_model::Identity;
 use vivace_traceql::Intrinsic;
 
 use crate::error::EngineError;
@@ -69,7 +70,7 @@ pub async fn root_names(
 
 /// Columns that tell the root of a trace of which no name is stored: it may have none, or name itself as its parent, which not every writer
 /// of blocks takes for a root.
-struct Spans([Column; 6]);
+struct Spans([Column; 7]);
 
 impl Spans {
     async fn load(chunk: &mut dyn Chunk, traces: &Bitmap) -> Result<Self, EngineError> {
@@ -77,6 +78,7 @@ impl Spans {
             Column::Intrinsic(Intrinsic::SpanId),
             Column::Intrinsic(Intrinsic::ParentId),
             Column::SpanStart,
+            Column::Intrinsic(Intrinsic::Duration),
             Column::Intrinsic(Intrinsic::Kind),
             Column::Intrinsic(Intrinsic::Name),
             Column::Attribute(Level::Resource, "service.name".into()),
@@ -87,22 +89,28 @@ impl Spans {
     }
 
     fn root_of(&self, chunk: &dyn Chunk, trace: u32) -> RootNames {
-        let [ids, parents, starts, kinds, names, services] =
+        let [ids, parents, starts, durations, kinds, names, services] =
             self.0.each_ref().map(|column| chunk.cells(column));
         let number = |cells: Option<&Cells>, span| cells.map_or(0, |cells| cells.get(span).1);
         let spans = chunk.shape().spans_of(trace);
-        let mut all: Vec<u64> = spans.clone().map(|span| number(ids, span)).collect();
+        let id_and_kind = |span| (number(ids, span), number(kinds, span));
+        let mut all: Vec<(u64, u64)> = spans.clone().map(id_and_kind).collect();
         all.sort_unstable();
+        all.dedup();
         let is_alone = |id: u64| {
-            let first = all.partition_point(|other| *other < id);
-            all.get(first + 1) != Some(&id)
+            let first = all.partition_point(|other| other.0 < id);
+            all.get(first + 1).is_none_or(|other| other.0 != id)
         };
         let is_root = |span: &u32| match (number(parents, *span), number(ids, *span)) {
             // One with a name would have been stored, unless a link says that it is a child.
             (0, _) => text(names, *span).is_empty(),
             (parent, id) => parent == id && is_alone(id),
         };
-        let order = |span: &u32| [starts, ids, kinds].map(|cells| number(cells, *span));
+        let order = |span: &u32| {
+            let (id, kind) = id_and_kind(*span);
+            let times = (number(starts, *span), number(durations, *span));
+            Identity::new(id, kind as i32, times, || 0).root_order()
+        };
         let Some(root) = spans.filter(is_root).min_by_key(order) else {
             return RootNames::default();
         };

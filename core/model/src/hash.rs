@@ -1,7 +1,7 @@
 //! The sharding hashes (write-path.md §3). All are FNV-1: multiply, then xor. They are part of what other
 //! processes and stored blocks rely on; a hash table in memory uses something faster.
 
-use crate::{SpanId, TraceId};
+use crate::TraceId;
 
 const OFFSET_32: u32 = 0x811c_9dc5;
 const PRIME_32: u32 = 0x0100_0193;
@@ -47,16 +47,7 @@ pub fn bloom_fnv1_32(trace_id: TraceId) -> u32 {
 
 /// FNV-1 of 64 bits over any bytes; over a trace id it is the key of traces in maps.
 pub fn fnv1_64(bytes: &[u8]) -> u64 {
-    continue_64(OFFSET_64, bytes)
-}
-
-/// What tells two spans of one trace apart: the span id, then the kind as four little-endian bytes.
-pub fn span_fnv1_64(span_id: SpanId, kind: i32) -> u64 {
-    continue_64(fnv1_64(&span_id.0), &kind.to_le_bytes())
-}
-
-fn continue_64(hash: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(hash, |hash, &byte| {
+    bytes.iter().fold(OFFSET_64, |hash, &byte| {
         hash.wrapping_mul(PRIME_64) ^ u64::from(byte)
     })
 }
@@ -73,14 +64,5 @@ mod tests {
         assert_eq!(fnv1_32("a", ID), 935_186_590);
         assert_eq!(bloom_fnv1_32(ID), 853_668_421);
         assert_eq!(fnv1_64(&ID.0), 17_202_449_619_717_367_717);
-    }
-
-    #[test]
-    fn the_kind_follows_the_span_id() {
-        let together = [1, 2, 3, 4, 5, 6, 7, 8, 3, 0, 0, 0];
-        assert_eq!(
-            span_fnv1_64(SpanId([1, 2, 3, 4, 5, 6, 7, 8]), 3),
-            fnv1_64(&together)
-        );
     }
 }

@@ -13,6 +13,7 @@ mod builder;
 )]
 mod generated;
 pub mod hash;
+mod identity;
 mod ids;
 pub mod limits;
 mod partitions;
@@ -25,6 +26,7 @@ pub use batch::SpanBatch;
 pub use builder::{
     BatchFull, EventRow, LinkRow, ListMark, Owner, RowCopier, SpanBatchBuilder, SpanRow, TooDeep,
 };
+pub use identity::{Identity, SpanOrder};
 pub use ids::{IdError, SpanId, TraceId};
 pub use partitions::Partitions;
 pub use size::Sizes;

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use prost::Message as _;
 use std::collections::HashMap;
 use vivace_boxed::boxed;
-use vivace_model::{SpanId, TraceId, View};
+use vivace_model::{Identity, SpanView, TraceId, View};
 use vivace_pause::{Pacer, Pause, block_on, never};
 
 use super::groups::Groups;
@@ -19,11 +19,10 @@ use super::{CombineOptions, Combined, Fragment, content};
 use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::{ResourceSpans, ScopeSpans, Span};
 
-/// Puts the spans of one trace together: a span that is there several times (same id and kind) once,
-/// sorted by (start, id, kind), below merged resources and scopes.
+/// Puts the spans of one trace together: each `Identity` once, sorted by start, below merged resources and
+/// scopes.
 ///
-/// Of spans with the same id and kind but different content, the one that started first is taken; if
-/// that is the same, the one whose bytes sort first.
+/// Of duplicates with different content, the one whose bytes sort first is taken.
 pub fn combine(fragments: &[Fragment], options: CombineOptions) -> Combined {
     block_on(combine_pausing(fragments, options, never))
 }
@@ -46,12 +45,17 @@ pub async fn combine_pausing(
         }
     }
     let mut rows = deduplicate(rows, &pieces, &mut pause).await;
-    let shared_ids = if options.split_shared_ids {
-        SharedIds::find(&rows)
-    } else {
-        SharedIds::default()
-    };
-    rows.sort_unstable_by_key(|row| (row.start, row.id, row.kind));
+    let mut shared_ids = SharedIds::default();
+    if options.split_shared_ids {
+        shared_ids = SharedIds::find(&rows);
+        find_originals(&mut rows);
+    }
+    // A span without times follows its original. Contents break the remaining ties.
+    rows.sort_unstable_by(|a, b| {
+        let place = |row: &Row| (row.start, row.span.id);
+        let rest = |row: &Row| (row.span.root_order(), row.span);
+        place(a).cmp(&place(b)).then_with(|| rest(a).cmp(&rest(b)))
+    });
 
     let mut groups = Groups::default();
     let mut spans = 0;
@@ -59,7 +63,10 @@ pub async fn combine_pausing(
         let piece = &pieces[row.piece];
         let place = groups.place(row.piece, &piece.view, row.row);
         let mut span = piece.span(row.row);
-        shared_ids.apply(&mut span);
+        if let Some((piece, row)) = row.original {
+            complete(&mut span, pieces[piece as usize].view.span(row as usize));
+        }
+        shared_ids.apply(row, &mut span);
         if !groups.push(&place, span, options.max_bytes) {
             break;
         }
@@ -107,11 +114,11 @@ impl<'f> Piece<'f> {
     }
 
     fn row(&self, piece: usize, row: usize) -> Row {
-        let span = self.view.span(row);
+        let span = self.view.identity(row);
         Row {
-            start: span.start_unix_nano(),
-            id: span.span_id(),
-            kind: span.kind(),
+            span,
+            start: span.start,
+            original: None,
             piece,
             row,
         }
@@ -125,16 +132,48 @@ impl<'f> Piece<'f> {
 /// A span where it lies, with what it is sorted by.
 #[derive(Clone, Copy)]
 pub(super) struct Row {
-    pub start: u64,
-    pub id: SpanId,
-    pub kind: i32,
+    pub span: Identity,
+    /// That of the original, if there is one.
+    start: u64,
+    /// Of a span without times: piece and row of the span that it adds to.
+    original: Option<(u32, u32)>,
     piece: usize,
     row: usize,
 }
 
-/// Leaves one row for each (id, kind), sorted by these.
+/// Zipkin clients add tags to a finished span in a report without times. Its original is the longest span with its ID, of its
+/// kind if there is one. The rows are sorted by identity.
+fn find_originals(rows: &mut [Row]) {
+    for same_id in rows.chunk_by_mut(|a, b| a.span.id == b.span.id) {
+        let longest = |rows: &[Row]| {
+            let timed = rows.iter().filter(|row| row.span.start != 0);
+            timed.max_by_key(|row| row.span.duration).copied()
+        };
+        let of_any_kind = longest(same_id);
+        for same_kind in same_id.chunk_by_mut(|a, b| a.span.kind == b.span.kind) {
+            let Some(original) = longest(same_kind).or(of_any_kind) else {
+                continue;
+            };
+            for row in same_kind.iter_mut().filter(|row| row.span.start == 0) {
+                row.start = original.start;
+                row.original = Some((original.piece as u32, original.row as u32));
+            }
+        }
+    }
+}
+
+/// Without these, viewers would start the trace in 1970 and name it after the late report.
+fn complete(span: &mut Span, original: SpanView<'_>) {
+    span.start_time_unix_nano = original.start_unix_nano();
+    span.end_time_unix_nano = original.end_unix_nano();
+    if span.name.is_empty() {
+        span.name = original.name().to_owned();
+    }
+}
+
+/// Leaves one row for each identity, sorted by it.
 async fn deduplicate(mut rows: Vec<Row>, pieces: &[Piece<'_>], pause: &mut Pacer) -> Vec<Row> {
-    rows.sort_unstable_by_key(|row| (row.id, row.kind, row.start));
+    rows.sort_unstable_by_key(|row| row.span);
     let mut judge = Judge {
         pieces,
         contexts: HashMap::new(),
@@ -142,8 +181,8 @@ async fn deduplicate(mut rows: Vec<Row>, pieces: &[Piece<'_>], pause: &mut Pacer
     let mut kept: Vec<Row> = Vec::with_capacity(rows.len());
     for row in rows {
         match kept.last_mut() {
-            Some(last) if (last.id, last.kind) == (row.id, row.kind) => {
-                if last.start == row.start && judge.is_before(&row, last) {
+            Some(last) if last.span == row.span => {
+                if judge.is_before(&row, last) {
                     *last = row;
                 }
             }
@@ -154,7 +193,7 @@ async fn deduplicate(mut rows: Vec<Row>, pieces: &[Piece<'_>], pause: &mut Pacer
     kept
 }
 
-/// Decides between spans that share id, kind and start.
+/// Decides between duplicates.
 struct Judge<'p, 'f> {
     pieces: &'p [Piece<'f>],
     /// Encoded resource and scope by piece, and their numbers there.

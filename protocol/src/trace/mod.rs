@@ -31,8 +31,8 @@ pub struct Fragment {
 pub struct CombineOptions {
     /// Largest protobuf of the trace; spans that start later are left out. 0 = no limit.
     pub max_bytes: u64,
-    /// Gives the server span of a Zipkin-style shared span id an id of its own, below the client span.
-    /// Reading a trace by id always does.
+    /// Gives the server span of a Zipkin-style shared span id an id of its own, below the client span, and a late
+    /// report without times those of its span. Reading a trace by id always does.
     pub split_shared_ids: bool,
 }
 

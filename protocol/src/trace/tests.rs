@@ -42,6 +42,7 @@ fn items() -> impl Strategy<Value = Vec<Item>> {
                 span.span_id = id.to_be_bytes().to_vec();
                 span.kind = kind;
                 span.start_time_unix_nano = start;
+                span.end_time_unix_nano %= 5;
                 let (mut resource, resource_url) = resource.get(&resources).clone();
                 let (scope, scope_url) = scope.get(&scopes).clone();
                 if swap {
@@ -147,25 +148,16 @@ fn bytes(item: Item) -> Vec<u8> {
     .concat()
 }
 
-/// The model: the first-starting span of each (id, kind); among those that start together any may win.
-fn model(items: &[Item]) -> BTreeMap<(Vec<u8>, i32), Vec<Vec<u8>>> {
-    let mut first: BTreeMap<_, u64> = BTreeMap::new();
-    for item in items {
-        let start = item.span.start_time_unix_nano;
-        let key = (item.span.span_id.clone(), item.span.kind);
-        first
-            .entry(key)
-            .and_modify(|s| *s = start.min(*s))
-            .or_insert(start);
-    }
+/// The model: the duplicates of each span, of which any may win. All have times.
+fn model(items: &[Item]) -> Vec<Vec<Vec<u8>>> {
     let mut out: BTreeMap<_, Vec<Vec<u8>>> = BTreeMap::new();
     for item in items {
-        let key = (item.span.span_id.clone(), item.span.kind);
-        if first[&key] == item.span.start_time_unix_nano {
-            out.entry(key).or_default().push(bytes(item.clone()));
-        }
+        let span = normal(item.clone()).span;
+        let (start, end) = (span.start_time_unix_nano, span.end_time_unix_nano);
+        let key = (span.span_id, span.kind, start, end);
+        out.entry(key).or_default().push(bytes(item.clone()));
     }
-    out
+    out.into_values().collect()
 }
 
 fn encoded(combined: &Combined) -> Vec<u8> {
@@ -183,7 +175,7 @@ proptest! {
         let model = model(&items);
         prop_assert_eq!(got.len(), model.len());
         prop_assert_eq!(combined.spans, model.len());
-        for candidates in model.values() {
+        for candidates in &model {
             prop_assert!(candidates.iter().any(|c| got.binary_search(c).is_ok()));
         }
         // Sorted below their scopes, scopes and resources by their first spans; none is empty or twice there.
@@ -293,6 +285,53 @@ fn a_shared_id_is_split_and_the_children_follow_the_server() {
 
     let as_stored = combine(&fragments, CombineOptions::default()).trace;
     assert_eq!(ids(&as_stored)[2], (id(5), id(9), SPAN_KIND_SERVER));
+}
+
+#[test]
+fn each_server_span_of_a_call_gets_its_own_id_and_the_longest_the_children() {
+    let mut longest = span(5, 9, SPAN_KIND_SERVER, 4);
+    longest.span.end_time_unix_nano = 9;
+    let items = [
+        span(5, 9, SPAN_KIND_CLIENT, 2),
+        span(5, 9, SPAN_KIND_SERVER, 3),
+        longest,
+        span(6, 5, 1, 5),
+    ];
+    let trace = combine(&[fragment(&items).unwrap()], CombineOptions::trace_by_id(0)).trace;
+    let [one, two] = [1u64, 2].map(|id| id.to_be_bytes().to_vec());
+    let want = [
+        (one, vec![5; 8], SPAN_KIND_SERVER),
+        (two.clone(), vec![5; 8], SPAN_KIND_SERVER),
+        (vec![6; 8], two, 1),
+    ];
+    assert_eq!(ids(&trace)[1..], want);
+}
+
+#[test]
+fn late_reports_follow_their_span_with_its_name_and_times() {
+    let mut finished = span(5, 0, SPAN_KIND_SERVER, 3);
+    (finished.span.name, finished.span.end_time_unix_nano) = ("GET".into(), 8);
+    let late = |key: &str| {
+        let mut item = span(5, 0, 0, 0);
+        item.span.attributes.push(KeyValue {
+            key: key.into(),
+            ..Default::default()
+        });
+        item
+    };
+    let fragments = [fragment(&[late("a"), late("b"), late("a"), finished]).unwrap()];
+    let trace = combine(&fragments, CombineOptions::trace_by_id(0)).trace;
+    let spans = trace.resource_spans[0].scope_spans[0].spans.iter();
+    let found = spans.map(|s| {
+        (
+            &*s.name,
+            s.start_time_unix_nano,
+            s.end_time_unix_nano,
+            s.kind,
+        )
+    });
+    let want = [SPAN_KIND_SERVER, 0, 0].map(|kind| ("GET", 3, 8, kind));
+    assert_eq!(found.collect::<Vec<_>>(), want);
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! neither ingest nor a query compares spans, and no block has a span of another one.
 //!
 //! What decides is a memory of hashes, [`Seen`], that goes through a partition's batches in the order of their offsets, each batch once:
-//! when the first query asks for it, at the latest when it becomes a block. A copy of a span is one with its trace, id and kind.
+//! when the first query asks for it, at the latest when it becomes a block. A copy of a span is one with its trace and its `Identity`.
 //!
 //! *Why none is missed.* Take a copy and the span that it repeats. When the copy is looked at, the other one has been looked at: its offset is
 //! lower, or its row. Then either its hash is remembered, or it was forgotten, which happens only to what is in listed blocks. These blocks are

@@ -89,7 +89,6 @@ impl Seen {
             std::cmp::Ordering::Greater => 0,
         };
         let end = view.span_count().min(first + SPANS_PER_BREATH);
-        let (ids, kinds) = (view.span_ids(), view.kinds());
         let mut copies = Vec::new();
         for run in run_of(view, first)..view.trace_count() {
             let (trace, rows) = view.trace_run(run);
@@ -98,8 +97,7 @@ impl Seen {
             }
             let trace = hasher.hash_one((piece.tenant, trace.0));
             for row in rows.start.max(first)..rows.end.min(end) {
-                let id = u64::from_ne_bytes(ids.get(row));
-                let hash = hasher.hash_one((trace, id, kinds.get(row)));
+                let hash = hasher.hash_one((view.identity(row), trace));
                 // What comes again is remembered anew.
                 let is_new = self.newer.ids.insert(hash) && !self.older.ids.contains(hash);
                 if !is_new || piece.in_blocks.binary_search(&(row as u32)).is_ok() {

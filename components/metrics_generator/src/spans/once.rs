@@ -3,7 +3,7 @@
 use std::hash::BuildHasher;
 
 use foldhash::fast::RandomState;
-use vivace_model::{SpanId, TraceId};
+use vivace_model::{Identity, TraceId};
 
 use super::hashes::Hashes;
 use crate::limits::MAX_REMEMBERED_SPANS;
@@ -57,10 +57,9 @@ impl Once {
 
     /// The hash of a span, and a hint that it will be asked for.
     #[inline]
-    pub fn hash(&self, trace: TraceId, span: SpanId, kind: i32) -> SpanHash {
+    pub fn hash(&self, trace: TraceId, span: Identity) -> SpanHash {
         let trace = u128::from_ne_bytes(trace.0);
-        let span = u64::from_ne_bytes(span.0);
-        let hash = SpanHash(self.state.hash_one((trace, span, kind)).max(1));
+        let hash = SpanHash(self.state.hash_one((trace, span)).max(1));
         let part = &self.parts[hash.part()];
         part.newest.prefetch(hash.0);
         part.before.prefetch(hash.0);
@@ -107,7 +106,10 @@ mod tests {
         let mut once = Once::new(100);
         let mut first = |at_ms, span: u8, kind| {
             once.begin(at_ms);
-            let hash = once.hash(TraceId([1; 16]), SpanId([span; 8]), kind);
+            let hash = once.hash(
+                TraceId([1; 16]),
+                Identity::new(span.into(), kind, (1, 1), || 0),
+            );
             once.is_first(hash)
         };
         assert!(first(1050, 1, 1));
@@ -125,7 +127,7 @@ mod tests {
             // Every third one is a copy of an earlier one.
             let id = if round % 3 == 0 { round / 7 } else { round };
             once.begin(500 + round as i64 / 40);
-            let hash = once.hash(TraceId([2; 16]), SpanId(id.to_be_bytes()), 0);
+            let hash = once.hash(TraceId([2; 16]), Identity::new(id, 0, (1, 1), || 0));
             assert_eq!(once.is_first(hash), plain.insert(id), "{round}");
         }
         // 11 to 21 bytes each, some of them in the table before.

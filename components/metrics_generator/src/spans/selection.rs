@@ -1,6 +1,6 @@
 //! The spans of a batch that count, some at a time.
 
-use vivace_model::{SpanId, View};
+use vivace_model::View;
 
 use super::Row;
 use super::once::{Once, SpanHash};
@@ -47,20 +47,17 @@ impl Selection {
             return None;
         }
         let arrived = arrived_ms.unsigned_abs().saturating_mul(1_000_000);
-        let (starts, durations) = (view.start_unix_nanos(), view.duration_nanos());
-        let (ids, kinds) = (view.span_ids(), view.kinds());
         let most = self.row + SPANS_AT_ONCE;
         self.chosen.clear();
         while self.row < most && self.trace < view.trace_count() {
             let (trace_id, rows) = view.trace_run(self.trace);
             for row in self.row..rows.end.min(most) {
-                let end = starts.get(row).saturating_add(durations.get(row));
+                let span = view.identity(row);
+                let end = span.start.saturating_add(span.duration);
                 if end.abs_diff(arrived) > self.slack_nanos {
                     counts.outside_slack += 1;
                 } else {
-                    let span = SpanId(ids.get(row));
-                    self.hashes
-                        .push(self.once.hash(trace_id, span, kinds.get(row)));
+                    self.hashes.push(self.once.hash(trace_id, span));
                     self.chosen.push(Row { row, trace_id });
                 }
             }

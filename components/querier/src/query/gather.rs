@@ -30,8 +30,8 @@ use crate::limits::{
 use crate::lookup::Querier;
 
 impl Querier {
-    /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of spans with the same
-    /// id and kind the first is taken; for a restricted reader, the first visible one.
+    /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of duplicates
+    /// the first is taken; for a restricted reader, the first visible one.
     pub(super) async fn walk_traces<V: Visitor>(
         &self,
         view: &View,

@@ -19,7 +19,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
 use vivace_boxed::boxed;
-use vivace_model::TraceId;
+use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::{Cost, Gaps};
 
 use super::found::FoundMemory;
@@ -257,7 +257,7 @@ impl Querier {
         tenant: &Arc<str>,
         meta: &Meta,
         ids: &[TraceId],
-    ) -> Result<HashSet<(TraceId, [u8; 8], i32)>, Error> {
+    ) -> Result<HashSet<(TraceId, Identity)>, Error> {
         Ok(self
             .span_ids(tenant, meta, ids)
             .await?

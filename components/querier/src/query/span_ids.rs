@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Chunk, Column, in_both, known_kind};
-use vivace_model::TraceId;
+use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_traceql::Intrinsic;
 
@@ -14,8 +14,8 @@ use super::walk::{VisitError, Visitor};
 use crate::error::Error;
 use crate::lookup::Querier;
 
-/// Trace, id and kind: what copies of a span have in common.
-type Span = (TraceId, [u8; 8], i32);
+/// The contents of spans without times are not read, so all of these with one ID and kind are equal.
+type Span = (TraceId, Identity);
 
 impl Querier {
     /// `traces` ascending.
@@ -55,23 +55,28 @@ impl Visitor for Listing<'_> {
         }
         let mut keep = Bitmap::empty(chunk.shape().traces());
         found.iter().for_each(|(trace, _)| keep.insert(*trace));
-        let columns = [Intrinsic::SpanId, Intrinsic::Kind].map(Column::Intrinsic);
+        let columns = [
+            Column::Intrinsic(Intrinsic::SpanId),
+            Column::Intrinsic(Intrinsic::Kind),
+            Column::SpanStart,
+            Column::Intrinsic(Intrinsic::Duration),
+        ];
         chunk
             .load(&columns, Some(&keep))
             .await
             .map_err(VisitError::load)?;
-        if let [Some(ids), Some(kinds)] = columns.map(|column| chunk.cells(&column)) {
+        if let [Some(ids), Some(kinds), Some(starts), Some(durations)] =
+            columns.map(|column| chunk.cells(&column))
+        {
             for (trace, wanted) in found {
                 let (spans, trace) = (chunk.shape().spans_of(trace), self.traces[wanted as usize]);
                 self.memory
                     .grows(spans.len() * size_of::<Span>())
                     .map_err(VisitError::Other)?;
                 self.spans.extend(spans.map(|span| {
-                    (
-                        trace,
-                        ids.bits_of(span).to_be_bytes(),
-                        known_kind(kinds.bits_of(span) as i32),
-                    )
+                    let kind = known_kind(kinds.bits_of(span) as i32);
+                    let times = (starts.bits_of(span), durations.bits_of(span));
+                    (trace, Identity::new(ids.bits_of(span), kind, times, || 0))
                 }));
             }
         }

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_columns::known_kind;
-use vivace_model::{SpanBatch, TraceId, View as Batch};
+use vivace_model::{Identity, SpanBatch, TraceId, View as Batch};
 
 use crate::error::Error;
 use crate::limits::{
@@ -68,7 +68,7 @@ impl Querier {
         first_end
     }
 
-    /// By batch: the rows whose spans (trace, id, kind) are in these blocks. A trace is looked for in the newest blocks that cover the time
+    /// By batch: the rows whose spans are in these blocks. A trace is looked for in the newest blocks that cover the time
     /// of one of its spans, and not in more than `BLOCKS_PER_LATE_TRACE` live ones and as many that are marked compacted.
     ///
     /// Few spans come late, and each of them is looked for. If there are more than `LATE_LOOKUPS` allow, somebody loads data of another time:
@@ -176,8 +176,8 @@ impl Querier {
         let mut found = std::pin::pin!(found);
         let mut spans = Spans::default();
         while let Some(of_block) = found.try_next().await? {
-            for (trace, id, kind) in of_block.into_iter().flatten() {
-                spans.entry(trace).or_default().insert((id, kind));
+            for (trace, span) in of_block.into_iter().flatten() {
+                spans.entry(trace).or_default().insert(span);
                 vivace_shards::breathe().await;
             }
         }
@@ -198,12 +198,8 @@ fn unless_damaged<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Ids and kinds, by trace.
-type Spans = HashMap<
-    TraceId,
-    HashSet<([u8; 8], i32), foldhash::fast::RandomState>,
-    foldhash::fast::RandomState,
->;
+type Spans =
+    HashMap<TraceId, HashSet<Identity, foldhash::fast::RandomState>, foldhash::fast::RandomState>;
 
 /// Traces with spans that ended until `newest`, ascending, each once.
 async fn late_traces(batches: &[(u64, SpanBatch)], newest: i64) -> Vec<Late> {
@@ -239,14 +235,18 @@ async fn late_traces(batches: &[(u64, SpanBatch)], newest: i64) -> Vec<Late> {
     late
 }
 
+/// Spans without times are never among them. No metric counts those, and whole traces and compaction compare their contents.
 fn rows_among(batch: &Batch<'_>, spans: &Spans) -> Vec<u32> {
-    let (ids, kinds) = (batch.span_ids(), batch.kinds());
     let mut found = Vec::new();
     for (trace, rows) in batch.trace_runs() {
         let Some(spans) = spans.get(&trace) else {
             continue;
         };
-        let is_there = |row: &usize| spans.contains(&(ids.get(*row), known_kind(kinds.get(*row))));
+        let is_there = |row: &usize| {
+            let mut span = batch.identity(*row);
+            span.kind = known_kind(span.kind);
+            span.start != 0 && spans.contains(&span)
+        };
         found.extend(rows.filter(is_there).map(|row| row as u32));
     }
     found

@@ -3,6 +3,10 @@
 use std::fs;
 use std::path::Path;
 
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prost::Message as _;
 use vivace_bench::data::{Generator, Shape};
 use vivace_test_data::conformance;
 
@@ -111,6 +115,91 @@ fn a_request_that_was_sent_again() -> Result {
         .sum::<usize>();
     assert_eq!(written, Some(new as f64), "copies are in no block");
     Ok(())
+}
+
+fn post_spans(server: &Server, spans: &[Span]) -> Result {
+    let scope_spans = vec![ScopeSpans {
+        spans: spans.to_vec(),
+        ..ScopeSpans::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        scope_spans,
+        ..ResourceSpans::default()
+    }];
+    let answer = server.post_otlp(&ExportTraceServiceRequest { resource_spans }.encode_to_vec())?;
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    Ok(())
+}
+
+#[test]
+fn different_reports_with_one_span_id() -> Result {
+    let mut server = Server::start_with(options())?;
+    let start = unix_nanos() - 10 * SECOND;
+    let report = |name: &str, kind: i32, (id, parent): (u8, u8), (from, to): (u64, u64)| Span {
+        trace_id: vec![1; 16],
+        span_id: vec![id; 8],
+        parent_span_id: vec![parent; if parent == 0 { 0 } else { 8 }],
+        name: name.into(),
+        kind,
+        start_time_unix_nano: start + from,
+        end_time_unix_nano: start + to,
+        ..Span::default()
+    };
+    let late = |state: &str| Span {
+        start_time_unix_nano: 0,
+        end_time_unix_nano: 0,
+        attributes: vec![KeyValue {
+            key: "state".into(),
+            value: Some(AnyValue {
+                value: Some(any_value::Value::StringValue(state.into())),
+            }),
+            ..KeyValue::default()
+        }],
+        ..report("", 0, (1, 0), (0, 0))
+    };
+    let first = [
+        report("running", 2, (1, 0), (0, 0)),
+        report("send", 3, (2, 1), (10, 90)),
+        report("receive", 2, (2, 1), (20, 30)),
+        late("paid"),
+    ];
+    let second = [
+        report("finished", 2, (1, 0), (0, 100)),
+        report("receive", 2, (2, 1), (21, 31)),
+        late("shipped"),
+    ];
+    let check = |server: &Server, when: &str| -> Result {
+        let (from, to) = (start - SECOND, unix_nanos());
+        assert_eq!(counts(server, from, to)?, (5, 7), "{when}");
+        let (from, to) = ((from / SECOND).to_string(), (to / SECOND + 1).to_string());
+        let query = r#"{ name = "finished" } > { name = "send" } > { name = "receive" }"#;
+        let params = [("q", query), ("start", &from), ("end", &to)];
+        let found = server.get(&with_params("/api/search", &params))?.json()?;
+        assert_eq!(
+            found["traces"][0]["spanSet"]["matched"], 2,
+            "{when}: {found}"
+        );
+        assert_eq!(found["traces"][0]["rootTraceName"], "finished", "{when}");
+        let path = format!("/jaeger/api/traces/{}", "01".repeat(16));
+        let trace = server.get(&path)?.json()?;
+        let spans = list(&trace["data"][0]["spans"]);
+        let is_timed = |span: &serde_json::Value| span["startTime"].as_u64() >= Some(start / 1000);
+        assert!(
+            spans.len() == 7 && spans.iter().all(is_timed),
+            "{when}: {trace}"
+        );
+        Ok(())
+    };
+    post_spans(&server, &first)?;
+    server.wait_for_blocks()?;
+    server.kill()?;
+    server.restart()?;
+    for spans in [&second[..], &first, &second] {
+        post_spans(&server, spans)?;
+    }
+    check(&server, "some are live")?;
+    server.wait_for_blocks()?;
+    check(&server, "all are in blocks")
 }
 
 fn copy(from: &Path, to: &Path) -> Result {

@@ -167,9 +167,13 @@ impl<'b> Tables<'b> {
         let (id, parent) = (view.span_ids().get(span), view.parent_span_ids().get(span));
         // Some clients name a span that has no parent as its own.
         let is_root = parent == [0; 8] || parent == id && row.gathered.is_alone(id);
-        // Of several roots the one that started first.
-        let is_first = facts.root.as_ref().is_none_or(|root| place < root.place);
-        if is_root && is_first && !self.is_child_by_link(row.id, source, span) {
+        // Of several roots the one that started first. Those without times come last.
+        let rank = |place: u32| (row.gathered.spans[place as usize].start == 0, place);
+        let is_first = |root: &Root| rank(place) < rank(root.place);
+        if is_root
+            && facts.root.as_ref().is_none_or(is_first)
+            && !self.is_child_by_link(row.id, source, span)
+        {
             facts.root = Some(Root {
                 place,
                 service_name,

@@ -1,5 +1,7 @@
 //! The spans of a trace, each once, sorted.
 
+use vivace_model::Identity;
+
 use super::merge::Fragment;
 use super::source::Source;
 
@@ -17,11 +19,13 @@ pub(crate) struct Placed {
 /// The spans of the current trace; used again for every trace.
 #[derive(Default)]
 pub(crate) struct Gathered {
-    /// By start, id and kind.
+    /// By `Identity::order`.
     pub(crate) spans: Vec<Placed>,
     /// Ids with places in `spans`, by both.
     pub(crate) by_id: Vec<(u64, u32)>,
     doubles: Vec<u32>,
+    /// IDs that spans of several kinds have, ascending.
+    shared: Vec<u64>,
 }
 
 impl Gathered {
@@ -39,36 +43,36 @@ impl Gathered {
                 row: row as u32,
             }));
         }
-        self.arrange(|span| {
-            let durations = sources[span.batch as usize].view.duration_nanos();
-            durations.get(span.row as usize)
+        self.arrange(&|span| {
+            let view = sources[span.batch as usize].view;
+            view.identity(span.row as usize)
         })
     }
 
-    /// Sorts the spans, which may be in any order, and returns how many were there already. Of spans with the same id and kind the one
-    /// that started first stays; if that is the same, the one with the shorter duration, then that of the earlier batch.
-    pub(crate) fn arrange(&mut self, duration: impl Fn(&Placed) -> u64) -> u64 {
+    /// Sorts the spans, which may be in any order, and returns how many were there already. Of duplicates that of the earliest batch stays.
+    pub(crate) fn arrange(&mut self, identity: &dyn Fn(&Placed) -> Identity) -> u64 {
         let key = |span: &Placed| (span.start, span.id, span.kind);
         if !self.spans.is_sorted_by_key(key) {
             self.spans
                 .sort_unstable_by_key(|span| (key(span), span.batch, span.row));
         }
         self.index();
-        self.find_doubles(duration);
-        let doubles = self.doubles.len() as u64;
-        if doubles > 0 {
-            self.remove_doubles();
-            self.index();
+        self.shared.clear();
+        if !self.by_id.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+            return 0;
         }
-        doubles
+        self.find_doubles(identity);
+        self.remove_doubles();
+        for alike in (self.spans).chunk_by_mut(|a, b| (a.start, a.id) == (b.start, b.id)) {
+            alike.sort_by_cached_key(|span| identity(span).order());
+        }
+        self.index();
+        self.doubles.len() as u64
     }
 
-    /// Whether one span only has this id, at most.
+    /// Whether all spans with this id are of one kind.
     pub(crate) fn is_alone(&self, id: [u8; 8]) -> bool {
-        let id = u64::from_be_bytes(id);
-        let first = self.by_id.partition_point(|(other, _)| *other < id);
-        let second = self.by_id.get(first + 1);
-        second.is_none_or(|(other, _)| *other != id)
+        self.shared.binary_search(&u64::from_be_bytes(id)).is_err()
     }
 
     fn index(&mut self) {
@@ -81,22 +85,22 @@ impl Gathered {
         }
     }
 
-    fn find_doubles(&mut self, duration: impl Fn(&Placed) -> u64) {
+    fn find_doubles(&mut self, identity: &dyn Fn(&Placed) -> Identity) {
         self.doubles.clear();
+        let mut places: Vec<(Identity, u32)> = Vec::new();
         for same in self.by_id.chunk_by(|a, b| a.0 == b.0) {
             if same.len() == 1 {
                 continue;
             }
-            let spans = &self.spans;
-            let mut places: Vec<u32> = same.iter().map(|(_, place)| *place).collect();
-            places.sort_by_key(|place| {
-                let span = &spans[*place as usize];
-                (span.kind, span.start, duration(span), *place)
-            });
-            for of_kind in
-                places.chunk_by(|a, b| spans[*a as usize].kind == spans[*b as usize].kind)
-            {
-                self.doubles.extend(&of_kind[1..]);
+            let of = |&(_, place): &(u64, u32)| (identity(&self.spans[place as usize]), place);
+            places.clear();
+            places.extend(same.iter().map(of));
+            places.sort_unstable();
+            if places[0].0.kind != places[places.len() - 1].0.kind {
+                self.shared.push(same[0].0);
+            }
+            for equal in places.chunk_by(|a, b| a.0 == b.0) {
+                self.doubles.extend(equal[1..].iter().map(|one| one.1));
             }
         }
         self.doubles.sort_unstable();

@@ -10,7 +10,7 @@ use crate::grouped::{grouped, sorted};
 use crate::properties::round;
 use crate::shred::Tree;
 use crate::support::{Any, Attributes, Event, Link, Resource, Span};
-use crate::tree::{Nested, distinct, is_root, nested_sets, parent};
+use crate::tree::{Nested, distinct, is_copy, nested_sets, parent, root};
 
 /// What decides how rows look.
 pub struct Rules {
@@ -48,8 +48,7 @@ impl Rules {
         let starts = spans.iter().map(|span| span.start);
         let start = starts.filter(|start| *start != 0).min().unwrap_or(0);
         let end = spans.iter().map(|span| span.end).max().unwrap();
-        let root = spans.iter().find(|span| is_root(span, &spans));
-        let (service, name) = match root {
+        let (service, name) = match root(&spans) {
             None => (String::new(), String::new()),
             Some(root) => {
                 let names = service_names(&root.resource.attributes);
@@ -60,7 +59,7 @@ impl Rules {
         let groups = grouped(&spans);
         let nested = nested_sets(&spans);
         let nested_of = |span: &Span| {
-            let is_it = |other: &Span| (other.span_id, other.kind) == (span.span_id, span.kind);
+            let is_it = |other: &Span| is_copy(other, span);
             nested[spans.iter().position(is_it).unwrap()]
         };
         let mut stats: BTreeMap<String, (u32, u32)> = BTreeMap::new();

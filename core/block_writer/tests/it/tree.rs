@@ -1,25 +1,32 @@
 //! What the naive model says of a trace as a whole: which spans it has, and whose children they are.
 
+use std::cmp::Reverse;
+
 use crate::support::{Any, Span};
 
-/// Each (id, kind) once, sorted by start, id and kind.
+/// Whether two spans of a trace are duplicates.
+pub fn is_copy(one: &Span, other: &Span) -> bool {
+    let key = |span: &Span| (span.span_id, span.kind, span.start, span.end);
+    let contents = |span: &Span| {
+        let lists = (
+            span.attributes.clone(),
+            span.events.clone(),
+            span.links.clone(),
+        );
+        (parent(span), span.name.clone(), span.status.clone(), lists)
+    };
+    key(one) == key(other) && (one.start != 0 || contents(one) == contents(other))
+}
+
+/// The first of all duplicates, sorted by start, id, longest first, and kind.
 pub fn distinct(spans: Vec<Span>) -> Vec<Span> {
     let mut kept: Vec<Span> = Vec::new();
     for span in spans {
-        let duration = |span: &Span| span.end - span.start;
-        let same = kept
-            .iter_mut()
-            .find(|other| (other.span_id, other.kind) == (span.span_id, span.kind));
-        match same {
-            Some(other) => {
-                if (span.start, duration(&span)) < (other.start, duration(other)) {
-                    *other = span;
-                }
-            }
-            None => kept.push(span),
+        if !kept.iter().any(|other| is_copy(other, &span)) {
+            kept.push(span);
         }
     }
-    kept.sort_by_key(|span| (span.start, span.span_id, span.kind));
+    kept.sort_by_key(|span| (span.start, span.span_id, Reverse(span.end), span.kind));
     kept
 }
 
@@ -27,19 +34,19 @@ pub fn parent(span: &Span) -> Option<[u8; 8]> {
     span.parent.filter(|id| *id != [0; 8])
 }
 
-/// A span that names itself is as one without a parent, unless another has its id.
+/// A span that names itself is as one without a parent, unless one of another kind has its id.
 fn has_parent(span: &Span, spans: &[Span]) -> bool {
-    let alone = || {
-        spans
-            .iter()
-            .filter(|other| other.span_id == span.span_id)
-            .count()
-            == 1
-    };
-    parent(span).is_some_and(|id| id != span.span_id || !alone())
+    let shares = |other: &Span| other.span_id == span.span_id && other.kind != span.kind;
+    parent(span).is_some_and(|id| id != span.span_id || spans.iter().any(shares))
 }
 
-pub fn is_root(span: &Span, spans: &[Span]) -> bool {
+/// The span that names the trace, of distinct ones.
+pub fn root(spans: &[Span]) -> Option<&Span> {
+    let roots = spans.iter().filter(|span| is_root(span, spans));
+    roots.min_by_key(|span| span.start == 0)
+}
+
+fn is_root(span: &Span, spans: &[Span]) -> bool {
     let child_of = (
         "opentracing.ref_type".to_owned(),
         Any::String("child_of".to_owned()),
@@ -61,26 +68,42 @@ pub struct Nested {
 
 pub fn nested_sets(spans: &[Span]) -> Vec<Nested> {
     let mut nested = vec![Nested::default(); spans.len()];
-    let with_id = |id: [u8; 8]| (0..spans.len()).filter(move |at| spans[*at].span_id == id);
-    let crowded = spans.iter().any(|span| with_id(span.span_id).count() > 2);
-    if crowded || spans.iter().all(|span| has_parent(span, spans)) {
+    let longest = |id: [u8; 8], kind: Option<i32>| {
+        let fits = |at: &usize| {
+            spans[*at].span_id == id && kind.is_none_or(|kind| spans[*at].kind == kind)
+        };
+        (0..spans.len()).filter(fits).min_by_key(|at| {
+            let Span {
+                start, end, kind, ..
+            } = spans[*at];
+            (start == 0, Reverse(end - start), start, kind)
+        })
+    };
+    // A root is its own parent.
+    let parent_of = |at: usize| {
+        let span = &spans[at];
+        if span.kind == 2
+            && let Some(client) = longest(span.span_id, Some(3))
+            && parent(&spans[client]) != Some(span.span_id)
+            && parent(span).or(parent(&spans[client])).is_some()
+        {
+            return Some(client);
+        }
+        let Some(id) = parent(span) else {
+            return Some(at);
+        };
+        let wanted = if span.kind == 2 { 3 } else { 2 };
+        let found = longest(id, Some(wanted)).or(longest(id, None))?;
+        let is_own = id == span.span_id && spans[found].kind == span.kind;
+        Some(if is_own { at } else { found })
+    };
+    let is_root = |at: &usize| parent_of(*at) == Some(*at);
+    let roots: Vec<_> = (0..spans.len()).filter(is_root).collect();
+    if roots.is_empty() {
         return nested;
     }
-    let parent_of = |at: usize| {
-        if !has_parent(&spans[at], spans) {
-            return None;
-        }
-        let same: Vec<_> = with_id(parent(&spans[at])?).collect();
-        match same[..] {
-            [only] => Some(only),
-            [_, _] => {
-                let wanted = if spans[at].kind == 2 { 3 } else { 2 };
-                same.into_iter().find(|at| spans[*at].kind == wanted)
-            }
-            _ => None,
-        }
-    };
-    let parents: Vec<_> = (0..spans.len()).map(parent_of).collect();
+    let of_child = |at: usize| parent_of(at).filter(|parent| *parent != at);
+    let parents: Vec<_> = (0..spans.len()).map(of_child).collect();
     for parent in parents.iter().flatten() {
         nested[*parent].children += 1;
     }
@@ -97,11 +120,9 @@ pub fn nested_sets(spans: &[Span]) -> Vec<Nested> {
         *counter += 1;
     }
     let mut counter = 1;
-    for at in 0..spans.len() {
-        if !has_parent(&spans[at], spans) {
-            nested[at].parent = -1;
-            enter(at, &parents, &mut nested, &mut counter);
-        }
+    for at in roots {
+        nested[at].parent = -1;
+        enter(at, &parents, &mut nested, &mut counter);
     }
     nested
 }

@@ -31,7 +31,7 @@ use crate::table::AttributeTable;
 /// 20,000 cells that were made, and may wait.
 ///
 /// What a trace has once, its statistics and the numbers of its tree are those that a block of the batch would have: spans that are
-/// there twice (with the same id and kind) count once. As spans they stay twice; both have the same numbers then.
+/// there twice (with one `Identity`) count once. As spans they stay twice; both have the same numbers then.
 pub struct BatchChunk<'b> {
     batch: &'b SpanBatch,
     /// Kept, because making one looks up every column of the batch.

@@ -31,7 +31,11 @@ pub(super) async fn nested(
                 kind: kinds.get(row),
             }
         };
-        let nodes = sets.compute(&places.by_id, child);
+        let times = |place: u32| {
+            let span = view.span(places.row(place));
+            (span.start_unix_nano(), span.duration_nano())
+        };
+        let nodes = sets.compute(&places.by_id, child, times);
         for (span, node) in places.spans.iter().zip(nodes) {
             if let Some(of_row) = all.get_mut(span.row as usize) {
                 *of_row = *node;
@@ -48,7 +52,7 @@ pub(super) async fn nested(
     all
 }
 
-/// The spans of the current trace by start, id and kind, the order that the block writer numbers them in. Used again for every trace.
+/// The spans of the current trace by `Identity::order`, the order that the block writer numbers them in. Used again for every trace.
 #[derive(Default)]
 struct Places {
     /// Without doubles.
@@ -61,7 +65,6 @@ struct Placed {
     start: u64,
     /// Big-endian.
     id: u64,
-    kind: i32,
     row: u32,
 }
 
@@ -73,17 +76,22 @@ impl Places {
     }
 
     fn arrange(&mut self, view: &View<'_>, rows: impl Iterator<Item = usize>) {
-        let (starts, ids, kinds) = (view.start_unix_nanos(), view.span_ids(), view.kinds());
+        let (starts, ids) = (view.start_unix_nanos(), view.span_ids());
         self.spans.clear();
         self.spans.extend(rows.map(|row| Placed {
             start: starts.get(row),
             id: u64::from_be_bytes(ids.get(row)),
-            kind: kinds.get(row),
             row: row as u32,
         }));
-        let key = |span: &Placed| (span.start, span.id, span.kind);
-        if !self.spans.is_sorted_by_key(key) {
-            (self.spans).sort_unstable_by_key(|span| (key(span), span.row));
+        let key = |span: &Placed| (span.start, span.id);
+        if !self.spans.is_sorted_by(|a, b| key(a) < key(b)) {
+            self.spans.sort_unstable_by_key(key);
+            for alike in self.spans.chunk_by_mut(|a, b| key(a) == key(b)) {
+                if alike.len() > 1 {
+                    let order = |span: &Placed| view.identity(span.row as usize).order();
+                    alike.sort_by_cached_key(|span| (order(span), span.row));
+                }
+            }
         }
         self.by_id.clear();
         (self.by_id).extend(

@@ -17,8 +17,7 @@ const ERROR: i32 = 2;
 pub(crate) const REFERENCE_TYPE: &str = "opentracing.ref_type";
 pub(crate) const CHILD_OF: &str = "child_of";
 
-/// Spans whose id and kind another span of the trace has, with that one. Of several the one that started first stays, of those the
-/// one with the shortest duration.
+/// Spans whose `Identity` an earlier row of the trace has, with that row.
 #[derive(Debug, Default)]
 pub(super) struct Doubles {
     /// Row that does not count, and the one that does; ascending.
@@ -45,19 +44,17 @@ impl Doubles {
         by_id.clear();
         by_id.extend(rows.map(|row| (u64::from_be_bytes(ids.get(row)), row as u32)));
         by_id.sort_unstable();
-        let (kinds, starts) = (view.kinds(), view.start_unix_nanos());
-        let durations = view.duration_nanos();
-        for same in by_id.chunk_by_mut(|a, b| a.0 == b.0) {
+        let mut identities = Vec::new();
+        for same in by_id.chunk_by(|a, b| a.0 == b.0) {
             if same.len() == 1 {
                 continue;
             }
-            let kind = |entry: &(u64, u32)| kinds.get(entry.1 as usize);
-            same.sort_unstable_by_key(|entry| {
-                let row = entry.1 as usize;
-                (kind(entry), starts.get(row), durations.get(row), row)
-            });
-            for of_kind in same.chunk_by(|a, b| kind(a) == kind(b)) {
-                if let Some((kept, doubles)) = of_kind.split_first() {
+            let of = |&(_, row): &(u64, u32)| (view.identity(row as usize), row);
+            identities.clear();
+            identities.extend(same.iter().map(of));
+            identities.sort_unstable();
+            for equal in identities.chunk_by(|a, b| a.0 == b.0) {
+                if let Some((kept, doubles)) = equal.split_first() {
                     self.rows
                         .extend(doubles.iter().map(|double| (double.1, kept.1)));
                 }
@@ -123,9 +120,8 @@ fn facts_of(
     (services, child_links): (&Services<'_>, &ChildLinks<'_>),
 ) -> TraceFacts {
     let (starts, durations) = (view.start_unix_nanos(), view.duration_nanos());
-    let (parents, ids, kinds) = (view.parent_span_ids(), view.span_ids(), view.kinds());
+    let (parents, ids) = (view.parent_span_ids(), view.span_ids());
     let mut facts = TraceFacts::default();
-    // Of several roots the one that comes first in the order of starts, ids and kinds.
     let mut root = None;
     let mut shared = SharedIds::default();
     for row in doubles.without(rows.clone()) {
@@ -142,7 +138,7 @@ fn facts_of(
         if !is_root {
             continue;
         }
-        let key = (start, id_of_span, kinds.get(row));
+        let key = view.identity(row).root_order();
         let is_first = root.is_none_or(|(other, _)| key < other);
         if is_first && !child_links.has(view, id, row) {
             root = Some((key, row));
@@ -155,7 +151,7 @@ fn facts_of(
     facts
 }
 
-/// Ids that several spans of a trace have, looked for when they are first asked for.
+/// Ids that spans of several kinds have in a trace, looked for when they are first asked for.
 #[derive(Default)]
 struct SharedIds(Option<Vec<[u8; 8]>>);
 
@@ -167,11 +163,12 @@ impl SharedIds {
         view: &View<'_>,
     ) -> bool {
         let shared = self.0.get_or_insert_with(|| {
-            let ids = view.span_ids();
-            let mut all: Vec<_> = rows().map(|row| ids.get(row)).collect();
+            let (ids, kinds) = (view.span_ids(), view.kinds());
+            let mut all: Vec<_> = rows().map(|row| (ids.get(row), kinds.get(row))).collect();
             all.sort_unstable();
-            let same = all.chunk_by(|a, b| a == b).filter(|same| same.len() > 1);
-            same.filter_map(|same| same.first().copied()).collect()
+            all.dedup();
+            let same = all.windows(2).filter(|pair| pair[0].0 == pair[1].0);
+            same.map(|pair| pair[0].0).collect()
         });
         shared.binary_search(&id).is_ok()
     }

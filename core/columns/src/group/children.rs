@@ -3,13 +3,16 @@
 use vivace_block::nested::{Child, NestedSets};
 
 use super::source::{LeafData, Source};
+use crate::cells::lasting;
 use crate::shape::Shape;
 
-/// Span ids, ids of parents and kinds of the spans of some traces.
+/// Span ids, ids of parents, kinds and times of the spans of some traces.
 pub(super) struct Tree {
     pub ids: LeafData,
     pub parents: LeafData,
     pub kinds: LeafData,
+    pub starts: LeafData,
+    pub durations: LeafData,
 }
 
 /// Nodes are told apart by the first eight bytes of an id, shorter ones filled up on the right.
@@ -32,7 +35,13 @@ impl Tree {
         let first = shape.spans_of(traces.start).start as usize;
         let last = shape.trace_starts.get(traces.end as usize).copied()? as usize;
         let count = last.checked_sub(first)?;
-        let all = [&self.ids, &self.parents, &self.kinds];
+        let all = [
+            &self.ids,
+            &self.parents,
+            &self.kinds,
+            &self.starts,
+            &self.durations,
+        ];
         if all.iter().any(|data| data.page.values.len() != count) {
             return None;
         }
@@ -55,7 +64,14 @@ impl Tree {
                     kind: self.kinds.page.values.int(index).unwrap_or(0) as i32,
                 }
             };
-            let nodes = sets.compute(&by_id, child);
+            let times = |place: u32| {
+                let of = |data: &LeafData| {
+                    let value = data.page.values.int(start + place as usize);
+                    value.unwrap_or(0).cast_unsigned()
+                };
+                (of(&self.starts), lasting(of(&self.durations)))
+            };
+            let nodes = sets.compute(&by_id, child, times);
             counts.extend(
                 nodes
                     .iter()

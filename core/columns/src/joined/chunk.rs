@@ -100,7 +100,7 @@ impl JoinedChunk {
             if !numbers.is_empty() {
                 self.spans
                     .extend(numbers.iter().map(|&number| taken[number as usize]));
-                let count = arrange(&mut self.spans[first..]);
+                let count = arrange(&mut self.spans[first..], &self.taken.contents);
                 self.spans.truncate(first + count);
                 self.ids.push(id);
                 self.shape.trace_starts.push(first as u32);

@@ -2,7 +2,7 @@
 
 use vivace_block::nested::{Child, Nested, NestedSets};
 
-use super::Span;
+use super::{Contents, Span};
 use crate::batch::traces::TraceFacts;
 use crate::cells::{CellKind, Cells, elements_of};
 
@@ -10,15 +10,20 @@ use crate::cells::{CellKind, Cells, elements_of};
 const FEW: usize = 32;
 
 /// Brings the spans of a trace in the order of their starts. Those that count stand first; gives their number.
-pub(super) fn arrange(spans: &mut [Span]) -> usize {
+pub(super) fn arrange(spans: &mut [Span], contents: &Contents) -> usize {
     let mut count = spans.len();
     let is_new = |at: usize| spans[..at].iter().all(|other| other.id != spans[at].id);
     if count > FEW || !(1..count).all(is_new) {
-        spans.sort_unstable_by_key(|span| (span.id, span.kind, span.place, span.number));
+        let identity =
+            |span: &Span| span.identity(|| contents.get(&span.number).copied().unwrap_or(0));
+        spans.sort_unstable_by(|a, b| {
+            let rest = |span: &Span| (identity(span), span.place, span.number);
+            a.id.cmp(&b.id).then_with(|| rest(a).cmp(&rest(b)))
+        });
         count = 1;
         for at in 1..spans.len() {
             let (span, last) = (spans[at], spans[count - 1]);
-            if (span.id, span.kind) != (last.id, last.kind) {
+            if span.id != last.id || identity(&span) != identity(&last) {
                 spans[count] = span;
                 count += 1;
             }
@@ -46,20 +51,22 @@ pub(super) fn times(spans: &[Span]) -> TraceFacts {
 
 /// The span that names a trace.
 pub(super) fn root(spans: &[Span]) -> Option<u32> {
-    let mut ids = Vec::new();
+    let mut ids: Vec<(u64, u8)> = Vec::new();
     // Some clients name a span that has no parent as its own.
     let mut is_alone = |id: u64| {
         if ids.is_empty() {
-            ids.extend(spans.iter().map(|span| span.id));
+            ids.extend(spans.iter().map(|span| (span.id, span.kind)));
             ids.sort_unstable();
+            ids.dedup();
         }
-        ids.get(ids.partition_point(|other| *other < id) + 1) != Some(&id)
+        let second = ids.get(ids.partition_point(|other| other.0 < id) + 1);
+        second.is_none_or(|other| other.0 != id)
     };
     let roots = (0..).zip(spans).filter(|(_, span)| {
         !span.is_linked_child && (span.parent == 0 || span.parent == span.id && is_alone(span.id))
     });
     roots
-        .min_by_key(|(_, span)| (span.start, span.id, span.kind))
+        .min_by_key(|(_, span)| span.identity(|| 0).root_order())
         .map(|(at, _)| at)
 }
 
@@ -80,7 +87,7 @@ pub(super) fn texts(cells: &Cells, owner: u32) -> impl Iterator<Item = &[u8]> {
 #[derive(Default)]
 pub(super) struct Trees {
     sets: NestedSets,
-    /// Spans by start, id and kind.
+    /// Spans by `Identity::order`.
     order: Vec<usize>,
     by_id: Vec<(u64, u32)>,
 }
@@ -90,7 +97,7 @@ impl Trees {
         let Self { sets, order, by_id } = self;
         order.clear();
         order.extend(0..spans.len());
-        order.sort_unstable_by_key(|&at| (spans[at].start, spans[at].id, spans[at].kind));
+        order.sort_unstable_by_key(|&at| (spans[at].identity(|| 0).order(), at));
         by_id.clear();
         by_id.extend(order.iter().map(|&at| spans[at].id).zip(0..));
         by_id.sort_unstable();
@@ -101,7 +108,11 @@ impl Trees {
                 kind: span.kind.into(),
             }
         };
-        for (&at, node) in order.iter().zip(sets.compute(by_id, child)) {
+        let times = |place: u32| {
+            let span = &spans[order[place as usize]];
+            (span.start, span.duration)
+        };
+        for (&at, node) in order.iter().zip(sets.compute(by_id, child, times)) {
             out[at] = *node;
         }
     }

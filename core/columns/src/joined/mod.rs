@@ -4,12 +4,14 @@
 //! what follows from all spans of a trace is computed when it is asked for (`derived.rs`).
 
 mod chunk;
+mod contents;
 mod derived;
 mod take;
 mod values;
 
 pub use chunk::JoinedChunk;
 pub use take::{Joining, Looked, in_both};
+use vivace_model::Identity;
 use vivace_traceql::Intrinsic;
 
 use crate::column::{Column, Level};
@@ -29,6 +31,17 @@ struct Span {
     status: u8,
     /// A link says that it has a parent in its trace.
     is_linked_child: bool,
+}
+
+/// Hashes of the contents of spans without times, by their numbers.
+type Contents = std::collections::HashMap<u32, u64>;
+
+impl Span {
+    #[inline]
+    fn identity(&self, contents: impl FnOnce() -> u64) -> Identity {
+        let times = (self.start, self.duration);
+        Identity::new(self.id, self.kind.into(), times, contents)
+    }
 }
 
 /// The columns that a `Span` is made of.

@@ -9,7 +9,7 @@ use vivace_traceql::Intrinsic;
 
 use super::chunk::JoinedChunk;
 use super::values::{FromCells, FromTable, Values};
-use super::{ByLevel, NAME, OF_SPANS, Span, service};
+use super::{ByLevel, Contents, NAME, OF_SPANS, Span, contents, service};
 use crate::LoadError;
 use crate::batch::intrinsics::needs;
 use crate::batch::traces::{CHILD_OF, REFERENCE_TYPE};
@@ -41,6 +41,7 @@ pub struct Joining<'i> {
 #[derive(Default)]
 pub(super) struct Taken {
     pub spans: Vec<Span>,
+    pub contents: Contents,
     /// By span: its resource and scope; where its events and links end.
     pub of_span: ByLevel<Vec<u32>>,
     pub counts: ByLevel<u32>,
@@ -53,6 +54,7 @@ impl Taken {
         let columns = self.columns.iter().map(|(_, values)| values);
         let values = columns.chain(self.tables.iter().map(|(_, values)| values));
         self.spans.capacity() * size_of::<Span>()
+            + self.contents.capacity() * size_of::<(u32, u64)>()
             + self.of_span.iter().map(Vec::capacity).sum::<usize>() * 4
             + values.map(Values::memory_bytes).sum::<usize>()
     }
@@ -105,7 +107,7 @@ impl<'i> Joining<'i> {
         Self { ids, looked, taken }
     }
 
-    /// Takes what a chunk has of the traces. Of spans with one id and kind that of the lowest `place` stays. `for_all`: columns are loaded
+    /// Takes what a chunk has of the traces. Of duplicates that of the lowest `place` stays. `for_all`: columns are loaded
     /// for all traces of the chunk, as others will be asked for next. `among`: only these spans of the chunk; nothing of the
     /// others gets into the joined chunk, not even through what is computed for whole traces.
     #[boxed]
@@ -132,7 +134,16 @@ impl<'i> Joining<'i> {
                 Some(among) => spans.extend(among.iter_range(all).map(|span| (span, new))),
             }
         }
-        self.load(chunk, (!for_all).then_some(&keep)).await?;
+        let keep = (!for_all).then_some(&keep);
+        self.load(chunk, keep).await?;
+        let is_untimed = |starts: &Cells, span: u32| starts.bits_of(span) == 0;
+        let has_untimed = chunk.cells(&Column::SpanStart).is_none_or(|starts| {
+            starts.bits.contains(&0) && spans.iter().any(|one| is_untimed(starts, one.0))
+        });
+        let content_columns = match has_untimed {
+            true => Some(contents::load(chunk, keep).await?),
+            false => None,
+        };
         let (chunk, nil) = (&*chunk, Cells::nil(Level::Span, 0));
         let cells = |column: &Column| chunk.cells(column).unwrap_or(&nil);
         let columns = self.looked.columns.iter();
@@ -144,6 +155,15 @@ impl<'i> Joining<'i> {
         for spans in spans.chunks(SPANS_PER_PAUSE) {
             {
                 let taken = &mut *self.taken.borrow_mut();
+                if let Some(columns) = &content_columns {
+                    let starts = cells(&Column::SpanStart);
+                    for (number, &(span, _)) in (taken.spans.len() as u32..).zip(spans) {
+                        if is_untimed(starts, span) {
+                            let hash = contents::of_span(chunk, columns, span);
+                            taken.contents.insert(number, hash);
+                        }
+                    }
+                }
                 self.take_spans(taken, place, chunk, OF_SPANS.each_ref().map(cells), spans);
                 self.take_owners(taken, chunk, spans, &mut owners);
                 for ((column, values), from) in taken.columns.iter_mut().zip(&mut columns) {

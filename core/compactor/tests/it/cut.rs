@@ -188,6 +188,30 @@ fn check(seed: u64, count: u64, blocks: usize, ids: u64, format: Format) {
     }
 }
 
+#[test]
+fn reports_without_times_are_duplicates_only_with_equal_contents() {
+    let late = |content: u64| Span {
+        trace: 1,
+        id: 7,
+        kind: 0,
+        parent: None,
+        start: 0,
+        duration: 0,
+        resource: 0,
+        scope: 0,
+        content,
+    };
+    let spans: Vec<Span> = (0..30).map(late).collect();
+    for format in [Format::VParquet4, Format::VParquet5] {
+        let parts = [&spans[..20], &spans[10..]];
+        let blocks =
+            parts.map(|part| written_block(&[batch(part.iter()).unwrap()], format, u64::MAX));
+        let (block, duplicates) = merged(&blocks, &HashSet::new()).unwrap();
+        assert_eq!(duplicates, 10, "{format}");
+        assert_eq!(crate::common::traces(&block)[0].1.len(), 30, "{format}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 

@@ -132,7 +132,14 @@ impl<'a> Context<'a> {
     pub fn root(&self) -> Option<&'a Span> {
         let is_root = |span: &&Span| self.trace.parent(span).is_none();
         let roots = self.trace.spans.iter().filter(is_root);
-        roots.min_by_key(|span| (span.start, span.id, span.kind))
+        roots.min_by_key(|span| {
+            (
+                span.start,
+                span.id,
+                std::cmp::Reverse(span.duration),
+                span.kind,
+            )
+        })
     }
 
     pub fn start(&self) -> u64 {

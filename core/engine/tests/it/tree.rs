@@ -1,5 +1,7 @@
 //! Parents, and the numbers of nested sets (traceql.md §5.5), by walking from child to parent.
 
+use std::cmp::Reverse;
+
 use crate::data::Trace;
 
 /// OTLP's kinds.
@@ -24,14 +26,33 @@ impl Tree {
         let count = spans.len();
         // Spans are numbered in the order of their starts.
         let mut order: Vec<usize> = (0..count).collect();
-        order.sort_by_key(|&span| (spans[span].start, spans[span].id, spans[span].kind));
-        let with_id = |id| (0..count).filter(move |&other| spans[other].id == id);
-        let is_root: Vec<bool> = spans
-            .iter()
-            .map(|span| trace.parent(span).is_none())
-            .collect();
-        let is_broken = spans.iter().any(|span| with_id(span.id).count() > 2);
-        if is_broken || !is_root.contains(&true) {
+        let length = |span: usize| Reverse(spans[span].duration);
+        order.sort_by_key(|&at| (spans[at].start, spans[at].id, length(at), spans[at].kind));
+        let longest = |id: u64, kind: Option<i32>| {
+            let fits =
+                |at: &usize| spans[*at].id == id && kind.is_none_or(|kind| spans[*at].kind == kind);
+            let rank = |&at: &usize| (length(at), spans[at].start, spans[at].kind);
+            (0..count).filter(fits).min_by_key(rank)
+        };
+        // A root is its own parent.
+        let named = |at: usize| {
+            let span = &spans[at];
+            let parent = |at: usize| spans[at].parent.filter(|id| *id != 0);
+            if span.kind == SERVER
+                && let Some(client) = longest(span.id, Some(CLIENT))
+                && parent(client) != Some(span.id)
+                && parent(at).or(parent(client)).is_some()
+            {
+                return Some(client);
+            }
+            let Some(id) = parent(at) else {
+                return Some(at);
+            };
+            let wanted = if span.kind == SERVER { CLIENT } else { SERVER };
+            longest(id, Some(wanted)).or(longest(id, None))
+        };
+        let is_root: Vec<bool> = (0..count).map(|at| named(at) == Some(at)).collect();
+        if !is_root.contains(&true) {
             return Self {
                 parent: vec![None; count],
                 is_root: vec![false; count],
@@ -40,20 +61,7 @@ impl Tree {
                 numbers: vec![(0, 0, 0); count],
             };
         }
-        let parent_of = |span: usize| {
-            let of_id: Vec<usize> = with_id(trace.parent(&spans[span])?).collect();
-            match of_id[..] {
-                [] => None,
-                [one] => Some(one),
-                _ => {
-                    let wanted = match spans[span].kind {
-                        SERVER => CLIENT,
-                        _ => SERVER,
-                    };
-                    of_id.into_iter().find(|&one| spans[one].kind == wanted)
-                }
-            }
-        };
+        let parent_of = |span: usize| named(span).filter(|parent| *parent != span);
         let parent: Vec<Option<usize>> = (0..count).map(parent_of).collect();
         let reaches_root = |span: usize| {
             let mut at = Some(span);

@@ -73,10 +73,9 @@ async fn read(
         let (mut seen, mut received) = (HashSet::default(), HashMap::<TraceId, u64>::default());
         for batch in &part.batches {
             let view = batch.view();
-            let (ids, kinds) = (view.span_ids(), view.kinds());
             // A client's retry repeats all spans that a request has of a trace.
             let own = view.trace_runs().filter(|(id, rows)| {
-                let first = (ids.get(rows.start), kinds.get(rows.start));
+                let first = view.identity(rows.start);
                 part.traces.contains(id) && seen.insert((*id, first, rows.len()))
             });
             let own = own.inspect(|(id, rows)| *spans.entry(*id).or_default() += rows.len() as u64);

@@ -167,9 +167,7 @@ async fn append(builder: &mut SpanBatchBuilder, fragments: &[Fragment]) -> Resul
     let mut seen = HashSet::default();
     for fragment in fragments {
         let view = fragment.batch.view();
-        let (ids, kinds) = (view.span_ids(), view.kinds());
-        let rows =
-            (fragment.rows.clone()).filter(|row| seen.insert((ids.get(*row), kinds.get(*row))));
+        let rows = (fragment.rows.clone()).filter(|row| seen.insert(view.identity(*row)));
         let appended = builder.append_row_ranges(&view, rows.map(|row| row..row + 1));
         appended.map_err(|full| Refusal::unavailable(full.to_string()))?;
         breathe().await;

@@ -134,13 +134,9 @@ async fn set_apart(
     let (mut apart, mut seen) = (TraceSet::default(), TraceSet::default());
     for batch in &part.batches {
         let view = batch.view();
-        let (ids, kinds) = (view.span_ids(), view.kinds());
         for (trace, mut rows) in view.trace_runs() {
             let of_trace = hasher.hash_one(trace);
-            let is_repeated = |row| {
-                let id = u64::from_ne_bytes(ids.get(row));
-                !spans.insert(hasher.hash_one((of_trace, id, kinds.get(row))))
-            };
+            let is_repeated = |row| !spans.insert(hasher.hash_one((view.identity(row), of_trace)));
             if !part.traces.contains(&trace)
                 || (needs_whole && !seen.insert(trace))
                 || (counts_spans && rows.any(is_repeated))

@@ -36,7 +36,7 @@ pub struct Arguments {
     /// Add one offset to all timestamps, so that the last span ends now. Needs room for the spans in TMPDIR.
     #[arg(long)]
     pub shift_to_now: bool,
-    /// Give the traces new IDs. Otherwise the server drops the spans that it has already as duplicates.
+    /// Give the traces new IDs. Otherwise their spans join the traces that the server has already.
     #[arg(long)]
     pub new_trace_ids: bool,
     /// Traces per second; 0 is unlimited. The default leaves other writers room below the default max_traces_per_user.

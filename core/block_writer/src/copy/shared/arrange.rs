@@ -2,8 +2,10 @@
 
 use vivace_block::nested::{Child, NestedSets};
 use vivace_block_reader::{Group, Stretch};
+use vivace_model::Identity;
 use vivace_pause::Pacer;
 
+use super::contents::{Contents, contents};
 use super::contexts::Contexts;
 use super::found::{Found, WithContexts, find};
 use super::links::{Children, children};
@@ -17,6 +19,7 @@ struct Arranger<'a> {
     found: &'a [Found],
     contexts: &'a Contexts,
     children: &'a Children,
+    contents: &'a Contents,
     gathered: Gathered,
     groups: Groups,
     nested: NestedSets,
@@ -52,10 +55,12 @@ impl Shared {
         let schema = &layout.schema;
         let found = find(sources, &mut shared.parts, &contexts, schema, pause).await?;
         let children = children(sources, &shared.traces, &shared.parts, schema, pause).await?;
+        let contents = contents(sources, &shared.parts, &found, schema, pause).await?;
         let mut arranger = Arranger {
             found: &found,
             contexts: &contexts,
             children: &children,
+            contents: &contents,
             gathered: Gathered::default(),
             groups: Groups::default(),
             nested: NestedSets::default(),
@@ -110,8 +115,11 @@ impl Arranger<'_> {
             });
             self.gathered.spans.extend(spans);
         }
-        let duration = |span: &Placed| found[span.row as usize].duration;
-        out.duplicates += self.gathered.arrange(duration);
+        let contents = self.contents;
+        let times = |span: &Placed| (span.start, found[span.row as usize].duration);
+        out.duplicates += self.gathered.arrange(&|span| {
+            Identity::new(span.id, span.kind, times(span), || contents[&span.row])
+        });
         // Of a large trace each step takes a while.
         let count = self.gathered.spans.len() / 4;
         pause.after(count).await;
@@ -120,13 +128,15 @@ impl Arranger<'_> {
         self.groups.form(&self.gathered.spans, &with);
         pause.after(count).await;
         let spans = &self.gathered.spans;
-        self.nested.compute(&self.gathered.by_id, |place| {
+        let child = |place: u32| {
             let placed = &spans[place as usize];
             Child {
                 parent_id: found[placed.row as usize].parent,
                 kind: placed.kind,
             }
-        });
+        };
+        let times_at = |place: u32| times(&spans[place as usize]);
+        self.nested.compute(&self.gathered.by_id, child, times_at);
         pause.after(count).await;
         self.describe(trace);
         self.take(trace, out);
@@ -135,6 +145,7 @@ impl Arranger<'_> {
 
     /// Start, end and root.
     fn describe(&self, trace: &mut Trace) {
+        let mut root_start = 0;
         for span in &self.gathered.spans {
             let found = &self.found[span.row as usize];
             // 0 is no time.
@@ -145,9 +156,12 @@ impl Arranger<'_> {
             let is_alone = || self.gathered.is_alone(span.id.to_be_bytes());
             // Some clients name a span that has no parent as its own.
             let is_root = found.parent == 0 || found.parent == span.id && is_alone();
-            // The first of several in the order of starts.
-            if is_root && trace.root.is_none() && !self.children.contains(&(span.batch, found.slot))
+            // The first of several in the order of starts. Those without times come last.
+            if is_root
+                && (trace.root.is_none() || root_start == 0 && span.start != 0)
+                && !self.children.contains(&(span.batch, found.slot))
             {
+                root_start = span.start;
                 trace.root = Some(Root {
                     unit: Unit::new(span.batch, found.slot, 0),
                     service_name: self.contexts.first_service(found.resource),

@@ -4,6 +4,7 @@
 //! names) is computed here and takes the place of what the sources have.
 
 mod arrange;
+mod contents;
 mod contexts;
 mod found;
 mod links;

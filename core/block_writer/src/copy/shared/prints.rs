@@ -14,6 +14,17 @@ use super::{Orders, Starts};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Print([u64; 2]);
 
+impl Print {
+    /// The same for any order.
+    pub(super) fn plus(self, other: Self) -> Self {
+        Self([0, 1].map(|half: usize| self.0[half].wrapping_add(other.0[half])))
+    }
+
+    pub(super) fn short(self) -> u64 {
+        self.0[0]
+    }
+}
+
 /// Two hashes with seeds that nobody outside of the process knows.
 #[derive(Default)]
 pub(super) struct Prints([RandomState; 2]);
@@ -28,7 +39,7 @@ pub(super) struct Wanted<'w> {
 
 impl Prints {
     #[inline]
-    fn add(&self, print: &mut Print, value: Print) {
+    pub(super) fn add(&self, print: &mut Print, value: Print) {
         for ((half, state), value) in print.0.iter_mut().zip(&self.0).zip(value.0) {
             let mut hasher = state.build_hasher();
             hasher.write_u64(*half);
@@ -131,7 +142,7 @@ impl Prints {
         Ok(prints)
     }
 
-    fn add_column(
+    pub(super) fn add_column(
         &self,
         prints: &mut [Print],
         leaf: usize,
@@ -159,12 +170,12 @@ fn is_content(meaning: Meaning) -> bool {
     )
 }
 
-fn slots_of(rows: &[u32], slots: &Slots) -> impl Iterator<Item = u32> {
+pub(super) fn slots_of(rows: &[u32], slots: &Slots) -> impl Iterator<Item = u32> {
     rows.iter().flat_map(|row| slots.of_row(*row).0)
 }
 
 /// Slots that hang below one; a single one may stand for nothing.
-fn attributes_of(starts: &Starts, slot: u32) -> Range<u32> {
+pub(super) fn attributes_of(starts: &Starts, slot: u32) -> Range<u32> {
     starts[slot as usize].0..starts[slot as usize + 1].0
 }
 

@@ -24,7 +24,7 @@ use crate::strings::Strings;
 pub(super) enum Plan {
     Nil,
     Leaf(usize, Make),
-    ChildCount([usize; 3]),
+    ChildCount([usize; 5]),
     Attribute {
         key: Arc<str>,
         /// Leaves of its own.
@@ -46,15 +46,24 @@ impl GroupChunk<'_> {
         if let Some(leaf) = self.find(leaf) {
             return Plan::Leaf(leaf, make);
         }
-        let tree = (
-            self.find(Leaf::SpanId),
-            self.find(Leaf::ParentSpanId),
-            self.find(Leaf::Kind),
-        );
-        match (column, tree) {
-            (Column::Intrinsic(Intrinsic::ChildCount), (Some(id), Some(parent), Some(kind))) => {
-                Plan::ChildCount([id, parent, kind])
-            }
+        let tree = [
+            Leaf::SpanId,
+            Leaf::ParentSpanId,
+            Leaf::Kind,
+            Leaf::SpanStartUnixNano,
+            Leaf::SpanDurationNano,
+        ];
+        match (column, tree.map(|leaf| self.find(leaf))) {
+            (
+                Column::Intrinsic(Intrinsic::ChildCount),
+                [
+                    Some(id),
+                    Some(parent),
+                    Some(kind),
+                    Some(start),
+                    Some(duration),
+                ],
+            ) => Plan::ChildCount([id, parent, kind, start, duration]),
             _ => Plan::Nil,
         }
     }
@@ -177,14 +186,19 @@ impl GroupChunk<'_> {
                     )
                 })
             }
-            Plan::ChildCount([id, parent, kind]) => {
+            Plan::ChildCount([id, parent, kind, start, duration]) => {
                 let tree = Tree {
                     ids: self.source.read(id, rows.clone(), Wanted::VALUES).await?,
                     parents: self
                         .source
                         .read(parent, rows.clone(), Wanted::VALUES)
                         .await?,
-                    kinds: self.source.read(kind, rows, Wanted::VALUES).await?,
+                    kinds: self.source.read(kind, rows.clone(), Wanted::VALUES).await?,
+                    starts: self
+                        .source
+                        .read(start, rows.clone(), Wanted::VALUES)
+                        .await?,
+                    durations: self.source.read(duration, rows, Wanted::VALUES).await?,
                 };
                 let traces = extent.traces.clone();
                 let shape = &self.layout.shape;

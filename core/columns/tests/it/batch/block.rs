@@ -161,10 +161,12 @@ fn check_stats(chunk: &mut BatchChunk, block: &Block) {
     }
 }
 
-/// Spans are found by id and kind: a block has them in another order.
+/// Spans are found by id, kind and times: a block has them in another order. Several without times may share these.
 fn check_trees(chunk: &mut BatchChunk, block: &Block, batch: &SpanBatch) {
     let view = batch.view();
     let (ids, kinds) = (block.texts(Leaf::SpanId), block.ints(Leaf::Kind));
+    let [starts, durations] =
+        [Leaf::SpanStartUnixNano, Leaf::SpanDurationNano].map(|leaf| block.ints(leaf));
     for (leaf, intrinsic) in [
         (Leaf::NestedSetLeft, Intrinsic::NestedSetLeft),
         (Leaf::NestedSetRight, Intrinsic::NestedSetRight),
@@ -174,15 +176,29 @@ fn check_trees(chunk: &mut BatchChunk, block: &Block, batch: &SpanBatch) {
         let numbers = block.ints(leaf);
         let found = load(chunk, &Column::Intrinsic(intrinsic));
         for (trace, (_, rows)) in view.trace_runs().enumerate() {
-            let spans = ids[trace].iter().zip(&kinds[trace]).zip(&numbers[trace]);
-            let spans = spans.map(|((id, kind), number)| ((id.clone(), *kind), *number));
-            let of_span: BTreeMap<_, _> = spans.collect();
+            let mut of_span: BTreeMap<_, Vec<_>> = BTreeMap::new();
+            for (at, id) in ids[trace].iter().enumerate() {
+                let fields = [&kinds, &starts, &durations].map(|all| all[trace][at]);
+                let number = Some(Val::Int(numbers[trace][at]));
+                of_span
+                    .entry((id.clone(), fields))
+                    .or_default()
+                    .push(number);
+            }
             let mut met = std::collections::BTreeSet::new();
             for row in rows {
                 let span = view.span(row);
-                let key = (span.span_id().0.to_vec(), i64::from(span.kind()));
-                let expected = Some(Val::Int(of_span[&key]));
-                assert_eq!(found[row], expected, "{intrinsic:?} of row {row}");
+                let (start, duration) = (span.start_unix_nano(), span.duration_nano());
+                let fields = [
+                    span.kind().into(),
+                    start.cast_signed(),
+                    duration.cast_signed(),
+                ];
+                let key = (span.span_id().0.to_vec(), fields);
+                assert!(
+                    of_span[&key].contains(&found[row]),
+                    "{intrinsic:?} of row {row}"
+                );
                 met.insert(key);
             }
             assert_eq!(met.len(), of_span.len());

@@ -9,7 +9,7 @@ use vivace_traceql::Intrinsic;
 
 use super::common::{Val, decode, finish, intrinsics, load, val};
 use crate::support::{self, Any, Span};
-use crate::tree::{Nested, distinct, is_root, nested_sets, parent};
+use crate::tree::{Nested, distinct, is_copy, nested_sets, parent, root};
 
 pub const LEVELS: [Level; 5] = [
     Level::Resource,
@@ -117,18 +117,17 @@ fn code(code: i32, most: i32) -> u64 {
     }
 }
 
-/// A trace as a block would have it: its spans once, in the order of starts; numbers by id and kind.
+/// A trace as a block would have it: its spans once, in the order of starts, and their numbers.
 pub struct Trace {
     pub spans: Vec<Span>,
-    pub nested: BTreeMap<([u8; 8], i32), Nested>,
+    pub nested: Vec<Nested>,
 }
 
 impl Trace {
     pub fn all(view: &View<'_>) -> Vec<Self> {
         let of = |(_, rows)| {
             let spans = distinct(support::take_range(view, rows));
-            let ids = spans.iter().map(|span| (span.span_id, span.kind));
-            let nested = ids.zip(nested_sets(&spans)).collect();
+            let nested = nested_sets(&spans);
             Self { spans, nested }
         };
         view.trace_runs().map(of).collect()
@@ -144,7 +143,7 @@ impl Trace {
     }
 
     fn root(&self) -> (String, String) {
-        let Some(root) = self.spans.iter().find(|span| is_root(span, &self.spans)) else {
+        let Some(root) = root(&self.spans) else {
             return Default::default();
         };
         let mut attributes = root.resource.attributes.iter();
@@ -188,7 +187,10 @@ fn intrinsic(view: &View<'_>, traces: &[Trace], column: &Column) -> Vec<Option<V
         pairs
             .flat_map(|(trace, (_, rows))| {
                 let spans = support::take_range(view, rows).into_iter();
-                spans.map(|span| of(&trace.nested[&(span.span_id, span.kind)]))
+                spans.map(|span| {
+                    let at = trace.spans.iter().position(|one| is_copy(one, &span));
+                    of(&trace.nested[at.unwrap()])
+                })
             })
             .map(|number| Some(Val::Int(number.into())))
             .collect()
