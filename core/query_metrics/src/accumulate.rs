@@ -282,31 +282,35 @@ impl<T: Slot> Window<T> {
     }
 }
 
-/// Counts by bucket; a bucket is the exponent of its upper bound, 1 to 63 (traceql.md §7.5).
+/// Counts by bucket; `quantile` has their numbers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buckets {
-    /// Ascending exponents.
+    /// Ascending numbers.
     windows: Vec<(u8, Window<Count>)>,
-    /// A bit for each of the exponents.
+    /// A bit for each of the numbers below 64.
     present: u64,
 }
 
 impl Buckets {
     /// It is made if it is not there.
     #[inline(always)]
-    pub(crate) fn window(&mut self, exponent: u8) -> &mut Window<Count> {
-        let bit = 1u64 << (exponent % 64);
-        let place = (self.present & (bit - 1)).count_ones() as usize;
-        if self.present & bit == 0 {
-            self.insert(place, exponent % 64);
-        }
+    pub(crate) fn window(&mut self, number: u8) -> &mut Window<Count> {
+        let bit = 1u64 << (number % 64);
+        let place = match number < 64 && self.present & bit != 0 {
+            true => (self.present & (bit - 1)).count_ones() as usize,
+            false => self.find_or_insert(number),
+        };
         &mut self.windows[place].1
     }
 
     #[cold]
-    fn insert(&mut self, place: usize, exponent: u8) {
-        self.present |= 1 << exponent;
-        self.windows.insert(place, (exponent, Window::default()));
+    fn find_or_insert(&mut self, number: u8) -> usize {
+        let found = self.windows.binary_search_by_key(&number, |one| one.0);
+        found.unwrap_or_else(|place| {
+            self.present |= 1u64.checked_shl(number.into()).unwrap_or(0);
+            self.windows.insert(place, (number, Window::default()));
+            place
+        })
     }
 
     /// From the first interval that any bucket has to the last.

@@ -336,25 +336,30 @@ impl<'a> Table<'a> {
     fn quantiles(&mut self, quantiles: &[f64]) {
         let in_seconds = self.leaf.is_in_seconds();
         let intervals = self.plan.intervals;
-        let bounds: [Bound; 64] =
-            std::array::from_fn(|exponent| Bound::new(bound(exponent as u8, in_seconds)));
+        let last = if in_seconds { 63 } else { u8::MAX };
+        let bounds = (0..=last).map(|number| Bound::new(bound(number, in_seconds)));
+        let bounds: Vec<Bound> = bounds.collect();
         for (number, group, buckets) in self.buckets() {
             if self.rows.len() + quantiles.len() > self.max {
                 self.is_full = true;
                 return;
             }
             let mut values = vec![vec![0.0; intervals as usize]; quantiles.len()];
-            let mut counts = [(&bounds[0], 0.0); 64];
+            let windows = buckets.iter();
+            let windows = windows.map(|(number, window)| (&bounds[usize::from(number)], window));
+            let mut windows: Vec<_> = windows.collect();
+            windows.sort_by(|a, b| a.0.value.total_cmp(&b.0.value));
+            let mut counts = vec![(&bounds[0], 0.0); windows.len()];
             for interval in buckets.intervals() {
                 let mut filled = 0;
-                for (exponent, window) in buckets.iter() {
+                for &(bound, window) in &windows {
                     let Count(count) = window.get(interval);
-                    counts[filled] = (&bounds[usize::from(exponent)], count);
+                    counts[filled] = (bound, count);
                     filled += usize::from(count > 0.0);
                 }
                 for (p, values) in quantiles.iter().zip(&mut values) {
                     if let Some(value) = values.get_mut(interval as usize) {
-                        *value = quantile(*p, &counts[..filled]);
+                        *value = quantile(*p, &counts[..filled], in_seconds);
                     }
                 }
             }

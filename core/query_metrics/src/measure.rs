@@ -8,7 +8,7 @@ use crate::batch::{Batch, array, gather};
 use crate::cursor::FieldCursor;
 use crate::leaf::MetricsLeaf;
 use crate::observe::ObserveError;
-use crate::quantile::exponent;
+use crate::quantile::{bucket_of, exponent};
 
 const NANOS: f64 = 1e9;
 
@@ -21,8 +21,10 @@ pub(crate) enum Measure {
     Number { in_seconds: bool },
     /// Sums of the span's duration: words are nanoseconds.
     Nanos,
-    /// Words are integers from 2 on.
-    Buckets { in_seconds: bool },
+    /// Buckets of durations: words are nanoseconds from 2 on.
+    Buckets,
+    /// Buckets of other numbers: words are bits of an f64.
+    NumberBuckets,
 }
 
 impl Measure {
@@ -35,9 +37,8 @@ impl Measure {
             SumOverTime(_) | AvgOverTime(_) | MinOverTime(_) | MaxOverTime(_) => Self::Number {
                 in_seconds: is_duration,
             },
-            HistogramOverTime(_) | QuantileOverTime(..) => Self::Buckets {
-                in_seconds: leaf.is_in_seconds(),
-            },
+            HistogramOverTime(_) | QuantileOverTime(..) if leaf.is_in_seconds() => Self::Buckets,
+            HistogramOverTime(_) | QuantileOverTime(..) => Self::NumberBuckets,
         }
     }
 
@@ -48,9 +49,10 @@ impl Measure {
         match self {
             Self::Spans => None,
             Self::Nanos => is_integer.then_some(bits),
-            Self::Buckets { .. } => (is_integer && bits.cast_signed() >= 2).then_some(bits),
+            Self::Buckets => (is_integer && bits.cast_signed() >= 2).then_some(bits),
             Self::Number { in_seconds } if is_integer => Some(number(bits, in_seconds).to_bits()),
-            Self::Number { .. } => {
+            Self::NumberBuckets if is_integer => Some(number(bits, false).to_bits()),
+            Self::Number { .. } | Self::NumberBuckets => {
                 (kind == CellKind::Float && !f64::from_bits(bits).is_nan()).then_some(bits)
             }
         }
@@ -65,7 +67,8 @@ impl Measure {
                 sum: word.cast_signed().into(),
                 spans: 1,
             },
-            Self::Buckets { .. } => Reading::Bucket(exponent(word.cast_signed()).unwrap_or(1)),
+            Self::NumberBuckets => Reading::Bucket(bucket_of(f64::from_bits(word))),
+            Self::Buckets => Reading::Bucket(exponent(word.cast_signed()).unwrap_or(1)),
         }
     }
 
@@ -73,9 +76,8 @@ impl Measure {
     pub(crate) fn value(self, word: u64) -> f64 {
         match self {
             Self::Spans => f64::NAN,
-            Self::Number { .. } => f64::from_bits(word),
-            Self::Nanos => number(word, true),
-            Self::Buckets { in_seconds } => number(word, in_seconds),
+            Self::Number { .. } | Self::NumberBuckets => f64::from_bits(word),
+            Self::Nanos | Self::Buckets => number(word, true),
         }
     }
 }
@@ -176,7 +178,8 @@ impl<'c> Values<'c> {
                     }
                     true
                 }
-                Measure::Buckets { .. } => {
+                Measure::NumberBuckets => false,
+                Measure::Buckets => {
                     let mut skipped = 0u64;
                     for word in &batch.words {
                         skipped += u64::from(word.cast_signed() < 2);

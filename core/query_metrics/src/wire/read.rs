@@ -83,7 +83,7 @@ impl ArchivedLeafForm {
                 return Err(Damage("duplicate group or too many groups"));
             }
             if let Some((_, points)) = groups.all.get_mut(number as usize) {
-                read_points(points, buckets, bounds)?;
+                read_points(points, buckets, leaf.is_in_seconds(), bounds)?;
             }
         }
         Ok(())
@@ -148,6 +148,7 @@ impl ArchivedLeafForm {
 fn read_points(
     points: &mut Points,
     form: &ArchivedVec<ArchivedBucketForm>,
+    of_durations: bool,
     bounds: &mut Bounds,
 ) -> Result<(), Damage> {
     let only = || match form.as_slice() {
@@ -160,13 +161,14 @@ fn read_points(
         Points::Greatest(window) => *window = only()?.read(bounds)?,
         Points::Total(window) => *window = only()?.read(bounds)?,
         Points::Buckets(buckets) => {
-            let mut last = 0;
+            let mut last = None;
             for bucket in form.iter() {
-                if bucket.number <= last || bucket.number > 63 {
+                let is_known = !of_durations || (1..64).contains(&bucket.number);
+                if Some(bucket.number) <= last || !is_known {
                     return Err(Damage("buckets out of order"));
                 }
-                last = bucket.number;
-                *buckets.window(last) = bucket.counts.read(bounds)?;
+                last = Some(bucket.number);
+                *buckets.window(bucket.number) = bucket.counts.read(bounds)?;
             }
         }
     }

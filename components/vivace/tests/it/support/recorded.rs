@@ -45,7 +45,7 @@ pub fn post(server: &Server, is_wanted: impl Fn(usize) -> bool) -> Result {
 }
 
 /// Recorded answers that ours differ from on purpose, and why; docs/migrating-from-tempo.md has the same with examples.
-pub const DIFFERENCES: [(&str, &str); 13] = [
+pub const DIFFERENCES: [(&str, &str); 15] = [
     (
         "bad-0322",
         "a search without times has a range; with query_backend_after: 0s Tempo's begins behind its end",
@@ -54,6 +54,11 @@ pub const DIFFERENCES: [(&str, &str); 13] = [
         "bad-0329",
         "step=0 is Grafana's way of leaving the step to the server; Tempo answers 400",
     ),
+    (
+        "metrics-0196",
+        "quantiles of an attribute count values below 2, and interpolate within one bucket",
+    ),
+    ("metrics-0198", "the same: values below 2 have buckets"),
     (
         "search-0036",
         "numbers compare by value: integers above 200.5; Tempo's literals meet their own type only",

@@ -97,6 +97,33 @@ fn nothing_found_gives_no_series_of_other_functions() {
 }
 
 #[test]
+fn quantiles_of_attributes_are_within_a_factor_of_two() {
+    let cases: [(&[f64], f64); 6] = [
+        (&[0.004, 0.014, 0.024], 0.014),
+        (&[1.0, 1.0, 1.0, 900.0, 1000.0], 1.0),
+        (&[1.0, 1.0, 900.0, 900.0, 900.0], 900.0),
+        (&[-3.0, 0.0, 0.0, 0.0, 7.0], 0.0),
+        (&[-70.0, -5.0, -5.0, -5.0, 0.5], -5.0),
+        (&[f64::NAN, f64::NAN, 2.5], 2.5),
+    ];
+    for (values, median) in cases {
+        let typed = |value: f64| match value.fract() == 0.0 {
+            true => Static::Int(value as i64),
+            false => Static::Float(value),
+        };
+        let rows = values.iter().map(|value| row(105, &[("n", typed(*value))]));
+        let quantile = MetricsFunction::QuantileOverTime(span("n"), vec![0.5]);
+        let outcome = answer(
+            &plan(leaf(quantile, &[]), request()),
+            &rows.collect::<Vec<_>>(),
+        );
+        let found = table(&outcome)[0].1[0].unwrap();
+        let is_near = found == median || (0.5..=2.0).contains(&(found / median));
+        assert!(is_near, "{values:?}: {found}");
+    }
+}
+
+#[test]
 fn quantiles_and_histograms_have_zeros_sums_and_extremes_do_not() {
     let rows = [row(105, &[("n", Static::Int(5))])];
     let quantile = MetricsFunction::QuantileOverTime(span("n"), vec![1.0]);

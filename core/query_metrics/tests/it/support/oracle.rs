@@ -323,24 +323,25 @@ fn buckets(
     parts: &BTreeMap<i64, Vec<Part>>,
     stamps: &[i64],
 ) -> OwnSeries {
-    // Counts by bound (in billionths) and timestamp.
-    let mut counts: BTreeMap<u128, BTreeMap<i64, f64>> = BTreeMap::new();
+    // Bounds, with counts by timestamp.
+    let mut counts: Vec<(f64, BTreeMap<i64, f64>)> = Vec::new();
+    let mut of_durations = false;
     for (stamp, parts) in parts {
         for part in parts {
-            let (value, unit) = match part.value {
-                Static::Int(number) => (number, 1_000_000_000),
-                Static::Duration(nanos) => (nanos, 1),
+            let bound = match part.value {
+                Static::Int(number) => bound_of(number as f64),
+                Static::Float(number) if !number.is_nan() => bound_of(number),
+                Static::Duration(nanos) if nanos >= 2 => {
+                    of_durations = true;
+                    nanos.cast_unsigned().next_power_of_two() as f64 / 1e9
+                }
                 _ => continue,
             };
-            if value < 2 {
-                continue;
+            let at = counts.partition_point(|(other, _)| *other < bound);
+            if counts.get(at).is_none_or(|(other, _)| *other != bound) {
+                counts.insert(at, (bound, BTreeMap::new()));
             }
-            let mut power = 1u128;
-            while power < value as u128 {
-                power *= 2;
-            }
-            let bucket = counts.entry(power * unit).or_default();
-            *bucket.entry(*stamp).or_default() += part.weight;
+            *counts[at].1.entry(*stamp).or_default() += part.weight;
         }
     }
     if counts.is_empty() {
@@ -349,7 +350,7 @@ fn buckets(
     let at = |bucket: &BTreeMap<i64, f64>, stamp: &i64| bucket.get(stamp).copied().unwrap_or(0.0);
     let MetricsFunction::QuantileOverTime(_, quantiles) = function else {
         let series = counts.iter().map(|(bound, bucket)| {
-            let label = format!("__bucket={:?}", Static::Float(*bound as f64 / 1e9));
+            let label = format!("__bucket={:?}", Static::Float(*bound));
             let samples = stamps.iter().map(|stamp| (*stamp, at(bucket, stamp)));
             (Some(label), samples.collect())
         });
@@ -359,10 +360,10 @@ fn buckets(
         let samples = stamps.iter().map(|stamp| {
             let filled: Vec<(f64, f64)> = counts
                 .iter()
-                .map(|(bound, bucket)| (*bound as f64 / 1e9, at(bucket, stamp)))
+                .map(|(bound, bucket)| (*bound, at(bucket, stamp)))
                 .filter(|(_, count)| *count > 0.0)
                 .collect();
-            (*stamp, quantile(*p, &filled))
+            (*stamp, quantile(*p, &filled, of_durations))
         });
         (
             Some(format!("p={:?}", Static::Float(*p))),
@@ -372,7 +373,22 @@ fn buckets(
     series.collect()
 }
 
-fn quantile(p: f64, buckets: &[(f64, f64)]) -> f64 {
+fn bound_of(value: f64) -> f64 {
+    let powers = || (-63..=63).map(|exponent| 2f64.powi(exponent));
+    if value == 0.0 {
+        0.0
+    } else if value > 0.0 {
+        powers()
+            .find(|power| *power >= value)
+            .unwrap_or(2f64.powi(63))
+    } else {
+        -powers()
+            .rfind(|power| *power <= -value)
+            .unwrap_or(2f64.powi(-63))
+    }
+}
+
+fn quantile(p: f64, buckets: &[(f64, f64)], of_durations: bool) -> f64 {
     let total: f64 = buckets.iter().map(|bucket| bucket.1).sum();
     if total == 0.0 {
         return 0.0;
@@ -386,6 +402,10 @@ fn quantile(p: f64, buckets: &[(f64, f64)]) -> f64 {
         }
         if running > need {
             let share = (need - (running - count)) / count;
+            if !of_durations {
+                let step: f64 = if *bound < 0.0 { 2.0 } else { 0.5 };
+                return bound * step.powf(1.0 - share);
+            }
             let low = if place == 0 {
                 bound / 2.0
             } else {
