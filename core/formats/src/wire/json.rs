@@ -291,13 +291,25 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// A whole number in the range of `T`, without fraction and exponent.
-    pub fn integer<T: std::str::FromStr>(&mut self, what: &str) -> Result<T> {
+    /// A number in the range of `T`. It may have an exponent or be in quotes; a fraction is cut off.
+    pub fn integer<T: std::str::FromStr + TryFrom<i128>>(&mut self, what: &str) -> Result<T> {
         let start = self.offset();
-        self.number().and_then(parse).ok_or_else(|| {
+        let plain = self.number().and_then(parse);
+        let found = plain.or_else(|| T::try_from(self.loose_integer(start)?).ok());
+        found.ok_or_else(|| {
             self.at = start;
             self.expected(what)
         })
+    }
+
+    /// Encoders that have only doubles, such as Lua's, write `1.7e+15` and `1.0`.
+    #[cold]
+    fn loose_integer(&mut self, start: usize) -> Option<i128> {
+        self.at = start;
+        let text = self.string_or_number().ok()?;
+        let text = self.texts.get(text);
+        let double = || parse::<f64>(text).filter(|number| number.is_finite());
+        parse(text).or_else(|| double().map(|number| number as i128))
     }
 
     /// A string, boolean or number. Any other value is skipped.

@@ -125,7 +125,15 @@ fn json_values_of_the_wrong_form_are_refused() {
         malformed(format, "[{\"name\":\"a\nb\"}]", "closing quote");
         malformed(format, r#"[{"other":[1,]}]"#, "expected a value");
     }
-    for value in [r#""1""#, "1.5", "-1", "1e3", "18446744073709551616"] {
+    for value in [
+        r#""1s""#,
+        r#""NaN""#,
+        "true",
+        "-1",
+        "-1e3",
+        "1e20",
+        "18446744073709551616",
+    ] {
         malformed(
             ZipkinV2Json,
             format!(r#"[{{"duration":{value}}}]"#),

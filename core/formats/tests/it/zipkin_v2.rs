@@ -120,6 +120,30 @@ fn the_kind_tag_counts_only_without_a_kind() {
 }
 
 #[test]
+fn times_may_have_exponents_fractions_and_quotes() {
+    let ids = r#""traceId":"0000000000000001","id":"0000000000000001""#;
+    for (start, duration) in [
+        ("1.798500000001e+15", "2.0"),
+        ("1798500000001000.0", "2.7"),
+        (r#""1798500000001000""#, r#""2e0""#),
+    ] {
+        let zipkin = format!(r#"[{{{ids},"timestamp":{start},"duration":{duration}}}]"#);
+        let jaeger = format!(
+            r#"{{"spans":[{{"traceID":"1","spanID":"1","process":{{"serviceName":"a"}},"startTime":{start},"duration":{duration}}}]}}"#
+        );
+        for (format, input) in [
+            (Format::ZipkinV2Json, &zipkin),
+            (Format::ZipkinV1Json, &zipkin),
+            (Format::JaegerUiJson, &jaeger),
+        ] {
+            let span = one_span(format, input.as_bytes());
+            assert_eq!(span["start"], 1_798_500_000_001_000_000_u64, "{input}");
+            assert_eq!(span["end"], 1_798_500_000_001_002_000_u64, "{input}");
+        }
+    }
+}
+
+#[test]
 fn only_json_marks_an_absent_timestamp() {
     let marks = [
         json!({"otel.zipkin.absentField.startTime": true}),
