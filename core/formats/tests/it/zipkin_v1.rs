@@ -1,7 +1,6 @@
 //! The rules for Zipkin v1 spans, in JSON and Thrift.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use vivace_formats::{Format, Options};
@@ -90,27 +89,18 @@ fn the_first_core_annotation_gives_the_kind() {
 }
 
 #[test]
-fn without_any_time_json_takes_the_clock_and_thrift_zero() {
+fn without_any_time_a_span_starts_at_zero() {
     let span = one_span(Format::ZipkinV1Thrift, &to_thrift(&json!({})));
     assert_members(
         &span,
         &json!({"start": null, "end": null, "attributes": null}),
         (),
     );
-    let now = || {
-        SystemTime::UNIX_EPOCH
-            .elapsed()
-            .expect("a time")
-            .as_micros() as u64
-            * 1000
-    };
-    let before = now();
     let span = one_span(Format::ZipkinV1Json, &to_json(json!({})));
-    assert!((before..=now()).contains(&span["start"].as_u64().expect("a start")));
     let attributes = json!({"otel.zipkin.absentField.startTime": true});
     assert_members(
         &span,
-        &json!({"end": span["start"], "attributes": attributes}),
+        &json!({"start": null, "end": null, "attributes": attributes}),
         (),
     );
 }

@@ -1,7 +1,5 @@
 //! Zipkin v1 in JSON.
 
-use std::time::SystemTime;
-
 use super::{Builder, Span};
 use crate::error::{Fault, Result};
 use crate::otlp::Output;
@@ -48,8 +46,6 @@ fn span(json: &mut Json, builder: &mut Builder) -> Result<Span> {
         return Err(Fault::malformed(span.offset, message));
     }
     if span.timestamp <= 0 && span.annotated.is_none() {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        (span.timestamp, span.duration) = (now.as_micros() as i64, 0);
         span.is_start_absent = true;
     }
     Ok(span)

@@ -24,7 +24,7 @@ struct Span {
     name: Text,
     timestamp: i64,
     duration: i64,
-    /// The time is that of arrival, because the span had none.
+    /// Only JSON marks a span that has no time.
     is_start_absent: bool,
     kind: Kind,
     /// The earliest and the latest annotation.
