@@ -63,6 +63,24 @@ impl Position {
     }
 }
 
+/// Offsets in a text that was cut out, ascending from 0, with their positions in the file. Whitespace may be missing before each.
+struct Marks(Vec<(usize, Position)>);
+
+impl Marks {
+    fn new(start: Position) -> Self {
+        Self(vec![(0, start)])
+    }
+
+    fn position(&self, text: &[u8], offset: usize) -> Position {
+        let after = self.0.partition_point(|mark| mark.0 <= offset);
+        let (from, mut position) = self.0[after - 1];
+        for byte in text.iter().take(offset).skip(from) {
+            position.advance(*byte);
+        }
+        position
+    }
+}
+
 struct Parser<'a, 's> {
     input: &'a mut dyn BufRead,
     output: &'a mut Output<'s>,
@@ -156,7 +174,10 @@ impl Parser<'_, '_> {
             self.items(b']', |parser| parser.document(depth + 1))
         } else if self.take(b'{')? {
             let (mut shape, mut object) = (Shape::default(), b"{".to_vec());
-            self.items(b'}', |parser| parser.member(depth, &mut shape, &mut object))?;
+            let mut marks = Marks::new(start);
+            self.items(b'}', |parser| {
+                parser.member(depth, &mut shape, &mut object, &mut marks)
+            })?;
             let is_empty = object.len() == 1;
             object.push(b'}');
             match shape.kind() {
@@ -166,13 +187,15 @@ impl Parser<'_, '_> {
                 Kind::Unknown => self.output.sink.ignored(false),
                 Kind::ResourceSpans => {
                     self.value = [PREFIX, &object].concat();
-                    self.resource_spans(start, 0, false)?;
+                    self.resource_spans(&marks, 0, false)?;
                 }
                 Kind::Other(format, before, after) => {
                     object.splice(..0, before.bytes());
                     object.extend(after.bytes());
-                    self.output
-                        .translate(format, &object, |error| start.error(error))?;
+                    self.output.translate(format, &object, |error, offset| {
+                        let offset = offset.saturating_sub(before.len());
+                        marks.position(&object[before.len()..], offset).error(error)
+                    })?;
                 }
             }
             Ok(())
@@ -182,7 +205,13 @@ impl Parser<'_, '_> {
     }
 
     /// Reads the spans of a member that wraps them. Any other member is appended to `object`.
-    fn member(&mut self, depth: usize, shape: &mut Shape, object: &mut Vec<u8>) -> Result {
+    fn member(
+        &mut self,
+        depth: usize,
+        shape: &mut Shape,
+        object: &mut Vec<u8>,
+        marks: &mut Marks,
+    ) -> Result {
         if self.peek()? != Some(b'"') {
             return self.expected("the name of a member");
         }
@@ -204,7 +233,7 @@ impl Parser<'_, '_> {
                     let start = parser.position;
                     parser.cut(PREFIX)?;
                     index += 1;
-                    parser.resource_spans(start, index - 1, is_download)
+                    parser.resource_spans(&Marks::new(start), index - 1, is_download)
                 })
             }
             b"\"trace\"" | b"\"result\"" | b"\"data\"" if matches!(next, Some(b'{' | b'[')) => {
@@ -217,6 +246,7 @@ impl Parser<'_, '_> {
                 }
                 let from = object.len();
                 object.extend_from_slice(name);
+                marks.0.push((object.len() + 1, self.position));
                 self.cut(b":")?;
                 shape.note(&object[from..], &self.value);
                 object.extend_from_slice(&self.value);
@@ -231,28 +261,26 @@ impl Parser<'_, '_> {
         }
     }
 
-    /// `value` has `PREFIX` and the element that began at `start`. `is_download`: Grafana may have written it.
-    fn resource_spans(&mut self, start: Position, index: usize, is_download: bool) -> Result {
+    /// `value` has `PREFIX` and the element that `marks` locate. `is_download`: Grafana may have written it.
+    fn resource_spans(&mut self, marks: &Marks, index: usize, is_download: bool) -> Result {
         self.value.extend_from_slice(SUFFIX);
         let request = json_to_protobuf(&self.value).or_else(|error| {
             let repaired = is_download.then(|| grafana::repair(&self.value)).flatten();
             let request = repaired.and_then(|text| json_to_protobuf(&text).ok());
             request.ok_or(error)
         });
+        let start = marks.position(&[], 0);
         let error = match request {
             Ok(request) => return self.output.otlp(&request, |error| start.error(error)),
             Err(error) => error,
         };
-        let position = match error.line {
-            0 | 1 => Position {
-                column: start.column + error.column.saturating_sub(PREFIX.len() + 1),
-                ..start
-            },
-            line => Position {
-                line: start.line + line - 1,
-                column: error.column,
-            },
-        };
+        let lines = self.value.split_inclusive(|byte| *byte == b'\n');
+        let before: usize = lines
+            .take(error.line.saturating_sub(1))
+            .map(<[u8]>::len)
+            .sum();
+        let offset = (before + error.column).saturating_sub(PREFIX.len() + 1);
+        let position = marks.position(&self.value[PREFIX.len()..], offset);
         let path = error.path.replacen("[0]", &format!("[{index}]"), 1);
         self.output
             .invalid(position.error(format!("{path}: {}", error.message)))

@@ -24,7 +24,7 @@ pub fn read(input: &mut dyn Read, output: &mut Output<'_>, depth: usize) -> Resu
     let refuse = |why: &str| Err(InputError(why.to_owned()));
     if let Some(format) = single_message(start) {
         let message = read_all(&mut whole, RECORD_BYTES)?;
-        return output.translate(format, &message, |error| InputError(error.to_string()));
+        return output.translate(format, &message, |error, _| InputError(error.to_string()));
     }
     match start {
         [0x1f, 0x8b, ..] => read(&mut MultiGzDecoder::new(whole), output, depth + 1),

@@ -38,11 +38,12 @@ impl<'s> Output<'s> {
         }
     }
 
+    /// `locate` also gets the offset in `input` of what is wrong.
     pub fn translate(
         &mut self,
         format: Format,
         input: &[u8],
-        locate: impl Fn(&dyn Display) -> InputError,
+        locate: impl Fn(&dyn Display, usize) -> InputError,
     ) -> Result<(), InputError> {
         let options = Options {
             parse_string_tags: false,
@@ -54,8 +55,8 @@ impl<'s> Output<'s> {
             .translator
             .to_otlp(format, input, &options, &mut request)
         {
-            Ok(_) => self.otlp(&request, |error| locate(&error)),
-            Err(error) => self.invalid(locate(&error)),
+            Ok(_) => self.otlp(&request, |error| locate(&error, 0)),
+            Err(error) => self.invalid(locate(&error, error.offset())),
         };
         self.translated = request;
         done

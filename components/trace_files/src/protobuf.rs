@@ -57,7 +57,7 @@ pub fn read(input: &mut dyn Read, output: &mut Output<'_>) -> Result<(), InputEr
             match content {
                 Content::ResourceSpans => output.otlp(&field, |error| locate(0, error))?,
                 Content::Trace => output.otlp(&field[head..], |error| locate(head, error))?,
-                Content::Other(format) => output.translate(format, &field, |error| {
+                Content::Other(format) => output.translate(format, &field, |error, _| {
                     InputError(format!("the message at byte {start}: {error}"))
                 })?,
             }

@@ -166,14 +166,38 @@ fn reading_continues_after_an_invalid_record() {
         (spans.len(), errors.len(), ignored),
         (2, 2, vec![true, false])
     );
+    let column = bad.find("\"zz\"").unwrap() + 1;
     assert!(
-        errors[0].starts_with("line 2, column 1: invalid Zipkin v2 JSON: "),
+        errors[0].starts_with(&format!(
+            "line 2, column {column}: invalid Zipkin v2 JSON: "
+        )),
         "{errors:?}"
     );
     assert!(
         errors[1].starts_with("line 6, column 8: expected a value"),
         "{errors:?}"
     );
+}
+
+#[test]
+fn an_error_names_the_position_of_the_wrong_value() {
+    for (file, position) in [
+        (
+            "[ {\n  \"traceId\": \"1\",\n  \"id\" :  \"zz\"\n} ]",
+            "line 3, column 11:",
+        ),
+        (
+            "{ \"traceID\": \"1\",\n \"spans\": [ {\n   \"spanID\": \"zz\" } ] }",
+            "line 3, column 14:",
+        ),
+        (
+            "{\n \"resource\": {},\n\n \"scopeSpans\": 7 }",
+            "line 4, column 16:",
+        ),
+    ] {
+        let errors = collect(file.as_bytes()).errors;
+        assert!(errors[0].starts_with(position), "{errors:?}");
+    }
 }
 
 #[test]
