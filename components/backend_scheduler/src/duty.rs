@@ -19,6 +19,7 @@ use crate::limits::{
     BLOCKS_IN_PLACE, BLOCKS_PER_BREATH, FAILURES_WITHOUT_INPUT, HEARTBEAT, LISTED_MOST,
     RETRY_FIRST, RETRY_MOST,
 };
+use crate::redaction::batch::AWAITS_LOG;
 use crate::selection::{Arrivals, Rules, Selection, select as select_blocks};
 use crate::work_list::Trouble;
 
@@ -186,8 +187,28 @@ impl Inner {
         (selection, arrivals)
     }
 
+    /// Lets redactions go on that were accepted while the ingest log was unavailable.
+    async fn cover_logs(&self) {
+        let waiting: Vec<Arc<str>> = {
+            let state = self.state.borrow();
+            let batches = state.batches.iter();
+            let waiting = batches.filter(|one| one.is_durable && one.quiet_until == AWAITS_LOG);
+            waiting.map(|one| Arc::clone(&one.tenant)).collect()
+        };
+        for tenant in waiting {
+            let tenant = &*tenant;
+            if let Err(error) = self.deps.hidden.cover_log(tenant).await {
+                tracing::warn!(tenant, %error, "a redaction is waiting for Kafka; its traces stay hidden");
+            } else if let Some(batch) = self.state.borrow_mut().batches.get_mut(tenant) {
+                batch.quiet_until = 0;
+                tracing::info!(tenant, "a redaction is no longer waiting for Kafka");
+            }
+        }
+    }
+
     /// Goes on with redactions.
     async fn redact(&self) {
+        self.cover_logs().await;
         let due = self.state.borrow().batches.due(now());
         for tenant in &due {
             // First: what is in blocks then is among those that are listed after it.

@@ -30,7 +30,7 @@ mod work_list;
 
 pub use compactors::compactor_name;
 pub use config::Config;
-pub use needs::{Blocks, BoxError, Deps, Hidden, Store, TenantLimits, Tenants, Version};
+pub use needs::{Blocks, BoxError, Deps, Hidden, Hiding, Store, TenantLimits, Tenants, Version};
 pub use refused::Refused;
 pub use scheduler::Scheduler;
 pub use status::{Backlog, JobState, JobStatus, Role, Status};

@@ -9,6 +9,8 @@ use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
 use vivace_protocol::backend_work::Criteria;
 
+use crate::Refused;
+
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// What is known of blocks.
@@ -65,15 +67,36 @@ pub trait Store {
     fn write_interval(&self) -> Duration;
 }
 
+/// What [`Hidden::hide`] has found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Hiding {
+    /// Traces that match the query. None for trace IDs, and where only workers run the query.
+    pub matched: Option<usize>,
+    /// Some of their spans may not be in blocks yet.
+    pub is_live: bool,
+    /// The end of the ingest log is not known: the redaction must not finish before [`Hidden::cover_log`] has succeeded.
+    pub awaits_log: bool,
+}
+
 /// Traces that are being removed: nobody finds them any more, wherever they still are.
 pub trait Hidden {
-    /// Hides the traces that are asked for. It is durable when this resolves. Returns whether some of their spans are not in blocks yet.
+    /// How many of the traces that are asked for exist. None: that cannot be found out now.
+    fn count<'a>(
+        &'a self,
+        tenant: &'a str,
+        criteria: &'a Criteria,
+    ) -> LocalBoxFuture<'a, Option<usize>>;
+
+    /// Hides the traces that are asked for. It is durable when this resolves.
     fn hide<'a>(
         &'a self,
         tenant: &'a str,
         batch: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<bool, BoxError>>;
+    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>>;
+
+    /// Records durably how far the ingest log may have spans of a tenant's hidden traces.
+    fn cover_log<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<(), BoxError>>;
 
     /// Whether all spans that a tenant's redaction has to remove are in blocks that are listed.
     fn is_in_blocks(&self, tenant: &str) -> bool;

@@ -5,7 +5,9 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
     /// Another instance gives out the jobs.
-    #[error("this backend-scheduler is on standby; {holder}")]
+    #[error(
+        "this backend-scheduler is on standby; {holder}. If the active scheduler has stopped or crashed, a standby takes over within about a minute: retry then"
+    )]
     StandingBy {
         /// Who has the lease, as a phrase.
         holder: String,
@@ -13,6 +15,11 @@ pub enum Refused {
     /// What was decided is not durable, so that nobody may act on it. The same request gets the same answer later.
     #[error("failed to flush cache to store: {why}")]
     NotDurable { why: String },
+    /// What a redaction selects cannot be searched for now.
+    #[error("cannot search for the traces to redact now, so nothing was removed; retry: {why}")]
+    SearchUnavailable { why: String },
+    #[error("failed to search for the traces to redact, so nothing was removed: {why}")]
+    SearchFailed { why: String },
     #[error("job {job} not found")]
     UnknownJob { job: String },
     /// An outcome that does not belong to such a job.
@@ -37,11 +44,13 @@ impl Refused {
         match self {
             Self::StandingBy { .. }
             | Self::NotDurable { .. }
+            | Self::SearchUnavailable { .. }
             | Self::NotNow { .. }
             | Self::UnderRedaction { .. } => true,
             Self::UnknownJob { .. }
             | Self::WrongOutcome { .. }
             | Self::Invalid(_)
+            | Self::SearchFailed { .. }
             | Self::NoBlocks { .. } => false,
         }
     }

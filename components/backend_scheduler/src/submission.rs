@@ -11,17 +11,20 @@ use vivace_shards::breathe;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, Task, nanos};
 use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH};
-use crate::redaction::batch::Batch;
+use crate::redaction::batch::{AWAITS_LOG, Batch};
 use crate::redaction::submit::{check, include, overlaps};
 use crate::work_list::Trouble;
-use crate::{Refused, Scheduler};
+use crate::{Hiding, Refused, Scheduler};
 
-/// A redaction that has begun.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A redaction that was accepted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Submitted {
+    /// Empty if there is nothing to do; only from [`Scheduler::count_and_redact`].
     pub batch: String,
     /// Blocks that are looked at. Others may follow: those that are being compacted now.
     pub jobs: usize,
+    /// The traces that match, if they were counted.
+    pub traces: Option<usize>,
 }
 
 impl Scheduler {
@@ -32,6 +35,51 @@ impl Scheduler {
         tenant: &str,
         criteria: Criteria,
         dry_run: bool,
+    ) -> Result<Submitted, Refused> {
+        self.submit(tenant, criteria, dry_run, false).await
+    }
+
+    /// As [`Self::redact`], with the number of matching traces. A query or a dry run that matches none starts nothing, so a corrected one
+    /// can follow at once. Trace IDs are redacted in any case: their spans may still arrive.
+    #[boxed]
+    pub async fn count_and_redact(
+        &self,
+        tenant: &str,
+        criteria: Criteria,
+        dry_run: bool,
+    ) -> Result<Submitted, Refused> {
+        if !dry_run && matches!(criteria, Criteria::Query { .. }) {
+            return self.submit(tenant, criteria, false, true).await;
+        }
+        check(&criteria).map_err(Refused::Invalid)?;
+        self.inner.check_open()?;
+        // Hidden traces would not be counted.
+        self.inner.check_no_redaction(tenant)?;
+        let traces = self.inner.deps.hidden.count(tenant, &criteria).await;
+        let submitted = match dry_run && traces == Some(0) {
+            true => Submitted::default(),
+            false => match self.redact(tenant, criteria, dry_run).await {
+                Err(Refused::NoBlocks { .. }) if traces == Some(0) => Submitted::default(),
+                Err(Refused::NoBlocks { .. }) if dry_run && traces.is_some() => {
+                    Submitted::default()
+                }
+                submitted => submitted?,
+            },
+        };
+        Ok(Submitted {
+            traces,
+            ..submitted
+        })
+    }
+
+    /// `needs_match`: start nothing if the query is known to match no trace.
+    #[boxed]
+    async fn submit(
+        &self,
+        tenant: &str,
+        criteria: Criteria,
+        dry_run: bool,
+        needs_match: bool,
     ) -> Result<Submitted, Refused> {
         check(&criteria).map_err(Refused::Invalid)?;
         let inner = &*self.inner;
@@ -45,14 +93,9 @@ impl Scheduler {
         let criteria = Arc::new(criteria);
         let id: Arc<str> = crate::new_id().into();
         let tenant: Arc<str> = tenant.into();
+        inner.check_no_redaction(&tenant)?;
         {
             let mut state = inner.state.borrow_mut();
-            if let Some(batch) = state.batches.get(&tenant) {
-                return Err(Refused::UnderRedaction {
-                    tenant: tenant.to_string(),
-                    batch: batch.id.to_string(),
-                });
-            }
             // From now on nothing else begins for this tenant.
             let (id, tenant) = (Arc::clone(&id), Arc::clone(&tenant));
             let batch = Batch::new(id, tenant, Arc::clone(&criteria), dry_run, now());
@@ -63,16 +106,22 @@ impl Scheduler {
             tenant: &tenant,
             batch: &id,
         };
-        if !dry_run {
-            let hidden = inner.deps.hidden.hide(&tenant, &id, &criteria).await;
-            let is_live = hidden.map_err(|error| Refused::NotDurable {
-                why: error.to_string(),
-            })?;
-            if let Some(refused) = without.filter(|_| !is_live) {
-                return Err(refused);
-            }
+        let hiding = match dry_run {
+            true => Hiding::default(),
+            false => inner.deps.hidden.hide(&tenant, &id, &criteria).await?,
+        };
+        let traces = hiding.matched.filter(|_| needs_match);
+        if traces == Some(0) {
+            return Ok(Submitted {
+                traces,
+                ..Submitted::default()
+            });
         }
-        let jobs = inner.begin_redaction(&tenant, &id, blocks).await?;
+        if let Some(refused) = without.filter(|_| !hiding.is_live) {
+            return Err(refused);
+        }
+        let jobs = inner.begin_redaction(&tenant, &id, blocks, hiding.awaits_log);
+        let jobs = jobs.await?;
         inner.write_redaction().await?;
         // It is gone if the lease was lost in the meantime; whoever has it knows the redaction.
         if let Some(batch) = inner.state.borrow_mut().batches.get_mut(&tenant)
@@ -91,11 +140,22 @@ impl Scheduler {
         Ok(Submitted {
             batch: id.to_string(),
             jobs,
+            traces,
         })
     }
 }
 
 impl Inner {
+    fn check_no_redaction(&self, tenant: &str) -> Result<(), Refused> {
+        match self.state.borrow().batches.get(tenant) {
+            None => Ok(()),
+            Some(batch) => Err(Refused::UnderRedaction {
+                tenant: tenant.to_owned(),
+                batch: batch.id.to_string(),
+            }),
+        }
+    }
+
     /// The blocks that may have what is looked for.
     async fn blocks_to_redact(
         &self,
@@ -150,6 +210,7 @@ impl Inner {
         tenant: &Arc<str>,
         id: &Arc<str>,
         blocks: Vec<Uuid>,
+        awaits_log: bool,
     ) -> Result<usize, Refused> {
         let mut count = 0;
         for some in blocks.chunks(JOBS_PER_BREATH) {
@@ -179,6 +240,9 @@ impl Inner {
                     why: "all of its blocks are being compacted; submit again in a few minutes",
                 });
             }
+        }
+        if awaits_log {
+            batch.quiet_until = AWAITS_LOG;
         }
         let delay = &self.config.settings.provider.redaction.rescan_delay;
         batch.rescan_at = now().saturating_add(nanos(delay.as_std()));

@@ -22,8 +22,8 @@ use crate::block_command;
 use crate::command::{complain, print};
 use crate::offline;
 
-/// A scheduler answers once the redaction is durable.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A scheduler answers once the redaction is durable. While Kafka is down, that takes about a minute.
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Compaction, retention and redaction of blocks.
 ///
@@ -57,7 +57,7 @@ enum Command {
     },
     /// Removes traces of a tenant: from query results immediately, and from all blocks in the background.
     ///
-    /// Without --apply this is a dry run: matching traces in blocks are counted in the job's log line and metrics.
+    /// Without --apply this is a dry run: it prints how many traces match.
     Redact(Redact),
     /// Lists blocks: format, level, time range, traces, size, and whether they are marked as compacted.
     #[command(override_usage = "vivace backend blocks --config.file=FILE [OPTIONS]")]
@@ -178,6 +178,16 @@ fn blocks(flags: &[String], tenant: Option<&str>, json: bool) -> ExitCode {
 }
 
 fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
+    if ["http://", "https://"]
+        .iter()
+        .any(|scheme| wanted.server.starts_with(scheme))
+    {
+        return Err(format!(
+            "--server {}: redact needs the server's gRPC address as HOST:PORT (port 9095 by default), not its HTTP URL",
+            wanted.server
+        )
+        .into());
+    }
     let criteria = match &wanted.query {
         Some(query) => Criteria::Query {
             text: query.clone(),
@@ -199,15 +209,39 @@ fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
         criteria,
         !wanted.apply,
     )?;
-    let (batch, jobs) = (submitted.batch, submitted.jobs);
-    Ok(match wanted.apply {
-        true => format!(
+    Ok(report(wanted, &submitted))
+}
+
+/// What matched, and what was started.
+fn report(wanted: &Redact, submitted: &Submitted) -> String {
+    let Submitted {
+        batch,
+        jobs,
+        traces,
+    } = submitted;
+    let tenant = &wanted.tenant;
+    let mut text = match traces {
+        Some(0) => format!("no trace matches in tenant {tenant}\n"),
+        Some(1) => format!("1 trace matches in tenant {tenant}\n"),
+        Some(traces) => format!("{traces} traces match in tenant {tenant}\n"),
+        None => "the server has not counted the matching traces; see its log\n".to_owned(),
+    };
+    text += &match (batch.is_empty(), wanted.apply) {
+        (true, _) if *traces == Some(0) && wanted.query.is_some() => {
+            "nothing is removed; check the tenant and the types in the query: \"17\" matches a string, 17 a number\n".to_owned()
+        }
+        (true, _) if *traces == Some(0) => {
+            "nothing is removed; check the tenant and the trace IDs\n".to_owned()
+        }
+        (true, _) => "dry run: nothing is removed; use --apply to remove the traces\n".to_owned(),
+        (false, true) => format!(
             "redaction {batch} started: {jobs} blocks are checked, and rewritten if they contain these traces\n"
         ),
-        false => format!(
+        (false, false) => format!(
             "dry run {batch} started: {jobs} blocks are checked, nothing is removed; use --apply to remove the traces\n"
         ),
-    })
+    };
+    text
 }
 
 fn submit(
@@ -241,7 +275,7 @@ fn submit(
                 let connection = HttpClient::connect(address, Version::Http2).await;
                 let connection = connection.map_err(|error| error.to_string())?;
                 let client = Client::new(Connection::new(connection), PATIENCE);
-                let client = client.with_authorization(authorization);
+                let client = client.with_authorization(authorization).counting_traces();
                 let submitted = client.redact(&tenant, &criteria, dry_run).await;
                 submitted.map_err(|status| status.message.to_string())
             };

@@ -165,6 +165,16 @@ fn redacted_traces_are_in_no_search_and_no_lookup() {
             redaction.traces.iter().copied().collect::<BTreeSet<_>>(),
             failed
         );
+        let count = async |criteria| {
+            world
+                .queries
+                .count_to_redact(SINGLE_TENANT, &criteria)
+                .await
+        };
+        assert_eq!(count(criteria).await?, failed.len());
+        let ids = all.iter().chain(&failed).map(|id| id.0);
+        let ids = Criteria::TraceIds(ids.chain([[0xee; 16]]).collect());
+        assert_eq!(count(ids).await?, all.len());
         world.redact(redaction);
         assert_eq!(
             search(&world.late, SINGLE_TENANT, "{}").await?,

@@ -118,14 +118,21 @@ pub struct SubmitRedactionRequest {
     pub start_time_unix_nano: i64,
     #[prost(int64, tag = "6")]
     pub end_time_unix_nano: i64,
+    /// Vivace's own: count the matching traces, and start nothing that would have no effect.
+    #[prost(bool, tag = "100")]
+    pub count_traces: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SubmitRedactionResponse {
+    /// Empty if `count_traces` was set and nothing was started.
     #[prost(string, tag = "1")]
     pub batch_id: String,
     #[prost(int32, tag = "2")]
     pub jobs_created: i32,
+    /// Vivace's own, for `count_traces`. Absent if they could not be counted.
+    #[prost(uint64, optional, tag = "100")]
+    pub traces_matched: Option<u64>,
 }
 
 /// The content of `batches.pb`.

@@ -31,6 +31,7 @@ use crate::redaction::submit::wanted;
 pub struct Client {
     grpc: Connection,
     options: CallOptions,
+    counts_traces: bool,
 }
 
 impl Client {
@@ -44,7 +45,18 @@ impl Client {
         let yes = HeaderValue::from_static("1");
         options.metadata.insert(MERGES_ANY, yes.clone());
         options.metadata.insert(MERGES_WIDE, yes);
-        Self { grpc, options }
+        Self {
+            grpc,
+            options,
+            counts_traces: false,
+        }
+    }
+
+    /// Submits redactions as [`crate::Scheduler::count_and_redact`] does. Tempo and older releases ignore that.
+    #[must_use]
+    pub fn counting_traces(mut self) -> Self {
+        self.counts_traces = true;
+        self
     }
 
     /// For a scheduler behind the gateway.
@@ -165,6 +177,7 @@ impl Client {
             mode: mode(dry_run),
             start_time_unix_nano: window.0,
             end_time_unix_nano: window.1,
+            count_traces: self.counts_traces,
         };
         let mut options = self.options.clone();
         let name = HeaderValue::try_from(tenant).map_err(|error| {
@@ -176,6 +189,7 @@ impl Client {
         Ok(Submitted {
             batch: answer.batch_id,
             jobs: usize::try_from(answer.jobs_created).unwrap_or(0),
+            traces: answer.traces_matched.map(|traces| traces as usize),
         })
     }
 

@@ -137,11 +137,16 @@ async fn submit(scheduler: &Scheduler, request: &Request) -> Result<Bytes, Statu
     };
     let window = (wanted.start_time_unix_nano, wanted.end_time_unix_nano);
     let criteria = criteria(&wanted.trace_ids, wanted.query, window).map_err(invalid)?;
-    let submitted = scheduler.redact(&request.tenant, criteria, dry_run).await;
+    let tenant = &request.tenant;
+    let submitted = match wanted.count_traces {
+        true => scheduler.count_and_redact(tenant, criteria, dry_run).await,
+        false => scheduler.redact(tenant, criteria, dry_run).await,
+    };
     let submitted = submitted.map_err(status)?;
     Ok(wire(&SubmitRedactionResponse {
         batch_id: submitted.batch,
         jobs_created: i32::try_from(submitted.jobs).unwrap_or(i32::MAX),
+        traces_matched: submitted.traces.map(|traces| traces as u64),
     }))
 }
 
@@ -194,8 +199,8 @@ fn outcome(scheduler: &Scheduler, request: &UpdateJobStatusRequest) -> Result<Ou
 
 fn status(refused: Refused) -> Status {
     let code = match refused {
-        Refused::StandingBy { .. } => Code::Unavailable,
-        Refused::NotDurable { .. } => Code::Internal,
+        Refused::StandingBy { .. } | Refused::SearchUnavailable { .. } => Code::Unavailable,
+        Refused::NotDurable { .. } | Refused::SearchFailed { .. } => Code::Internal,
         Refused::UnknownJob { .. } | Refused::NoBlocks { .. } => Code::NotFound,
         Refused::WrongOutcome { .. } | Refused::Invalid(_) => Code::InvalidArgument,
         Refused::NotNow { .. } => Code::FailedPrecondition,

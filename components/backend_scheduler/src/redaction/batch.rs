@@ -10,6 +10,9 @@ use vivace_protocol::tempopb::backend_scheduler::{RedactionBatch, RedactionMode}
 use super::submit::wanted;
 use crate::jobs::{Job, Stage, Task};
 
+/// The `quiet_until` of a batch that waits for the end offsets of the ingest log. Older releases keep such a batch open too.
+pub(crate) const AWAITS_LOG: i64 = i64::MAX;
+
 pub(crate) struct Batch {
     pub id: Arc<str>,
     pub tenant: Arc<str>,
@@ -20,7 +23,7 @@ pub(crate) struct Batch {
     /// Compactions that had blocks of the tenant. What became of these is looked at when they have ended.
     pub skipped: Vec<String>,
     pub rescan_at: i64,
-    /// All is done; other jobs wait until then, so that everybody has listed the new blocks.
+    /// All is done; other jobs wait until then, so that everybody has listed the new blocks. Or [`AWAITS_LOG`].
     pub quiet_until: i64,
     /// Whether it would be there after a crash. No job is done before.
     pub is_durable: bool,

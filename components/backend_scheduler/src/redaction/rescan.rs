@@ -5,6 +5,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 
+use super::batch::AWAITS_LOG;
 use super::{Batches, submit};
 use crate::Config;
 use crate::jobs::{Job, Jobs, Stage, Task, nanos};
@@ -81,7 +82,7 @@ impl Batches {
                 }
             }
         }
-        if !batch.skipped.is_empty() || batch.open() > 0 {
+        if !batch.skipped.is_empty() || batch.open() > 0 || batch.quiet_until == AWAITS_LOG {
             return;
         }
         if !batch.is_complete {

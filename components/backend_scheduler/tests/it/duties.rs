@@ -552,3 +552,58 @@ fn a_redaction_waits_until_new_blocks_are_published() {
         Ok(())
     });
 }
+
+#[test]
+fn a_redaction_that_matches_nothing_starts_nothing() {
+    simulate(|world, scheduler| async move {
+        let query = || Criteria::Query {
+            text: r#"{ span.user = "19" }"#.to_owned(),
+            window: None,
+        };
+        world.matching.set(Some(0));
+        for _ in ["without blocks", "with a block"] {
+            for (criteria, dry_run) in [(query(), true), (query(), false), (ids(), true)] {
+                let none = scheduler.count_and_redact("t", criteria, dry_run).await?;
+                assert_eq!((&*none.batch, none.jobs, none.traces), ("", 0, Some(0)));
+            }
+            world.add("t", 3 * HOUR, true);
+            world.poll();
+        }
+        world.matching.set(Some(5));
+        let live = scheduler.count_and_redact("new", query(), true).await?;
+        assert_eq!((live.jobs, live.traces), (0, Some(5)));
+        let some = scheduler.count_and_redact("t", query(), false).await?;
+        assert_eq!((some.jobs, some.traces), (2, Some(5)));
+        world.matching.set(Some(0));
+        let second = scheduler.count_and_redact("t", query(), true).await;
+        assert!(matches!(second, Err(Refused::UnderRedaction { .. })));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_redaction_stays_open_until_kafka_is_back() {
+    simulate(|world, scheduler| async move {
+        let block = world.add("t", 3 * HOUR, true);
+        world.poll();
+        world.is_kafka_down.set(true);
+        scheduler.redact("t", ids(), false).await?;
+        let job = scheduler.next("w").await?.ok_or("a job")?;
+        assert!(matches!(&job.work, Work::Redaction(one) if one.block == block));
+        let none = || Outcome::Redacted { traces_found: 0 };
+        scheduler.update(&job.id, none()).await?;
+        let is_hidden = || world.hidden.borrow().contains_key("t");
+        sleep(HOUR).await;
+        assert!(is_hidden());
+        let late = world.add("t", HOUR, true);
+        world.poll();
+        world.is_kafka_down.set(false);
+        sleep(MINUTE).await;
+        let job = scheduler.next("w").await?.ok_or("a job")?;
+        assert!(matches!(&job.work, Work::Redaction(one) if one.block == late));
+        scheduler.update(&job.id, none()).await?;
+        sleep(10 * MINUTE).await;
+        assert!(!is_hidden());
+        Ok(())
+    });
+}

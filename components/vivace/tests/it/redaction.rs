@@ -79,10 +79,14 @@ fn fill(server: &Server) -> Result {
 
 /// As an operator does it.
 fn redact(server: &Server, more: &[&str]) -> Result<String> {
+    let query = format!("{{ span.user = \"{SECRET}\" }}");
+    redact_at(server.grpc, &[&["--query", &query], more].concat())
+}
+
+fn redact_at(port: u16, more: &[&str]) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_vivace"))
         .args(["backend", "redact", "--server"])
-        .arg(format!("127.0.0.1:{}", server.grpc))
-        .args(["--query", &format!("{{ span.user = \"{SECRET}\" }}")])
+        .arg(format!("127.0.0.1:{port}"))
         .args(more)
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -269,6 +273,12 @@ fn redacted_traces_stay_hidden_after_a_crash() -> Result {
     redact(&server, &["--apply"])?;
     check_hidden(&server)?;
     server.restart()?;
+    // The dead process still has the lease.
+    let why = redact(&server, &[]).err().ok_or("accepted on standby")?;
+    assert!(
+        why.to_string().contains("within about a minute: retry"),
+        "{why}"
+    );
     check_hidden(&server)?;
     server.wait_for_blocks()?;
     check_hidden(&server)
@@ -291,6 +301,11 @@ fn traces_that_only_a_sampler_has_are_redacted_too() -> Result {
     assert_eq!(server.span_ids(GONE[1])?.len(), 1);
     assert!(!traitors(&server.data())?.is_empty());
 
+    let counted = redact_at(
+        server.grpc,
+        &["--trace-id", GONE[0], "--trace-id", STAYS[0]],
+    )?;
+    assert!(counted.starts_with("1 trace matches"), "{counted}");
     redact(&server, &["--apply"])?;
     for trace in GONE {
         assert!(server.span_ids(trace)?.is_empty());
@@ -307,5 +322,85 @@ fn traces_that_only_a_sampler_has_are_redacted_too() -> Result {
         Ok(search(&server, "{}")? == [GONE[0]])
     })?;
     assert_eq!(server.span_ids(GONE[0])?.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn the_command_says_how_many_traces_match() -> Result {
+    let server = start("max_block_duration: 1h")?;
+    send(&server, GONE[0], 1, true)?;
+    send(&server, GONE[1], 2, true)?;
+    send(&server, STAYS[0], 3, false)?;
+    eventually(Duration::from_secs(30), || Ok(redact(&server, &[]).is_ok()))?;
+    let query = format!("{{ span.user = \"{SECRET}\" }}");
+    for (arguments, start) in [
+        (&["--query", "{ span.user = 17 }"][..], "no trace matches"),
+        (
+            &["--query", "{ span.user = 17 }", "--apply"],
+            "no trace matches",
+        ),
+        (&["--trace-id", STAYS[1]], "no trace matches"),
+        (&["--trace-id", STAYS[1], "--apply"], "no trace matches"),
+        (
+            &["--trace-id", STAYS[0], "--trace-id", STAYS[1]],
+            "1 trace matches",
+        ),
+        (&["--query", &query], "2 traces match"),
+        (&["--query", &query, "--apply"], "2 traces match"),
+    ] {
+        let text = redact_at(server.grpc, arguments)?;
+        assert!(text.starts_with(start), "{arguments:?}: {text}");
+    }
+    assert_eq!(search(&server, "{}")?, [STAYS[0]]);
+    Ok(())
+}
+
+#[test]
+fn an_http_url_is_not_the_address_for_redactions() -> Result {
+    let output = Command::new(env!("CARGO_BIN_EXE_vivace"))
+        .args(["backend", "redact", "--trace-id", "1"])
+        .args(["--server", "http://vivace.invalid:3200"])
+        .output()?;
+    let why = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && why.contains("gRPC address"),
+        "{why}"
+    );
+    Ok(())
+}
+
+/// The scheduler's Kafka is a port that accepts connections and never answers.
+#[test]
+fn trace_ids_are_redacted_while_kafka_is_unavailable() -> Result {
+    let mut server = start("max_trace_idle: 100ms, max_trace_live: 200ms, max_block_duration: 1s")?;
+    send(&server, GONE[0], 1, true)?;
+    server.wait_for_blocks()?;
+    server.stop(Duration::from_secs(30))?;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let gossip = vivace_testkit::free_ports(1)?[0];
+    let cluster = format!(
+        "target: backend-scheduler\ningest: {{kafka: {{address: '{}', topic: spans}}}}\nmemberlist: {{bind_addr: [127.0.0.1], bind_port: {gossip}}}\n",
+        silent.local_addr()?
+    );
+    let config = fs::read_to_string(server.config_path())?;
+    fs::write(server.config_path(), config + &cluster)?;
+    server.restart()?;
+    eventually(Duration::from_secs(60), || {
+        let refused = redact(&server, &["--apply"]);
+        Ok(refused.is_err_and(|why| why.to_string().contains("cannot search for the traces")))
+    })?;
+    let text = redact_at(server.grpc, &["--trace-id", GONE[0], "--apply"])?;
+    assert!(text.contains("1 blocks are checked"), "{text}");
+    server.stop(Duration::from_secs(30))?;
+    fs::write(server.log_path(), "")?;
+    server.restart()?;
+    eventually(Duration::from_secs(60), || {
+        Ok(server.log().contains("a redaction is waiting for Kafka"))
+    })?;
+    let pending = fs::read_to_string(server.data().join("blocks/vivace_redactions.json"))?;
+    assert!(
+        pending.contains(&format!(r#""until":{{"0":{}}}"#, u64::MAX)),
+        "{pending}"
+    );
     Ok(())
 }

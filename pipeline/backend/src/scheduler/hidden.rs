@@ -3,21 +3,26 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use uuid::Uuid;
-use vivace_backend_scheduler::{BoxError, Criteria, Hidden};
+use vivace_backend_scheduler::{BoxError, Criteria, Hidden, Hiding, Refused};
 use vivace_ingest::Message;
 use vivace_model::TraceId;
 use vivace_protocol::internal::TraceSet;
 use vivace_query::Queries;
+use vivace_query_frontend::SourceError;
 use vivace_redaction::{Redaction, VALID_FOR};
 use vivace_shards::peer::Peers;
-use vivace_shards::time::sleep;
+use vivace_shards::time::{sleep, timeout};
 use vivace_storage::Blocklist;
 
 use crate::Context;
+
+/// How long traces are counted. A redaction goes on without the count.
+const COUNT_PATIENCE: Duration = Duration::from_secs(20);
 
 pub struct HiddenTraces {
     context: Context,
@@ -44,8 +49,17 @@ impl HiddenTraces {
         }
     }
 
-    /// The traces to hide, and how far the ingest log has spans of theirs.
-    async fn to_redact(&self, tenant: &str, criteria: &Criteria) -> Result<Redaction, BoxError> {
+    /// Whether this process can search live data and blocks.
+    fn can_search(&self) -> bool {
+        self.shards.is_some() || !self.context.config().ingest.kafka.topic.is_empty()
+    }
+
+    /// The traces to hide, and how far the ingest log has spans of theirs. True: that is not known yet.
+    async fn to_redact(
+        &self,
+        tenant: &str,
+        criteria: &Criteria,
+    ) -> Result<(Redaction, bool), Refused> {
         let unreadable = self.context.blocklist.unreadable(tenant);
         if !unreadable.is_empty() {
             tracing::warn!(
@@ -54,22 +68,32 @@ impl HiddenTraces {
                 "the redaction skips blocks whose meta is damaged; submit it again if they are repaired"
             );
         }
-        if self.shards.is_some() || !self.context.config().ingest.kafka.topic.is_empty() {
-            return Ok(self.queries.to_redact(tenant, criteria).await?);
+        let mut listed = Redaction::default();
+        if let Criteria::TraceIds(ids) = criteria {
+            listed.traces.extend(ids.iter().map(|id| TraceId(*id)));
         }
-        tracing::warn!(
-            tenant,
-            "ingest.kafka is not configured, so the redaction covers only the blocks in the bucket; spans that are still in Kafka or in live stores are not removed"
-        );
-        // Nobody here can run a query over all blocks: each worker runs it on the block that it rewrites.
-        let traces = match criteria {
-            Criteria::TraceIds(ids) => ids.iter().map(|id| TraceId(*id)).collect(),
-            Criteria::Query { .. } => TraceSet::default(),
+        if !self.can_search() {
+            tracing::warn!(
+                tenant,
+                "ingest.kafka is not configured, so the redaction covers only the blocks in the bucket; spans that are still in Kafka or in live stores are not removed"
+            );
+            // Nobody here can run a query over all blocks: each worker runs it on the block that it rewrites.
+            return Ok((listed, false));
+        }
+        let why = match self.queries.to_redact(tenant, criteria).await {
+            Ok(found) => return Ok((found, false)),
+            Err(SourceError::Failed(why) | SourceError::Damaged { cause: why, .. }) => {
+                return Err(Refused::SearchFailed { why });
+            }
+            Err(error) => error.to_string(),
         };
-        Ok(Redaction {
-            traces,
-            ..Redaction::default()
-        })
+        if self.shards.is_some() || listed.traces.is_empty() {
+            return Err(Refused::SearchUnavailable { why });
+        }
+        // No commit reaches this offset, and an empty `until` would count as covered.
+        listed.until.insert(0, u64::MAX);
+        listed.log = self.context.query_blocklist.for_queries(tenant).commits.log;
+        Ok((listed, true))
     }
 
     /// The blocks that queries see, and that no job can be made for yet.
@@ -132,23 +156,52 @@ impl HiddenTraces {
 }
 
 impl Hidden for HiddenTraces {
+    fn count<'a>(
+        &'a self,
+        tenant: &'a str,
+        criteria: &'a Criteria,
+    ) -> LocalBoxFuture<'a, Option<usize>> {
+        async move {
+            if !self.can_search() {
+                return None;
+            }
+            let count = self.queries.count_to_redact(tenant, criteria);
+            let why = match timeout(COUNT_PATIENCE, count).await {
+                Ok(Ok(count)) => return Some(count),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("the search took longer than {COUNT_PATIENCE:?}"),
+            };
+            tracing::warn!(tenant, why, "failed to count the traces of a redaction");
+            None
+        }
+        .boxed_local()
+    }
+
     fn hide<'a>(
         &'a self,
         tenant: &'a str,
         batch: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>> {
         async move {
-            let mut found = self.to_redact(tenant, criteria).await?;
+            let (mut found, awaits_log) = self.to_redact(tenant, criteria).await?;
+            let has_searched = self.can_search() && matches!(criteria, Criteria::Query { .. });
+            let hiding = Hiding {
+                matched: has_searched.then_some(found.traces.len()),
+                is_live: !found.until.is_empty()
+                    || !self.fresh_blocks(tenant).is_empty()
+                    || self.queries.samplers_of(tenant).is_some(),
+                awaits_log,
+            };
+            if hiding.matched == Some(0) {
+                return Ok(hiding);
+            }
             // The redaction that this one replaces may still wait for samplers.
             if self.queries.samplers_of(tenant).is_some()
                 && let Some(earlier) = self.context.redactions.all().get(tenant)
             {
                 found.traces.extend(earlier.traces.iter().copied());
             }
-            let is_live = !found.until.is_empty()
-                || !self.fresh_blocks(tenant).is_empty()
-                || self.queries.samplers_of(tenant).is_some();
             let redaction = Arc::new(Redaction {
                 batch: batch.to_owned(),
                 ..found
@@ -156,12 +209,36 @@ impl Hidden for HiddenTraces {
             let changed = vivace_redaction::change(&self.context.storage, |all| {
                 all.insert(tenant.to_owned(), Arc::clone(&redaction));
             });
-            self.context.redactions.replace(changed.await?);
+            let changed = changed.await.map_err(|error| Refused::NotDurable {
+                why: error.to_string(),
+            })?;
+            self.context.redactions.replace(changed);
             if self.shards.is_none() {
                 // From then on nobody answers who does not know of it.
                 sleep(VALID_FOR).await;
             }
-            Ok(is_live)
+            Ok(hiding)
+        }
+        .boxed_local()
+    }
+
+    fn cover_log<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<(), BoxError>> {
+        async move {
+            let Some(pending) = self.context.redactions.of(tenant)? else {
+                return Ok(());
+            };
+            let ids = Criteria::TraceIds(pending.traces.iter().map(|id| id.0).collect());
+            let covered = Arc::new(Redaction {
+                batch: pending.batch.clone(),
+                ..self.queries.to_redact(tenant, &ids).await?
+            });
+            let changed = vivace_redaction::change(&self.context.storage, |all| {
+                if let Some(one) = all.get_mut(tenant).filter(|one| one.batch == covered.batch) {
+                    *one = Arc::clone(&covered);
+                }
+            });
+            self.context.redactions.replace(changed.await?);
+            Ok(())
         }
         .boxed_local()
     }

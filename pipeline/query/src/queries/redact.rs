@@ -1,5 +1,7 @@
 //! What a redaction is about to remove: everywhere, live data included.
 
+use std::ops::RangeInclusive;
+
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use vivace_boxed::boxed;
 use vivace_engine::AnswerOptions;
@@ -9,6 +11,7 @@ use vivace_protocol::internal::{Caller, Question, SearchQuestion, TraceSet};
 use vivace_query_frontend::{Need, SourceError};
 use vivace_redaction::Redaction;
 
+use super::jobs::taken;
 use super::search::traces;
 use super::source::Queries;
 use super::view::Live;
@@ -19,7 +22,79 @@ const TRACES_MOST: usize = 1_000_000;
 /// Jobs that run at once on each shard.
 const JOBS_PER_SHARD: usize = 2;
 
+/// Trace IDs that are looked up at once. A query lists them, so they are fewer than its maximum depth.
+const IDS_AT_ONCE: usize = 32;
+
+fn search_question(query: &str, window: RangeInclusive<u64>) -> SearchQuestion {
+    SearchQuestion {
+        query: query.into(),
+        window,
+        options: AnswerOptions {
+            spans_per_set: 1,
+            ..AnswerOptions::default()
+        },
+    }
+}
+
 impl Queries {
+    /// How many of the traces that are meant exist. Fails if a block or partition can't be read.
+    #[boxed]
+    pub async fn count_to_redact(
+        &self,
+        tenant: &str,
+        criteria: &Criteria,
+    ) -> Result<usize, SourceError> {
+        let caller = &Caller::unrestricted(tenant);
+        let found = match criteria {
+            Criteria::TraceIds(ids) => self.existing(caller, ids).await?,
+            Criteria::Query { text, window } => self.matching(caller, text, *window).await?,
+        };
+        Ok(found.len())
+    }
+
+    /// Those of these traces that have a span anywhere.
+    async fn existing(&self, caller: &Caller, ids: &[[u8; 16]]) -> Result<TraceSet, SourceError> {
+        let (inner, window) = (&self.inner, 0..=u64::MAX);
+        let mut ids: Vec<TraceId> = ids.iter().map(|id| TraceId(*id)).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        let question = search_question("{}", window.clone());
+        let job = inner.job(caller, Question::Search(question));
+        let held = inner
+            .view(caller, &window, |_| true, Need::Everything)
+            .await?;
+        let mut all = TraceSet::default();
+        for some in ids.chunks(IDS_AT_ONCE) {
+            let view = inner.whole(&held, some).await?;
+            let answer = inner.run_whole(&job, &held, view, some).await?;
+            let stored = taken(answer.partial.found, traces)?;
+            all.extend(stored.into_iter().map(|trace| trace.trace_id));
+            let missing = some.iter().filter(|id| !all.contains(*id));
+            let missing: Vec<String> = missing
+                .map(|id| format!("trace:id = \"{:032x}\"", u128::from_be_bytes(id.0)))
+                .collect();
+            if !missing.is_empty() {
+                // A search, because a lookup by ID may pin the trace.
+                let query = format!("{{ {} }}", missing.join(" || "));
+                let question = search_question(&query, window.clone());
+                all.extend(self.in_samplers(caller, &question).await?);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn in_samplers(
+        &self,
+        caller: &Caller,
+        question: &SearchQuestion,
+    ) -> Result<Vec<TraceId>, SourceError> {
+        let Some(samplers) = self.samplers_of(&caller.tenant) else {
+            return Ok(Vec::new());
+        };
+        let recent = samplers.matching(&caller.tenant, question).await;
+        recent.map_err(|error| SourceError::Unavailable(error.to_string()))
+    }
+
     /// Finds the traces that are meant, and how far the ingest log has spans of theirs.
     #[boxed]
     pub async fn to_redact(
@@ -65,20 +140,10 @@ impl Queries {
         let inner = &self.inner;
         let nanos = |time| u64::try_from(time).unwrap_or(0);
         let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
-        let question = SearchQuestion {
-            query: query.into(),
-            window: window.clone(),
-            options: AnswerOptions {
-                spans_per_set: 1,
-                ..AnswerOptions::default()
-            },
-        };
+        let question = search_question(query, window.clone());
         let mut all = TraceSet::default();
         // Spans move from samplers to live data, so samplers are asked first.
-        if let Some(samplers) = self.samplers_of(&caller.tenant) {
-            let recent = samplers.matching(&caller.tenant, &question).await;
-            all.extend(recent.map_err(|error| SourceError::Unavailable(error.to_string()))?);
-        }
+        all.extend(self.in_samplers(caller, &question).await?);
         let job = inner.job(caller, Question::Search(question));
         let held = inner
             .view(caller, &window, |_| true, Need::Everything)

@@ -14,7 +14,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, ready};
 use uuid::Uuid;
 use vivace_backend_scheduler::{
-    Blocks, BoxError, Config, Criteria, Deps, Hidden, Scheduler, TenantLimits, Tenants,
+    Blocks, BoxError, Config, Criteria, Deps, Hidden, Hiding, Refused, Scheduler, TenantLimits,
+    Tenants,
 };
 use vivace_block::BlockMeta;
 use vivace_config::blocks::backend_work::BackendScheduler;
@@ -42,6 +43,9 @@ pub struct World {
     pub wish: RefCell<Option<String>>,
     /// Redactions that hide traces, by tenant.
     pub hidden: RefCell<BTreeMap<String, String>>,
+    /// How many traces a redaction matches, if that is known.
+    pub matching: Cell<Option<usize>>,
+    pub is_kafka_down: Cell<bool>,
     next: Cell<u128>,
     /// Time since the world began, where no simulated process tells it.
     pub elapsed: Cell<Duration>,
@@ -138,15 +142,32 @@ impl Tenants for View {
 }
 
 impl Hidden for View {
+    fn count<'a>(&'a self, _: &'a str, _: &'a Criteria) -> LocalBoxFuture<'a, Option<usize>> {
+        ready(self.0.matching.get()).boxed_local()
+    }
+
+    fn cover_log<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<(), BoxError>> {
+        ready(match self.0.is_kafka_down.get() {
+            true => Err("no broker answers".into()),
+            false => Ok(()),
+        })
+        .boxed_local()
+    }
+
     fn hide<'a>(
         &'a self,
         tenant: &'a str,
         batch: &'a str,
         _: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>> {
         let mut hidden = self.0.hidden.borrow_mut();
         hidden.insert(tenant.to_owned(), batch.to_owned());
-        ready(Ok(false)).boxed_local()
+        let hiding = Hiding {
+            matched: self.0.matching.get(),
+            is_live: false,
+            awaits_log: self.0.is_kafka_down.get(),
+        };
+        ready(Ok(hiding)).boxed_local()
     }
 
     fn is_in_blocks(&self, _: &str) -> bool {

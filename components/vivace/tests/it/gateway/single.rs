@@ -292,7 +292,7 @@ fn backend_commands_take_a_token_and_the_audit_log_verifies() -> Result {
         // The redaction passes the gate, and the scheduler finds nothing to do.
         eventually(PATIENCE, || {
             let told = printed(vivace(&with_token, "")?).unwrap_or_else(|error| error.to_string());
-            Ok(told.contains("Active Jobs") || told.contains("tenant a has no blocks"))
+            Ok(told.contains("Active Jobs") || told.contains("nothing is removed"))
         })?;
     }
     assert!(own.server.stop(PATIENCE)?.success());
