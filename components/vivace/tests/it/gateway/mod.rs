@@ -1,5 +1,6 @@
 //! `gateway.enabled`: authentication and authorization in real processes.
 
+mod backup;
 mod cluster;
 mod manual;
 mod matrix;
