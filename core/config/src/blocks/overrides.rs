@@ -3,7 +3,7 @@
 use super::object_stores::{AzureStore, GcsStore, LocalStore, S3Store, StoreKind};
 use super::tenant_limits::Limits;
 use crate::block::block;
-use crate::effect::unused;
+use crate::effect::{own, unused};
 use crate::types::{Duration, mins, secs};
 
 block! {
@@ -50,6 +50,9 @@ block! {
         per_tenant_override_config: String;
         /// How often the per-tenant overrides file is reloaded.
         per_tenant_override_period: Duration = secs(10);
+        /// An entry of the per-tenant overrides file takes the keys that it omits from `overrides.defaults`. Otherwise they are 0.
+        #[effect(own())]
+        per_tenant_inherit_defaults: bool;
         user_configurable_overrides: UserOverrides;
         /// Accept the deprecated flat format of overrides.
         enable_legacy_overrides: bool;

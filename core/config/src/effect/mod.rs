@@ -300,15 +300,16 @@ fn switched_off(config: &Config, path: &str) -> Option<Effect> {
 /// The limits of single tenants that do nothing in a process with this target. `named` says where one stands.
 pub(crate) fn idle_limits<'l>(
     target: &str,
+    base: &Limits,
     tenants: impl IntoIterator<Item = (&'l String, &'l Limits)>,
     named: impl Fn(&str) -> String,
 ) -> Idle {
     const DEFAULTS: &str = "overrides.defaults";
     let mut idle = Idle::default();
-    let nothing = Limits::zero().write(Secrets::Shown);
+    let base = base.write(Secrets::Shown);
     for (tenant, limits) in tenants {
         let limits = limits.write(Secrets::Shown);
-        changes::each(&nothing, &limits, DEFAULTS, &mut |leaf| {
+        changes::each(&base, &limits, DEFAULTS, &mut |leaf| {
             if leaf.is_changed
                 && let Some((key, effect)) = effect_of(target, leaf.path)
                 && effect.is_ignored()

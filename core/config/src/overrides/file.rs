@@ -17,7 +17,7 @@ use crate::yaml::{self, Node};
 /// The entry of every tenant without its own.
 pub const WILDCARD: &str = "*";
 
-/// What the file says. An entry is complete: what it leaves out is zero, not the default.
+/// What the file says. An entry is complete: what it leaves out is zero, or the default with `per_tenant_inherit_defaults`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TenantFile {
     pub entries: BTreeMap<String, Limits>,
@@ -43,6 +43,15 @@ impl TenantFile {
         let mut file = TenantFile::default();
         let mut reader = Reader::default();
         let mut blocked = Vec::new();
+        let inherits = config.overrides.per_tenant_inherit_defaults;
+        let mut base = Limits::zero();
+        if inherits {
+            // A policy set is laid over the default one later, by rules of its own.
+            base = Limits {
+                adaptive_traces: base.adaptive_traces,
+                ..config.overrides.defaults.clone()
+            };
+        }
         for top in parsed.root.entries() {
             if top.key != "overrides" {
                 reader.within(&top.key, |reader| {
@@ -78,11 +87,11 @@ impl TenantFile {
                 } else {
                     entry.value.clone()
                 };
-                let mut limits = Limits::zero();
+                let mut limits = base.clone();
                 reader.within("overrides", |reader| {
                     reader.within(&entry.key, |reader| read_value(&mut limits, &node, reader));
                 });
-                if !sets_rate_limit(&node) {
+                if !inherits && !sets_rate_limit(&node) {
                     blocked.push(format!(
                         "overrides.{} (line {})",
                         entry.key, entry.mark.line
@@ -107,7 +116,9 @@ impl TenantFile {
             }));
         }
         if problems.is_empty() {
-            let idle = effect::idle_limits(&config.target, &file.entries, |path| given.named(path));
+            let idle = effect::idle_limits(&config.target, &base, &file.entries, |path| {
+                given.named(path)
+            });
             file.warnings = Warning::of_doubts(&reader.doubts);
             file.warnings.extend(idle.warnings());
             file.warnings.extend(without_rate_limit(&blocked));
@@ -156,6 +167,6 @@ fn without_rate_limit(entries: &[String]) -> Option<Warning> {
     }
     Some(Warning::new(
         format!("ingestion.rate_limit_bytes or ingestion.burst_size_bytes is not set in {names}"),
-        "a per-tenant entry does not inherit overrides.defaults, so the limit is 0 and every span is rejected with 429; set both keys in the entry",
+        "a per-tenant entry does not inherit overrides.defaults, so the limit is 0 and every span is rejected with 429; set both keys in the entry, or set overrides.per_tenant_inherit_defaults",
     ))
 }

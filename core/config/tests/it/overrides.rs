@@ -166,3 +166,28 @@ fn an_entry_without_a_rate_limit_is_warned_of() {
                     overrides.retention (line 2), overrides.no.burst (line 3), overrides.* (line 6)";
     assert_eq!(messages, [expected]);
 }
+
+#[test]
+fn entries_can_inherit_the_defaults() {
+    let mut config = config(CONFIG);
+    config.overrides.per_tenant_inherit_defaults = true;
+    config.overrides.defaults.forwarders = vec!["one".to_owned()];
+    let file = tenants(
+        &config,
+        "overrides:\n  a:\n    ingestion: {burst_size_bytes: 5}\n    global: {max_bytes_per_trace: 0}\n    forwarders: []\n  '*':\n    ingestion: {max_traces_per_user: 1}\n",
+    );
+    assert!(file.warnings.is_empty(), "{:?}", file.warnings);
+    let resolver = Resolver::new(&config, Some(&file));
+    let (own, other) = (resolver.limits("a"), resolver.limits("b"));
+    assert_eq!(
+        (own.rate_limit_bytes, own.burst_size_bytes),
+        (30_000_000, 5)
+    );
+    assert_eq!((own.max_traces_per_user, own.max_bytes_per_trace), (77, 0));
+    assert!(own.limits.forwarders.is_empty());
+    assert_eq!(
+        (other.max_traces_per_user, other.max_bytes_per_trace),
+        (1, 5_000_000)
+    );
+    assert_eq!(other.limits.forwarders, ["one"]);
+}
