@@ -305,6 +305,17 @@ fn server(server: &Server, path: &str, found: &mut Found) {
             format!("{network:?} must be tcp, tcp4 or tcp6"),
         );
     }
+    for (key, host) in [
+        ("http_listen_address", &server.http_listen_address),
+        ("grpc_listen_address", &server.grpc_listen_address),
+    ] {
+        // An IPv6 address has at least two colons.
+        found.add_if(
+            host.contains('/') || host.matches(':').count() == 1,
+            &format!("{path}.{key}"),
+            format!("{host:?} must be a host without a scheme or port, such as 0.0.0.0"),
+        );
+    }
     let prefix = server.http_path_prefix.as_str();
     found.add_if(
         !prefix.is_empty() && !is_path(prefix),

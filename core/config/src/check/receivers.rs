@@ -79,7 +79,7 @@ fn address(socket: Socket<'_>, path: &str, found: &mut Found) {
         .rsplit_once(':')
         .map(|(_, port)| port.parse::<u16>());
     found.add_if(
-        !matches!(port, Some(Ok(_))),
+        !matches!(port, Some(Ok(_))) || endpoint.contains('/'),
         &format!("{path}.endpoint"),
         format!("{endpoint:?} must be host:port, such as 0.0.0.0:4317"),
     );
