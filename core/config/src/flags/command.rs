@@ -65,9 +65,7 @@ impl Command {
                 .strip_prefix("--")
                 .or_else(|| argument.strip_prefix('-'))
             else {
-                return Err(usage(format!(
-                    "unexpected argument {argument:?}: boolean flags take their value after `=`, as in -config.verify=true"
-                )));
+                return Err(usage(not_a_flag(argument)));
             };
             let (name, value) = match name.split_once('=') {
                 Some((name, value)) => (name, Some(value.to_string())),
@@ -165,6 +163,32 @@ fn boolean(text: &str) -> Option<bool> {
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
         _ => None,
     }
+}
+
+/// The subcommands of the binary, which handles them before it parses flags.
+const COMMANDS: &[&str] = &[
+    "backend", "block", "doctor", "gateway", "import", "plan", "query", "sampling", "vulture",
+];
+
+fn not_a_flag(argument: &str) -> String {
+    if boolean(argument).is_some() {
+        return format!(
+            "unexpected argument {argument:?}: boolean flags take their value after `=`, as in -config.verify=true"
+        );
+    }
+    if COMMANDS.contains(&argument) {
+        return format!("the command must come before the flags: vivace {argument} [flags]");
+    }
+    let hint = if let Some(command) = nearest(argument, COMMANDS) {
+        format!("did you mean `{command}`?")
+    } else if let Some(flag) = nearest(argument, &["version", "help", "health"]) {
+        format!("did you mean -{flag}?")
+    } else if argument.ends_with(".yaml") || argument.ends_with(".yml") {
+        format!("did you mean -config.file={argument}?")
+    } else {
+        format!("the commands are {}", COMMANDS.join(", "))
+    };
+    format!("unknown command {argument:?}; {hint}")
 }
 
 fn unknown(argument: &str, name: &str, flags: &[Flag]) -> String {
@@ -285,6 +309,22 @@ mod tests {
             (
                 &["-storage.trace.backnd=local"][..],
                 "flag provided but not defined: -storage.trace.backnd; did you mean -storage.trace.backend?",
+            ),
+            (
+                &["docter"],
+                "unknown command \"docter\"; did you mean `doctor`?",
+            ),
+            (
+                &["version"],
+                "unknown command \"version\"; did you mean -version?",
+            ),
+            (
+                &["a.yaml"],
+                "unknown command \"a.yaml\"; did you mean -config.file=a.yaml?",
+            ),
+            (
+                &["-config.file=a", "doctor"],
+                "the command must come before the flags: vivace doctor [flags]",
             ),
             (&["-config.file"], "flag needs an argument: -config.file"),
             (
