@@ -39,6 +39,27 @@ impl Folder {
         }
         Ok(names)
     }
+
+    /// The root of a bucket with blocks that was probably meant: one or two levels above this directory, or one below.
+    pub(crate) fn nearby_root(&self) -> Option<PathBuf> {
+        let whole = self.root.canonicalize().ok()?;
+        let above = whole.ancestors().skip(1).zip(whole.ancestors()).take(2);
+        let mut above =
+            above.filter_map(|(root, tenant)| Some((root, tenant.file_name()?.to_str()?)));
+        if let Some((root, _)) = above.find(|(root, tenant)| Self::new(*root).has_blocks(tenant)) {
+            return Some(root.to_owned());
+        }
+        let below = self.folders(&self.root).ok()?.into_iter();
+        below.map(|name| self.path(&name)).find(|root| {
+            let bucket = Self::new(root);
+            let tenants = bucket.tenants().unwrap_or_default();
+            tenants.iter().any(|tenant| bucket.has_blocks(tenant))
+        })
+    }
+
+    fn has_blocks(&self, tenant: &str) -> bool {
+        self.blocks(tenant).is_ok_and(|blocks| !blocks.is_empty())
+    }
 }
 
 fn there<T>(path: &Path, found: std::io::Result<T>) -> Result<Option<T>, SourceError> {

@@ -68,6 +68,10 @@ fn time(time: DateTime<Utc>) -> String {
 }
 
 impl Listing {
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.broken.is_empty()
+    }
+
     pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         use Side::{Left, Right};
         let mut table = Table::new(&[

@@ -114,6 +114,16 @@ fn execute(
         Command::List { place, json } => {
             let (source, tenant) = places.bucket(&place)?;
             let listing = list::read(&*source, tenant.as_deref())?;
+            if listing.is_empty()
+                && let ([], [path]) = (flags, place.as_slice())
+                && let Some(root) = Folder::new(path).nearby_root()
+            {
+                return Err(Error::Usage(format!(
+                    "{} is not the root of a bucket; try: vivace block list {}",
+                    Path::new(path).display(),
+                    root.display()
+                )));
+            }
             match json {
                 true => listing.print_json(out)?,
                 false => listing.print(out)?,

@@ -416,3 +416,19 @@ fn a_folder_is_listed_as_a_bucket() {
     assert_eq!(folder.read_range(&key, 1000..1004).unwrap(), "");
     assert_eq!(folder.read("team/none").unwrap(), None);
 }
+
+#[test]
+fn list_names_the_root_of_the_bucket() {
+    let (bucket, data) = (Bucket::new(), TempDir::new().unwrap());
+    let root = data.path().canonicalize().unwrap().join("blocks");
+    std::fs::create_dir(&root).unwrap();
+    assert_eq!(bucket.run("list", &root, &[]).0, 0, "an empty bucket");
+    std::fs::rename(bucket.folder.path().join("team"), root.join("team")).unwrap();
+    let above = root.parent().unwrap().to_owned();
+    for path in [above, root.join("team"), root.join("team").join(BLOCK)] {
+        let (code, out, err) = bucket.run("list", &path, &[]);
+        assert_eq!((code, out.as_str()), (2, ""), "{err}");
+        let hint = format!("try: vivace block list {}\n", root.display());
+        assert!(err.ends_with(&hint), "{err}");
+    }
+}
