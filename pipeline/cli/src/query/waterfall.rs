@@ -68,12 +68,19 @@ pub fn write(
         )?;
         if options.details {
             let indent = guides.below(row);
-            for line in details(row, axis) {
-                writeln!(
-                    out,
-                    "{indent}{}",
-                    screen.paint(Style::new().dim(), &clean(&line))
-                )?;
+            for detail in details(row, axis) {
+                for (number, line) in detail.lines().enumerate() {
+                    let line = match number {
+                        0 => line.to_owned(),
+                        // Stack traces of Java and Go indent with tabs.
+                        _ => format!("    {}", line.replace('\t', "    ")),
+                    };
+                    writeln!(
+                        out,
+                        "{indent}{}",
+                        screen.paint(Style::new().dim(), &clean(&line))
+                    )?;
+                }
             }
         }
     }
@@ -254,12 +261,18 @@ fn details(row: &Row<'_>, axis: Axis) -> Vec<String> {
     list("span", &span.attributes);
     list("resource", row.resource);
     for event in &span.events {
+        let (long, short): (Vec<&KeyValue>, Vec<&KeyValue>) =
+            (event.attributes.iter()).partition(|one| text(one.value.as_ref()).contains('\n'));
         lines.push(format!(
             "event at {}: {} {}",
             at(event.time_unix_nano),
             event.name,
-            pairs(&event.attributes)
+            pairs(short)
         ));
+        lines.extend(
+            long.iter()
+                .map(|one| format!("  {}=\n{}", one.key, text(one.value.as_ref()))),
+        );
     }
     for link in &span.links {
         lines.push(format!(
@@ -305,6 +318,42 @@ mod tests {
             "└ unknown_service: span 11        10ns           ██████████",
         ];
         assert_eq!(drawn.lines().skip(4).collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_stack_trace_keeps_its_lines() {
+        use vivace_protocol::tempopb::{AnyValue, Value};
+
+        let attribute = |key: &str, value: &str| KeyValue {
+            key: key.to_owned(),
+            value: Some(AnyValue {
+                value: Some(Value::String(value.to_owned())),
+            }),
+        };
+        let mut trace = trace([(1, 0)]);
+        let events = &mut trace.resource_spans[0].scope_spans[0].spans[0].events;
+        events.resize_with(1, Default::default);
+        events[0].attributes = vec![
+            attribute("exception.stacktrace", "Error\r\n\tat charge\x1b\n"),
+            attribute("exception.type", "Error"),
+        ];
+        let options = Trace {
+            id: "1".to_owned(),
+            details: true,
+            depth: None,
+        };
+        let screen = Screen {
+            columns: None,
+            has_color: false,
+        };
+        let mut out = Vec::new();
+        write(&Tree::new(&trace), &options, screen, &mut out).unwrap();
+        let out = String::from_utf8(out).unwrap();
+        let last: Vec<&str> = out.lines().rev().take(4).collect();
+        assert!(last[3].ends_with("exception.type=Error"), "{out}");
+        assert!(last[2].ends_with("  exception.stacktrace="), "{out}");
+        assert!(last[1].ends_with("    Error"), "{out}");
+        assert!(last[0].ends_with("        at charge\\u{1b}"), "{out}");
     }
 
     #[test]
