@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 use vivace_config::blocks::adaptive_traces::SamplingSet;
 use vivace_config::types::mark_of;
+use vivace_config::yaml::Value::Scalar;
 use vivace_config::yaml::{Mark, Node};
 use vivace_config::{Config, LimitSource, Problem, Problems, TenantFile, TenantLimits, Warning};
 use vivace_sampling::PolicySet;
@@ -144,6 +145,15 @@ impl Findings {
                 ),
             }
         };
+        if let Some(Scalar(keep)) = node.get("keep").map(|keep| &keep.value)
+            && keep.text.trim().parse::<f64>().is_ok()
+        {
+            let number = keep.text.trim();
+            self.warnings.push(Warning {
+                message: format!("{prefix}.keep"),
+                explain: format!("{number} has no unit, and is read as {number}%"),
+            });
+        }
         match PolicySet::from_value(&overlay(below, layer)) {
             Ok(checked) => self
                 .warnings

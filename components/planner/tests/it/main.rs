@@ -157,3 +157,9 @@ fn any_input_gives_a_plan_or_an_error() {
     }
     assert!(plans > 200, "{plans}");
 }
+
+#[test]
+fn a_fraction_is_echoed_as_a_percentage() {
+    let (code, text) = run("--spans-per-second 1k --keep 0.1");
+    assert!(code == 0 && text.contains("--keep 10%"), "{text}");
+}

@@ -206,3 +206,13 @@ overrides:
         assert_eq!(server.names("own"), ["all"]);
     });
 }
+
+#[test]
+fn a_bare_keep_is_echoed_as_a_percentage() {
+    let notes = |keep: &str| {
+        let config = config(&format!("adaptive_traces: {{keep: {keep}}}"));
+        format!("{:?}", check_config(&config, "").unwrap())
+    };
+    assert!(notes("10").contains("is read as 10%"));
+    assert!(!notes("10%").contains("is read as"));
+}
