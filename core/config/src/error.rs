@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::limits::MAX_PROBLEMS;
+use crate::text::invisible_in;
 use crate::yaml::Mark;
 
 /// One thing that is wrong, and where.
@@ -45,6 +46,11 @@ impl fmt::Display for Problems {
                 write!(out, "{}: ", problem.path)?;
             }
             write!(out, "{}", problem.message)?;
+            if let Some(name) =
+                invisible_in(&problem.path).or_else(|| invisible_in(&problem.message))
+            {
+                write!(out, "; it contains the {name}")?;
+            }
         }
         if self.list.len() > MAX_PROBLEMS {
             write!(

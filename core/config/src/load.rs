@@ -178,23 +178,18 @@ pub(crate) fn parse_text(
     } else {
         source.text
     };
-    yaml::parse(text).map_err(|problem| Error::Parse(sorted(source, vec![problem])))
+    yaml::parse(text).map_err(|problem| {
+        Error::Parse(Problems {
+            source: source.name.to_string(),
+            list: vec![problem],
+            mended: String::new(),
+        })
+    })
 }
 
 /// Problems in the order of the text, with what nobody can see in it.
 pub(crate) fn sorted(source: Source<'_>, mut list: Vec<Problem>) -> Problems {
-    if let Some((mark, letter)) = text::false_space(source.text) {
-        let code = u32::from(letter);
-        let message = format!(
-            "invisible character U+{code:04X} is not whitespace in YAML; replace it with a space or remove it"
-        );
-        let path = String::new();
-        list.push(Problem {
-            mark,
-            path,
-            message,
-        });
-    }
+    list.extend(text::false_space_problem(source.text));
     list.sort_by_key(|problem| problem.mark);
     Problems {
         source: source.name.to_string(),

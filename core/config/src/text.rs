@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::error::Problem;
 use crate::yaml::Mark;
 
 /// Bytes that are no text, or one whose encoding nobody can tell.
@@ -38,12 +39,44 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     }
 }
 
-/// The first character that looks like a space or like nothing, where YAML needs a space: texts copied from web pages have them.
-pub(crate) fn false_space(text: &str) -> Option<(Mark, char)> {
-    let looks_empty = |letter: char| {
-        let is_wide = letter.is_whitespace() && !letter.is_ascii();
-        is_wide || matches!(letter, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
+/// Whether a character looks like a space or like nothing: texts copied from web pages have them.
+fn looks_empty(letter: char) -> bool {
+    let is_wide = letter.is_whitespace() && !letter.is_ascii();
+    is_wide || matches!(letter, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
+}
+
+fn named(letter: char) -> String {
+    let name = match letter {
+        '\u{a0}' | '\u{202f}' => " (no-break space)",
+        _ => "",
     };
+    format!("invisible character U+{:04X}{name}", u32::from(letter))
+}
+
+/// Names the first invisible character that a message quotes, literally or as `\u{a0}`.
+pub fn invisible_in(message: &str) -> Option<String> {
+    let escaped = message.split("\\u{").skip(1).filter_map(|rest| {
+        let (digits, _) = rest.split_once('}')?;
+        char::from_u32(u32::from_str_radix(digits, 16).ok()?)
+    });
+    let mut letters = message.chars().chain(escaped);
+    letters.find(|letter| looks_empty(*letter)).map(named)
+}
+
+/// The first invisible character that stands where YAML needs a space. It explains why a text was refused; alone it is no error.
+pub fn false_space_problem(text: &str) -> Option<Problem> {
+    let (mark, letter) = false_space(text)?;
+    Some(Problem {
+        mark,
+        path: String::new(),
+        message: format!(
+            "{} is not whitespace in YAML; replace it with a space or remove it",
+            named(letter)
+        ),
+    })
+}
+
+fn false_space(text: &str) -> Option<(Mark, char)> {
     for (number, line) in text.lines().enumerate() {
         // Whether YAML would take a space here for the structure of the text.
         let mut is_structure = true;
@@ -147,6 +180,17 @@ mod tests {
             assert_eq!(decode(&bytes).as_deref(), Ok(TEXT));
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn messages_name_the_invisible_characters_that_they_quote() {
+        let name = "invisible character U+00A0 (no-break space)";
+        for message in ["found `5\u{a0}`", r#"found "a\u{1b}\u{a0}b""#] {
+            assert_eq!(invisible_in(message).as_deref(), Some(name));
+        }
+        assert_eq!(invisible_in(r"found `é \u{zz} \u{`"), None);
+        let syntax = crate::yaml::parse("a:\n  b: 1\n\u{a0} c\n").unwrap_err();
+        assert!(syntax.message.contains(name), "{syntax:?}");
     }
 
     #[test]

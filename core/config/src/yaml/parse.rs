@@ -50,6 +50,19 @@ enum Kind {
 ///
 /// `Err` is a text that is not YAML, that has more than one document, or that passes a limit.
 pub fn parse(text: &str) -> Result<Parsed, Problem> {
+    build(text).map_err(|mut problem| {
+        if let Some(Problem { mark, message, .. }) = crate::text::false_space_problem(text) {
+            let Mark { line, column } = mark;
+            problem.message = format!(
+                "{}; line {line}, column {column}: {message}",
+                problem.message
+            );
+        }
+        problem
+    })
+}
+
+fn build(text: &str) -> Result<Parsed, Problem> {
     if text.len() > MAX_TEXT_BYTES {
         return Err(problem(
             Mark::default(),
