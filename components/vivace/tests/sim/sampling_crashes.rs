@@ -185,7 +185,10 @@ fn world(seed: u64, tally: &mut Tally) -> Result {
         })?;
         world.verify()?;
     }
-    for _ in 0..TROUBLES {
+    for number in 0..TROUBLES {
+        if number == TROUBLES - 1 && seed % 5 == 2 {
+            world.redact_under_load(GRPC)?;
+        }
         let trouble = *world.one_of(&TROUBLE);
         world.tell(trouble);
         let round = || {

@@ -57,6 +57,8 @@ pub struct Trace {
     pub conditions: Conditions,
     /// A pin was acknowledged.
     pub is_pinned: bool,
+    /// The load gives it no spans.
+    pub is_reserved: bool,
     start_unix_nano: u64,
 }
 
@@ -146,6 +148,7 @@ impl Books {
             spans: Vec::new(),
             conditions: Conditions::default(),
             is_pinned: false,
+            is_reserved: false,
             start_unix_nano: unix_nanos() - 4 * SECOND,
         });
         self.traces.len() - 1
@@ -206,7 +209,7 @@ impl Books {
 
     /// One of the last requests again, or a new one with spans of new traces and of those that are under way.
     pub fn any_request(&mut self) -> usize {
-        let is_open = |trace: &Trace| trace.begun.elapsed() < TRACE_TIME;
+        let is_open = |trace: &Trace| trace.begun.elapsed() < TRACE_TIME && !trace.is_reserved;
         let again = self.requests.len().checked_sub(1 + rand::below(4) as usize);
         if let Some(again) = again.filter(|_| rand::below(7) == 0) {
             let mut spans = self.spans[self.requests[again].spans.clone()].iter();

@@ -121,7 +121,18 @@ pub async fn redact(port: u16, traces: Vec<[u8; 16]>) -> Result<String> {
     let connection = grpc::client::Client::new(http);
     let scheduler = vivace_backend_scheduler::grpc::Client::new(connection, ANSWER_MOST);
     let criteria = Criteria::TraceIds(traces);
-    Ok(scheduler.redact(SAMPLED, &criteria, false).await?.batch)
+    let began = Instant::now();
+    loop {
+        match scheduler.redact(SAMPLED, &criteria, false).await {
+            // After a crash the scheduler waits for its lease.
+            Err(status)
+                if status.code == grpc::Code::Unavailable && began.elapsed() < RECOVERY_MOST =>
+            {
+                sleep(RETRY).await
+            }
+            submitted => return Ok(submitted?.batch),
+        }
+    }
 }
 
 impl Clients {

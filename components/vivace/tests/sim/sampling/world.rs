@@ -6,6 +6,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use futures_util::future::try_join;
+use vivace_block::keys::FRESH_META;
 use vivace_shards::disk::sim::{Fault, Operation, SimDisk};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::sim::ProcessId;
@@ -262,6 +263,23 @@ impl World {
         Ok(batch)
     }
 
+    /// A round in which a trace is redacted amid others, which have to stay whole.
+    pub fn redact_under_load(&self, port: u16) -> Result<Stored> {
+        self.under_load(|| {
+            self.go_on(Duration::from_secs(10))?;
+            let clients = self.clients.clone();
+            let trace = self.call(async move {
+                let trace = clients.books.borrow_mut().begin(SAMPLED, |_| true);
+                clients.books.borrow_mut().traces[trace].is_reserved = true;
+                clients.deliver(trace, Kind::Ordinary).await?;
+                Ok(trace)
+            })?;
+            self.redact(port, &[trace])?;
+            self.go_on(Duration::from_secs(10))
+        })?;
+        self.verify()
+    }
+
     /// Stores policies with another floor. Until [`World::calm`] either may apply.
     pub fn change_policies(&self, floor: u32) -> Result {
         self.floor.set(floor);
@@ -341,6 +359,13 @@ impl World {
     pub fn verify_blocks(&self, quiet: Duration) -> Result<Stored> {
         let before = self.verify()?;
         self.go_on(quiet)?;
+        // A compaction may have just ended.
+        for _ in 0..30 {
+            let objects = self.cluster.bucket.objects();
+            if objects.keys().any(|key| key.ends_with(FRESH_META)) {
+                self.go_on(SETTLED)?;
+            }
+        }
         let (mut sent, mut found) = (Spans::new(), Spans::new());
         let sampled = |number: usize| {
             let books = self.books();

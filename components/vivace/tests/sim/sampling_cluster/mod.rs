@@ -14,7 +14,7 @@ mod world;
 use std::time::Duration;
 
 use vivace_testkit::seeds;
-use world::{Layout, SamplingCluster};
+use world::{Layout, SCHEDULER, SamplingCluster};
 
 use crate::common::Result;
 use crate::sampling::world::{FLOOR, SETTLED, Settings, Tally};
@@ -43,7 +43,10 @@ fn run(seed: u64, layout: Layout, tally: &mut Tally) -> Result {
         world.calm();
     }
     let mut stored = Default::default();
-    for _ in 0..TROUBLES {
+    for number in 0..TROUBLES {
+        if number == TROUBLES - 1 && layout == Layout::Redacting {
+            world.redact_under_load(SCHEDULER)?;
+        }
         let trouble = troubles::choose(&cluster);
         world.tell(trouble);
         let round = || {
@@ -70,5 +73,8 @@ fn whoever_fails_exported_traces_are_whole() -> Result {
 
 #[test]
 fn whoever_fails_stored_traces_are_whole() -> Result {
-    Tally::of(seeds(4), |seed, tally| run(seed, Layout::Storing, tally))
+    Tally::of(seeds(4), |seed, tally| match seed % 4 {
+        2 => run(seed, Layout::Redacting, tally),
+        _ => run(seed, Layout::Storing, tally),
+    })
 }
