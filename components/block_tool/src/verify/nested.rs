@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use vivace_block::nested::{Child, NestedSets};
+
 /// What of a span decides its place.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span<'a> {
@@ -105,6 +107,40 @@ pub(super) fn place(spans: &[Span<'_>], lefts: &[i64]) -> Vec<Placed> {
     placed
 }
 
+/// The same by Vivace's rules for repeated IDs, which differ from those of Tempo and of earlier releases. None: no ID repeats.
+pub(super) fn place_repeated(
+    spans: &[Span<'_>],
+    lefts: &[i64],
+    times: impl Fn(usize) -> (u64, u64),
+) -> Option<Vec<Placed>> {
+    let number = |id: &[u8]| u64::from_be_bytes(key(id));
+    let mut order: Vec<usize> = (0..spans.len()).collect();
+    order.sort_by_key(|at| lefts.get(*at));
+    let ids = order.iter().map(|at| number(spans[*at].id));
+    let mut by_id: Vec<(u64, u32)> = ids.zip(0..).collect();
+    by_id.sort_unstable();
+    by_id.windows(2).find(|pair| pair[0].0 == pair[1].0)?;
+    let child = |place: u32| {
+        let span = &spans[order[place as usize]];
+        Child {
+            parent_id: number(span.parent),
+            kind: span.kind as i32,
+        }
+    };
+    let mut sets = NestedSets::default();
+    let nodes = sets.compute(&by_id, child, |place| times(order[place as usize]));
+    let mut placed = vec![Placed::default(); spans.len()];
+    for (at, node) in order.iter().zip(nodes) {
+        placed[*at] = Placed {
+            left: node.left.into(),
+            right: node.right.into(),
+            parent: node.parent.into(),
+            children: node.children.into(),
+        };
+    }
+    Some(placed)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -185,5 +221,24 @@ mod tests {
         assert_eq!(all(&none), [(0, 0, 0, 0); 2]);
         let three = [("r", "", 0), ("a", "r", 0), ("a", "r", 0), ("a", "r", 0)];
         assert_eq!(all(&three), [(0, 0, 0, 0); 4]);
+    }
+
+    #[test]
+    fn repeated_ids_make_a_tree_in_vivace() {
+        let spans = [
+            ("a", "r", SERVER),
+            ("a", "r", SERVER),
+            ("a", "r", CLIENT),
+            ("r", "", 0),
+        ];
+        let spans = spans.map(|(id, parent, kind)| Span {
+            id: id.as_bytes(),
+            parent: parent.as_bytes(),
+            kind,
+        });
+        let placed = place_repeated(&spans, &[5, 3, 2, 1], |_| (1, 1)).unwrap();
+        let found: Vec<_> = placed.iter().map(|one| (one.parent, one.left)).collect();
+        assert_eq!(found, [(2, 5), (2, 3), (1, 2), (-1, 1)]);
+        assert_eq!(place_repeated(&spans[2..], &[2, 1], |_| (1, 1)), None);
     }
 }

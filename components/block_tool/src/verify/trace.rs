@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use vivace_block::WellKnown;
 use vivace_block::schema::{Column, Schema};
 
-use super::nested::{self, Span};
+use super::nested::{self, Placed, Span};
 use super::report::{Check, Report};
 use super::rows::Cells;
 use super::tree::{Group, Tree};
@@ -248,7 +248,18 @@ fn check_nested_set(row: &Row<'_>, spans: &Spans<'_>, report: &mut Report) {
         report.skip(Check::ChildCount, "not part of this format");
     }
     let get = |values: &[i64], at: usize| values.get(at).copied().unwrap_or_default();
-    let placed = nested::place(&all, &left);
+    let is_stored = |(at, placed): (usize, &Placed)| {
+        let said = (get(&left, at), get(&right, at), get(&parent, at));
+        said == (placed.left, placed.right, placed.parent)
+            && children.is_none_or(|children| children.int(at) == placed.children)
+    };
+    let times = |at: usize| {
+        let of = |values: &[u64]| values.get(at).copied().unwrap_or_default();
+        (of(&spans.starts), of(&spans.durations))
+    };
+    let placed = nested::place_repeated(&all, &left, times)
+        .filter(|placed| placed.iter().enumerate().all(is_stored))
+        .unwrap_or_else(|| nested::place(&all, &left));
     let is_tree = placed.iter().any(|placed| placed.left > 0);
     for (at, placed) in placed.into_iter().enumerate() {
         let said = (get(&left, at), get(&right, at), get(&parent, at));
