@@ -286,3 +286,29 @@ fn a_denied_producer_id_is_named() {
         Ok(())
     });
 }
+
+/// On librdkafka's own test brokers. The old leader keeps its connections open, as a paused process does.
+#[test]
+fn writes_go_to_the_new_leader_while_the_old_one_is_silent() {
+    on_shard(|| async {
+        let brokers = rdkafka::mocking::MockCluster::new(3)?;
+        brokers.create_topic("traces", 1, 3)?;
+        brokers.partition_leader("traces", 0, Some(1))?;
+        let kafka = Kafka::new(&vivace_config::blocks::ingest::Kafka {
+            address: brokers.bootstrap_servers(),
+            topic: "traces".into(),
+            write_timeout: secs(1),
+            ..Default::default()
+        })?;
+        while write(&kafka, 0, "before").await.is_err() {}
+        brokers.broker_round_trip_time(1, Duration::from_secs(3600))?;
+        brokers.partition_leader("traces", 0, Some(2))?;
+        // Each attempt that fails has waited for 3 s.
+        for _ in 0..10 {
+            if write(&kafka, 0, "after").await.is_ok() {
+                return Ok(());
+            }
+        }
+        Err("writes have not resumed".into())
+    });
+}
