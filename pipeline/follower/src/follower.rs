@@ -149,7 +149,10 @@ impl Follower {
             }
             (Divergence::Truncated { resume, .. }, Some(_)) => (resume, newest),
             // Nothing tells which of them somebody else has consumed.
-            (Divergence::Truncated { end, .. }, None) => (end, None),
+            (Divergence::Truncated { resume, end }, None) => {
+                self.consumed.truncate(resume);
+                (end, None)
+            }
         };
         self.consumed.truncate(self.next);
         self.share_position();

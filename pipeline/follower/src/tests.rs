@@ -185,7 +185,10 @@ fn a_topic_that_gets_an_id_is_read_again_only_if_its_records_differ() {
         world.topic.replace();
         world.write("wxyz").await;
         assert!(!without_id.continues(&consumed).await.unwrap());
-        assert!(drain(&mut follower()).await.starts_with("!!"));
+        let mut follower = follower();
+        assert_eq!(drain(&mut follower).await, "!!");
+        world.write("e").await;
+        assert_eq!(drain(&mut follower).await, "e");
     });
 }
 
