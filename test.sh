@@ -203,7 +203,8 @@ inputs_of() {
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
     chart) printf '%s\n' deploy core/config/src components/*/src ;;
-    image | packages) printf '%s\n' deploy docs lint LICENSE shards core/config/src components/vivace/src components/explorer/dist ;;
+    image | packages) printf '%s\n' deploy docs lint LICENSE shards core/config/src components/vivace/src components/explorer/dist \
+      components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
   esac
 }
 
@@ -351,6 +352,10 @@ run_soak() {
 
   step "chart, image, packages" 45
   for part in helm prometheus image packages; do deploy "$part" soak; done
+
+  # The tests above package the tests' binary.
+  step "dist build" 30
+  ./deploy/packages/build.sh --formats tar --output "$scratch/packages"
 
   step "a cluster in trouble" 90
   # The release that clusters are upgraded from.

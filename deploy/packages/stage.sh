@@ -23,9 +23,12 @@ stage_binaries() {
   need strip binutils
   need python3 python3
   if [ -z "$from" ]; then
+    need make make
+    perl -MFindBin -MIPC::Cmd -e 1 2>/dev/null || fail "perl with its core modules is needed to compile OpenSSL; install the package perl (perl-core on RHEL)"
     (cd "$repo" && cargo build --profile dist --locked -p vivace -p vivace-bench --bin vivace --bin vivace-load \
       --no-default-features --features vivace/vendored-openssl,vivace-bench/load)
     from="$(cd "$repo" && cd "${CARGO_TARGET_DIR:-target}" && pwd)/dist"
+    [[ "$(readelf -d "$from/vivace")" != *libssl* ]] || fail "$from/vivace links the system's OpenSSL; unset OPENSSL_NO_VENDOR"
   fi
   mkdir -p "$to"
   for name in vivace vivace-load; do
