@@ -12,7 +12,7 @@ use vivace_block_writer::Options;
 use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 use vivace_shards::memory::{self, Charge, Kind};
-use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 
 use crate::aside::Aside;
 use crate::build::{LocalBlock, build};
@@ -26,6 +26,18 @@ use crate::short_lived::{ShortLived, spans_and_end};
 use crate::sidecar;
 use crate::source::{BoxError, Uploads};
 use crate::upload::upload;
+
+/// A block whose spans have no times, such as late Zipkin tags, gets the current time. In 1970 no search would read it, and retention
+/// would delete it at once.
+fn date_if_untimed(meta: &mut BlockMeta) {
+    // Such a span may have a duration, and so an end in 1970.
+    const YEAR_SECONDS: i64 = 365 * 86_400;
+    if meta.start_time.timestamp_nanos_opt() == Some(0) && meta.end_time.timestamp() < YEAR_SECONDS
+    {
+        meta.start_time += Duration::from_nanos(unix_nanos());
+        meta.end_time = meta.start_time;
+    }
+}
 
 /// Who writes a block's meta, which makes it a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,6 +161,7 @@ impl Writer {
         let built = build(&self.config.folder, tenant, block, &batches, options);
         let mut local = metrics.write.polls(built).await?;
         local.built.meta.origin = Some(new.origin);
+        date_if_untimed(&mut local.built.meta);
         drop(batches);
         if has_sidecar {
             let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;

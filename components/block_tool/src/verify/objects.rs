@@ -102,6 +102,10 @@ pub(super) struct Times {
 
 impl Times {
     pub fn add(&mut self, start: u64, end: u64) {
+        // A trace without times says nothing about those of its block.
+        if start == 0 {
+            return;
+        }
         let (first, last) = self.span.unwrap_or((start, end));
         self.span = Some((first.min(start), last.max(end)));
     }

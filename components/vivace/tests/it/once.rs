@@ -199,7 +199,12 @@ fn different_reports_with_one_span_id() -> Result {
     }
     check(&server, "some are live")?;
     server.wait_for_blocks()?;
-    check(&server, "all are in blocks")
+    check(&server, "all are in blocks")?;
+    post_spans(&server, &[late("returned")])?;
+    server.wait_for_blocks()?;
+    let found = counts(&server, start - SECOND, unix_nanos())?;
+    assert_eq!(found, (5, 8), "a block has only a report without times");
+    Ok(())
 }
 
 fn copy(from: &Path, to: &Path) -> Result {
