@@ -16,7 +16,7 @@ use vivace_query::Queries;
 use vivace_query_frontend::SourceError;
 use vivace_redaction::{Redaction, VALID_FOR};
 use vivace_shards::peer::Peers;
-use vivace_shards::time::{sleep, timeout};
+use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_storage::Blocklist;
 
 use crate::Context;
@@ -35,6 +35,8 @@ pub struct HiddenTraces {
     forwarded: RefCell<BTreeMap<String, Redaction>>,
     /// By batch: the fresh blocks that there were when its traces had left the ingest log.
     fresh: RefCell<BTreeMap<String, BTreeSet<Uuid>>>,
+    /// By batch: since when only live stores may have its traces.
+    finished: RefCell<BTreeMap<String, Instant>>,
 }
 
 impl HiddenTraces {
@@ -46,12 +48,33 @@ impl HiddenTraces {
             is_erasing: Cell::new(false),
             forwarded: RefCell::default(),
             fresh: RefCell::default(),
+            finished: RefCell::default(),
         }
     }
 
     /// Whether this process can search live data and blocks.
     fn can_search(&self) -> bool {
         self.shards.is_some() || !self.context.config().ingest.kafka.topic.is_empty()
+    }
+
+    fn has_live_stores(&self) -> bool {
+        self.shards.is_none() && self.can_search()
+    }
+
+    /// Whether the live stores of a cluster have released the spans of a finished redaction. Until then a lookup by ID would find them: they
+    /// keep committed records for `complete_block_timeout`, and with them those that came up to as long before.
+    fn is_past_live_stores(&self, batch: &str) -> bool {
+        let stay = self
+            .context
+            .config()
+            .live_store
+            .complete_block_timeout
+            .as_std();
+        let mut finished = self.finished.borrow_mut();
+        let since = finished
+            .entry(batch.to_owned())
+            .or_insert_with(Instant::now);
+        !self.has_live_stores() || since.elapsed() >= stay.saturating_mul(2)
     }
 
     /// The traces to hide, and how far the ingest log has spans of theirs. True: that is not known yet.
@@ -196,8 +219,8 @@ impl Hidden for HiddenTraces {
             if hiding.matched == Some(0) {
                 return Ok(hiding);
             }
-            // The redaction that this one replaces may still wait for samplers.
-            if self.queries.samplers_of(tenant).is_some()
+            // The redaction that this one replaces may still wait for samplers or live stores.
+            if (self.queries.samplers_of(tenant).is_some() || self.has_live_stores())
                 && let Some(earlier) = self.context.redactions.all().get(tenant)
             {
                 found.traces.extend(earlier.traces.iter().copied());
@@ -270,12 +293,15 @@ impl Hidden for HiddenTraces {
                 .borrow_mut()
                 .retain(|batch, _| is_pending(batch));
             self.fresh.borrow_mut().retain(|batch, _| is_pending(batch));
+            self.finished
+                .borrow_mut()
+                .retain(|batch, _| is_pending(batch));
             let (mut staying, mut failure) = (batches.to_vec(), None);
             for (tenant, one) in &all {
                 if !batches.contains(&one.batch) && !one.traces.is_empty() {
                     match self.is_past_samplers(tenant, one).await {
-                        Ok(true) => continue,
-                        Ok(false) => {}
+                        Ok(true) if self.is_past_live_stores(&one.batch) => continue,
+                        Ok(_) => {}
                         Err(error) => failure = Some(error),
                     }
                     staying.push(one.batch.clone());
