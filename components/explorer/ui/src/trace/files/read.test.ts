@@ -46,6 +46,18 @@ test.each([
   expect(traces).toEqual(await spansOf(whole))
 })
 
+test('different reports with one span ID are all kept', async () => {
+  const span = { traceId: '1'.repeat(32), id: '2'.repeat(16) }
+  const reports = [
+    { ...span, timestamp: 1_797_900_000_000_000, duration: 1 },
+    { ...span, timestamp: 1_797_900_000_000_000, duration: 9 },
+    { ...span, tags: { late: 'a' } },
+    { ...span, tags: { late: 'b' } },
+  ]
+  const { traces } = await read(JSON.stringify([...reports, ...reports]))
+  expect([...traces.values()].map(({ spans }) => spans.length)).toEqual([4])
+})
+
 test.each([
   ['Jaeger', JAEGER],
   ['one trace of Jaeger', JAEGER.data[0]],

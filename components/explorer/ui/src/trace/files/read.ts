@@ -105,7 +105,8 @@ export async function readTraceFile(file: Blob): Promise<TraceFile> {
   for (const span of all.spans) {
     const id = span.read().traceId || '0'.repeat(32)
     // An exporter that retries writes a span twice.
-    const identity = `${id} ${span.id} ${span.kind} ${span.start}`
+    const contents = span.start === 0n ? JSON.stringify([span.name, span.read().attributes]) : ''
+    const identity = `${id} ${span.id} ${span.kind} ${span.start} ${span.end} ${contents}`
     if (span.id && seen.has(identity)) continue
     seen.add(identity)
     const trace = traces.get(id) ?? { ...all, spans: [] }
