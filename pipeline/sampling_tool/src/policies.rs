@@ -23,6 +23,22 @@ pub struct Policies {
 
 /// The error has one line for each problem.
 pub fn read(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String> {
+    read_set(file, bytes, options).map_err(|error| {
+        let decoded = text::decode(bytes).unwrap_or_default();
+        match (
+            text::false_space_problem(&decoded),
+            text::invisible_in(&error),
+        ) {
+            (Some(found), _) if !error.contains(&found.message) => {
+                format!("{error}\n{}", at(file, found.mark, found.message))
+            }
+            (None, Some(name)) => format!("{error}\n{file}: a value contains the {name}"),
+            _ => error,
+        }
+    })
+}
+
+fn read_set(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String> {
     let roots = parse(file, bytes, options.expand_env)?;
     let mut node = select(
         roots.iter().flat_map(sets).collect(),

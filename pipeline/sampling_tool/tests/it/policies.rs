@@ -152,3 +152,15 @@ fn values_are_truncated_as_the_server_would() {
         assert_eq!(is_named, !is_whole, "{form}");
     }
 }
+
+#[test]
+fn a_no_break_space_is_named() {
+    for text in [
+        "adaptive_traces:\n\u{a0}\u{a0}keep: 5%\n",
+        "policies:\n  - name: e\n    type: status_code\u{a0}\n",
+    ] {
+        let output = test(text, &[]);
+        assert_eq!(output.code, 1);
+        assert!(output.err.contains("no-break space"), "{}", output.err);
+    }
+}
