@@ -152,7 +152,8 @@ impl Provider {
         request: reqwest::RequestBuilder,
     ) -> Result<(u16, Value), String> {
         let call = async move {
-            let request = request.header("accept", "application/json");
+            // The Kubernetes API server serves its keys only as the second type.
+            let request = request.header("accept", "application/json, application/jwk-set+json");
             let (status, body) = client::send(request, PROVIDER_RESPONSE_BYTES).await?;
             Ok((
                 status.as_u16(),

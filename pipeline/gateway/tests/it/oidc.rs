@@ -394,6 +394,9 @@ fn keys_are_fetched_with_the_bearer_token_of_a_file() {
     on_shard(|| async {
         let (address, _provider) =
             provider(|_, request, _| match request.header("authorization") {
+                _ if !request.header("accept").unwrap().contains("jwk-set+json") => {
+                    (406, json!({}))
+                }
                 Some("Bearer account") => (200, key_set(&[1])),
                 _ => (403, json!({})),
             });
