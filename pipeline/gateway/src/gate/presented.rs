@@ -100,6 +100,19 @@ impl Authenticator {
             if is_token && !settings.accepts(AuthMode::Token) {
                 return Err(Problem::new(401, "malformed_credentials", NO_TOKENS));
             }
+            // Ignoring a misplaced token would grant all rights of the JWT.
+            let is_misplaced = match &credential {
+                Some(Ok(parsed)) => parsed
+                    .user()
+                    .is_some_and(|user| user.starts_with(token::PREFIX)),
+                _ => header.is_some_and(|raw| {
+                    String::from_utf8_lossy(raw.as_bytes()).contains(token::PREFIX)
+                }),
+            };
+            if is_misplaced && !is_token {
+                let why = "send the token as `Bearer <token>`, or as the password of basic auth";
+                return Err(Problem::new(401, "malformed_credentials", why));
+            }
             let id_token = value.to_str().unwrap_or_default();
             return Ok(Presented {
                 mode: AuthMode::Oidc,

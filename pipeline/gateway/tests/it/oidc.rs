@@ -111,6 +111,15 @@ fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
         .principal
         .clone();
         assert_eq!((principal.mode, &*principal.name), ("oidc", "ann"));
+        let as_user = base64::engine::general_purpose::STANDARD.encode(format!("{token}:"));
+        for misplaced in [
+            token.clone(),
+            format!("Token {token}"),
+            format!("Basic {as_user}"),
+        ] {
+            let request = ask(READ).with("authorization", &misplaced);
+            assert_eq!(replica.status(request.with("x-id-token", &old)).await, 401);
+        }
         assert_eq!(
             replica
                 .status(ask(READ).bearer(&token).with("x-id-token", &old))
