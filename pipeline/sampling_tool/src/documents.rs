@@ -3,8 +3,11 @@
 use vivace_config::Problem;
 use vivace_config::yaml::{self, Mark, Node, Value};
 
+/// Text within text, as in the Helm values of an Argo CD application, is unfolded this many times.
+const TEXT_DEPTH: u32 = 4;
+
 /// Each document of a file, with the file's line numbers.
-pub fn parse(text: &str) -> Result<Vec<Node>, Problem> {
+pub fn parse(text: &str) -> Vec<Result<Node, Problem>> {
     let mut parts = vec![(0, String::new())];
     for (above, line) in (0..).zip(text.split_inclusive('\n')) {
         let rest = line.strip_prefix("---");
@@ -30,15 +33,19 @@ pub fn parse(text: &str) -> Result<Vec<Node>, Problem> {
 }
 
 /// Replaces each text that holds a configuration with policies by its tree. `lines` are those of the file.
-pub fn unfold(node: &mut Node, lines: &[&str]) -> Result<(), Problem> {
+/// A text that is not YAML may be prose or a script: it stays, and adds to `problems`.
+pub fn unfold(node: &mut Node, lines: &[&str], depth: u32, problems: &mut Vec<Problem>) {
     match &mut node.value {
-        Value::List(items) => items.iter_mut().try_for_each(|item| unfold(item, lines)),
+        Value::List(items) => items
+            .iter_mut()
+            .for_each(|item| unfold(item, lines, depth, problems)),
         // kubectl keeps a copy of the whole object in an annotation.
         Value::Map(entries) => (entries.iter_mut())
             .filter(|entry| entry.key != "metadata")
-            .try_for_each(|entry| unfold(&mut entry.value, lines)),
+            .for_each(|entry| unfold(&mut entry.value, lines, depth, problems)),
         Value::Scalar(scalar)
-            if scalar.text.contains(['\n', '{'])
+            if depth < TEXT_DEPTH
+                && scalar.text.contains(['\n', '{'])
                 && ["tail_sampling", "adaptive_traces"]
                     .iter()
                     .any(|key| scalar.text.contains(key)) =>
@@ -54,10 +61,15 @@ pub fn unfold(node: &mut Node, lines: &[&str]) -> Result<(), Problem> {
                 },
                 false => start,
             };
-            *node = parse_at(&scalar.text, &place)?;
-            Ok(())
+            match parse_at(&scalar.text, &place) {
+                Ok(tree) => {
+                    *node = tree;
+                    unfold(node, lines, depth + 1, problems);
+                }
+                Err(problem) => problems.push(problem),
+            }
         }
-        _ => Ok(()),
+        _ => {}
     }
 }
 

@@ -39,7 +39,7 @@ pub fn read(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String
 }
 
 fn read_set(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String> {
-    let roots = parse(file, bytes, options.expand_env)?;
+    let (roots, skipped) = parse(file, bytes, options.expand_env)?;
     let mut node = select(
         roots.iter().flat_map(sets).collect(),
         options.select.as_deref(),
@@ -59,7 +59,7 @@ fn read_set(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String
     }
     Ok(Policies {
         set: checked.set,
-        warnings: locate(&checked.warnings),
+        warnings: [skipped, locate(&checked.warnings)].concat(),
         max_attribute_bytes: (options.max_attribute_bytes)
             .or_else(|| {
                 roots
@@ -98,19 +98,32 @@ fn at(file: &str, mark: Mark, message: impl std::fmt::Display) -> String {
     }
 }
 
-fn parse(file: &str, bytes: &[u8], expands: bool) -> Result<Vec<Node>, String> {
+/// The documents of a file, and a warning for each part that is not YAML. Without a policy set, such a part is the error.
+fn parse(file: &str, bytes: &[u8], expands: bool) -> Result<(Vec<Node>, Vec<String>), String> {
     let mut text = text::decode(bytes).map_err(|error| format!("{file}: {error}"))?;
     if expands {
         let expanded = env::expand(&text, &|name| std::env::var(name).ok());
         text = expanded.map_err(|error| format!("{file}: {error}"))?.into();
     }
     let locate = |problem: vivace_config::Problem| at(file, problem.mark, problem.message);
-    let mut roots = documents::parse(&text).map_err(locate)?;
+    let (mut roots, mut problems) = (Vec::new(), Vec::new());
+    for document in documents::parse(&text) {
+        match document {
+            Ok(root) => roots.push(root),
+            Err(problem) => problems.push(problem),
+        }
+    }
     let lines: Vec<&str> = text.lines().collect();
     for root in roots.iter_mut().filter(|root| sets(root).is_empty()) {
-        documents::unfold(root, &lines).map_err(locate)?;
+        documents::unfold(root, &lines, 0, &mut problems);
     }
-    Ok(roots)
+    let has_set = roots.iter().any(|root| !sets(root).is_empty());
+    let mut problems = problems.into_iter().map(locate);
+    if !has_set && let Some(first) = problems.next() {
+        return Err(first);
+    }
+    let skipped = problems.map(|problem| format!("{problem}; this text is skipped"));
+    Ok((roots, skipped.collect()))
 }
 
 fn under(key: &str, node: Node) -> Node {

@@ -38,6 +38,8 @@ fn the_set_is_found_in_whatever_surrounds_it() {
         "kind: OpenTelemetryCollector\nspec:\n  config: |\n    processors:\n      tail_sampling: {policies: @}\n",
         "kind: Service\n---\nkind: ConfigMap\nmetadata: {annotations: {copy: '{tail_sampling: {policies: ALL}}'}}\ndata: {relay: \"processors:\\n  tail_sampling: {policies: @}\\n\"}\n---\n",
         "kind: List\nitems:\n  - data:\n      tempo.yaml: |-\n        server: {}\n        adaptive_traces: {policies: @}",
+        "kind: PrometheusRule\nspec: {text: '{{ $labels.pod }}: tail_sampling drops traces'}\n---\na: 1\na: 2\n---\ntail_sampling: {policies: @}",
+        "helm:\n  values: |\n    config: |\n      tail_sampling: {policies: @}\n",
         "%YAML 1.2\n---\npolicies: @",
         "server: {http_listen_port: 1}\nadaptive_traces: {recent: 1m, forward: {vivace: true}, policies: @}",
         "adaptive_traces: {tail_sampling: {policies: @}}\noverrides: {defaults: {ingestion: {}}}",
