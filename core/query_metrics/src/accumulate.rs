@@ -295,22 +295,30 @@ impl Buckets {
     /// It is made if it is not there.
     #[inline(always)]
     pub(crate) fn window(&mut self, number: u8) -> &mut Window<Count> {
-        let bit = 1u64 << (number % 64);
-        let place = match number < 64 && self.present & bit != 0 {
-            true => (self.present & (bit - 1)).count_ones() as usize,
-            false => self.find_or_insert(number),
-        };
+        if number >= 64 {
+            return self.search(number);
+        }
+        let bit = 1u64 << number;
+        let place = (self.present & (bit - 1)).count_ones() as usize;
+        if self.present & bit == 0 {
+            self.present |= bit;
+            self.insert(place, number);
+        }
+        &mut self.windows[place].1
+    }
+
+    fn search(&mut self, number: u8) -> &mut Window<Count> {
+        let found = self.windows.binary_search_by_key(&number, |one| one.0);
+        let (Ok(place) | Err(place)) = found;
+        if found.is_err() {
+            self.insert(place, number);
+        }
         &mut self.windows[place].1
     }
 
     #[cold]
-    fn find_or_insert(&mut self, number: u8) -> usize {
-        let found = self.windows.binary_search_by_key(&number, |one| one.0);
-        found.unwrap_or_else(|place| {
-            self.present |= 1u64.checked_shl(number.into()).unwrap_or(0);
-            self.windows.insert(place, (number, Window::default()));
-            place
-        })
+    fn insert(&mut self, place: usize, number: u8) {
+        self.windows.insert(place, (number, Window::default()));
     }
 
     /// From the first interval that any bucket has to the last.

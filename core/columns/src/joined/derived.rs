@@ -16,15 +16,15 @@ pub(super) fn arrange(spans: &mut [Span], contents: &Contents) -> usize {
     if count > FEW || !(1..count).all(is_new) {
         let identity =
             |span: &Span| span.identity(|| contents.get(&span.number).copied().unwrap_or(0));
-        spans.sort_unstable_by(|a, b| {
-            let rest = |span: &Span| (identity(span), span.place, span.number);
-            a.id.cmp(&b.id).then_with(|| rest(a).cmp(&rest(b)))
-        });
+        spans.sort_unstable_by_key(|span| span.id);
+        for same in spans.chunk_by_mut(|a, b| a.id == b.id) {
+            same.sort_unstable_by_key(|span| (identity(span), span.place, span.number));
+        }
         count = 1;
         for at in 1..spans.len() {
-            let (span, last) = (spans[at], spans[count - 1]);
-            if span.id != last.id || identity(&span) != identity(&last) {
-                spans[count] = span;
+            let (span, last) = (&spans[at], &spans[count - 1]);
+            if span.id != last.id || identity(span) != identity(last) {
+                spans[count] = *span;
                 count += 1;
             }
         }
