@@ -283,6 +283,8 @@ fn a_denied_producer_id_is_named() {
         brokers.clear_request_errors(RDKafkaApiKey::InitProducerId);
         assert_eq!(write(&kafka, 0, "a").await?, 0);
         assert_eq!(kafka.check_producer().await, Ok(()));
+        // Otherwise the producer's threads end while the process exits.
+        kafka.close().await;
         Ok(())
     });
 }
@@ -306,6 +308,7 @@ fn writes_go_to_the_new_leader_while_the_old_one_is_silent() {
         // Each attempt that fails has waited for 3 s.
         for _ in 0..10 {
             if write(&kafka, 0, "after").await.is_ok() {
+                kafka.close().await;
                 return Ok(());
             }
         }
