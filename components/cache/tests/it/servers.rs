@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use vivace_testkit::{Process, Tool, free_address, installed, servers};
+use vivace_testkit::{Process, Tool, eventually, free_address, installed, servers};
 
 use super::support::{PATIENCE, Result};
 
@@ -80,7 +80,17 @@ impl Server {
 
     /// It keeps its connections, and says nothing more.
     pub fn silence(&self) -> Result {
-        Ok(self.process.signal("STOP")?)
+        self.process.signal("STOP")?;
+        // Its threads stop some time after the signal is sent.
+        eventually(PATIENCE, || {
+            for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
+                let status = std::fs::read_to_string(thread?.path().join("status"))?;
+                if !status.contains("State:\tT") {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        })
     }
 
     pub fn wake(&self) -> Result {
