@@ -168,7 +168,7 @@ install_servers() {
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
   ./components/ring/tests/servers/install.sh "$VIVACE_TEST_ETCD"
   ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
-  ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
   npm ci --prefix components/explorer/ui --no-fund --no-audit
 }
 
@@ -202,8 +202,8 @@ inputs_of() {
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
-    chart) printf '%s\n' deploy core/config/src components/*/src ;;
-    image | packages) printf '%s\n' deploy docs lint LICENSE shards core/config/src components/vivace/src components/explorer/dist \
+    chart) printf '%s\n' deploy core/config/src components/*/src components/*/*/src ;;
+    image | packages) printf '%s\n' deploy docs .ci/lint LICENSE shards core/config/src components/vivace/src components/explorer/dist \
       components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
   esac
 }
@@ -269,8 +269,8 @@ run_default() {
   # These checks don't depend on timing, and get the CPU that the tests leave. Clippy comes last: it locks the tests' build folder.
   (
     renice -n 19 -p "$BASHPID" >/dev/null
-    ./lint/run.sh
-    python3 pipeline/partition/model/commit_model.py --check-rules
+    .ci/lint/run.sh
+    python3 components/block_builder/model/commit_model.py --check-rules
     ./deploy/prometheus/test.sh quick
     clippy
   ) >"$target/checks.log" 2>&1 &
@@ -311,12 +311,12 @@ run_soak() {
   install_go
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
   ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
-  ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS" --with-module
+  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS" --with-module
   ./core/sampling/tests/servers/install.sh "$VIVACE_TEST_COLLECTOR"
 
   step "glommio, newer Prometheus" 10
   nextest -p vivace-shards --features glommio --lib disk::
-  nextest -p vivace-remote-write --run-ignored only newer_release as_prometheus_does_it
+  nextest -p vivace-metrics-generator-io --run-ignored only newer_release as_prometheus_does_it
 
   slow_part instruction_counts 4
 
@@ -335,13 +335,13 @@ run_soak() {
   step "oracles and broken input" 120
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
     nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler -p vivace-access \
-      -p vivace-formats -p vivace-observers -p vivace-trace-files
+      -p vivace-formats -p vivace-distributor -p vivace-cli-files
   VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" nextest -p vivace-shards --lib proxy_protocol
   VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" nextest -p vivace-traceql selector::
-  VIVACE_SIM_SEEDS=5000 nextest -p vivace-query non_interference::
+  VIVACE_SIM_SEEDS=5000 nextest -p vivace-query-frontend-io non_interference::
 
   step "sampling: collector, weights" 30
-  nextest -p vivace-sampling -p vivace-sampler -p vivace-forwarder --run-ignored only --no-capture
+  nextest -p vivace-sampling -p vivace-sampler -p vivace-gateway-proxy --run-ignored only --no-capture
   VIVACE_SIM_SEEDS=2000 nextest -p vivace-sampler whole::
 
   step "measurements" 30

@@ -26,7 +26,7 @@ def main() -> int:
     notices = (explorer / "dist/LICENCES.txt").read_text()
     bundled = {(name, version): licence for name, version, licence in re.findall(r"^(\S+) (\d\S*) \((.+)\)$", notices, re.MULTILINE)}
     problems = [
-        f"{name} {version} has the licence {licence}, which lint/deny.toml does not allow"
+        f"{name} {version} has the licence {licence}, which .ci/lint/deny.toml does not allow"
         for (name, version), licence in bundled.items()
         if not is_allowed(licence, allowed)
     ]

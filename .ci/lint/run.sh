@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Lints the Python, shell, TypeScript and JavaScript files that exempt.txt does not list, and checks the licences of dependencies.
 # Installs the linters into the target folder.
-#   lint/run.sh                all of them
-#   lint/run.sh typescript     some of python, shell, typescript and licences
+#   .ci/lint/run.sh                all of them
+#   .ci/lint/run.sh typescript     some of python, shell, typescript and licences
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
-cd "$here/.."
+cd "$here/../.."
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 tools="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)/linters"
 
@@ -72,7 +72,7 @@ for language in "$@"; do
     shell) lint_shell ;;
     typescript) lint_typescript ;;
     licences) lint_licences ;;
-    *) echo "lint/run.sh: unknown check $language; expected python, shell, typescript or licences" >&2; exit 2 ;;
+    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript or licences" >&2; exit 2 ;;
   esac
 done
 exit "$status"

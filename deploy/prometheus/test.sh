@@ -11,7 +11,7 @@ mkdir -p "${CARGO_TARGET_DIR:-target}"
 target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
 
 export VIVACE_TEST_PROMETHEUS="${VIVACE_TEST_PROMETHEUS:-$target/prometheus}"
-./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
 ./core/block_writer/tests/python/install.sh "$target/monitoring" deploy/prometheus/requirements.txt
 pytest=("$target/monitoring/bin/python" -B -m pytest -q -p no:cacheprovider "${@:2}")
 

@@ -45,7 +45,7 @@ pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
 pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     let held =
         (metas.iter().map(BlockMeta::row_group_bytes)).fold(MERGE_BYTES, u64::saturating_add);
-    let batches = 3 * vivace_compactor::limits::BATCHES_BYTES as u64;
+    let batches = 3 * vivace_block_writer::compactor::limits::BATCHES_BYTES as u64;
     let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
     let estimate = bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most);
     estimate.min(budget / 2)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 use vivace_block::BlockMeta;
-use vivace_compactor::output_id;
+use vivace_block_writer::compactor::output_id;
 use vivace_model::TraceId;
 
 use crate::admission::room;

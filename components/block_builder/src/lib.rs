@@ -6,6 +6,7 @@ mod config;
 mod error;
 pub mod limits;
 mod metrics;
+pub mod partition;
 mod sections;
 mod service;
 mod short_lived;

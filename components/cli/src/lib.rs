@@ -1,10 +1,13 @@
 //! `vivace query`, `vivace import` and `vivace vulture`: clients of a running server. See README.md.
 
 mod command;
+pub mod doctor;
 mod import;
 mod limits;
+pub mod plan;
 mod push;
 mod query;
+pub mod sampling;
 mod server;
 mod table;
 mod text;

@@ -7,6 +7,7 @@ mod metrics;
 mod outcome;
 mod parts;
 mod pool;
+pub mod self_tracing;
 mod settings;
 mod transport;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_rates::{Outline, Round};
+use vivace_sampling::rates::{Outline, Round};
 use vivace_sampling::{Candidate, Verdict};
 
 use crate::limits::{STEP_INTERVAL, STEP_TRACES};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_anomaly::{Detectors, Observer};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_rates::{Rates, Reader, Round, Voter};
+use vivace_sampling::rates::{Rates, Reader, Round, Voter};
 use vivace_sampling::{Rules, Sensitivity, Summary};
 
 use crate::limits::{DETECTOR_BYTES, MAX_SETTLE, SETTLE_GRACE};

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use prometheus::{CounterVec, GaugeVec, IntCounterVec};
-use vivace_rates::Voter;
+use vivace_sampling::rates::Voter;
 use vivace_sampling::{Learned, Verdict};
 use vivace_shards::metrics::{
     BoundedLabel, OVERFLOW, counter_vec, float_counter_vec, float_gauge_vec,

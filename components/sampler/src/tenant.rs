@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use vivace_model::SpanBatch;
-use vivace_rates::Outline;
+use vivace_sampling::rates::Outline;
 use vivace_sampling::{Annotate, Limiter, PolicySet, Randomness, Rules, Summary};
 
 use crate::keeps::Keeps;

@@ -7,8 +7,8 @@ use ::http::Method;
 use vivace_protocol::access::Part;
 use vivace_protocol::internal::wire;
 use vivace_querier::RequestMetrics;
-use vivace_query::{Answers, JOIN, Joining};
 use vivace_query_frontend::Frontend;
+use vivace_query_frontend_io::{Answers, JOIN, Joining};
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Methods, Router};
 use vivace_shards::limits::PEER_MESSAGE_BYTES;
@@ -28,9 +28,9 @@ pub struct Served {
     /// Queries of clients.
     pub frontend: Option<Frontend>,
     /// For the decisions of samplers.
-    pub samplers: Rc<vivace_adaptive::Client>,
+    pub samplers: Rc<vivace_sampler_io::Client>,
     /// For previews on stored traces.
-    pub traces: vivace_query::Late,
+    pub traces: vivace_query_frontend_io::Late,
     /// Questions of other processes.
     pub answers: Option<Answers>,
     /// What a gateway passes on to other processes.
@@ -63,12 +63,15 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
         router = routes.into_iter().fold(router, Router::add_route);
     }
     if served.frontend.is_some() {
-        let previews =
-            vivace_adaptive::preview_routes(&served.samplers, &served.traces, &process.storage()?)?;
-        let decisions = vivace_adaptive::decision_routes(&served.samplers)?;
-        let anomalies = vivace_adaptive::anomaly_routes(&served.samplers)?;
+        let previews = vivace_sampler_io::preview_routes(
+            &served.samplers,
+            &served.traces,
+            &process.storage()?,
+        )?;
+        let decisions = vivace_sampler_io::decision_routes(&served.samplers)?;
+        let anomalies = vivace_sampler_io::anomaly_routes(&served.samplers)?;
         let (storage, temporary) = (process.storage()?, Rc::clone(&served.samplers));
-        let policies = vivace_policies::routes(&process.policies, &storage, temporary)?;
+        let policies = vivace_policy_store::routes(&process.policies, &storage, temporary)?;
         router = policies
             .into_iter()
             .chain(decisions)
@@ -156,7 +159,7 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
     if process.target == Target::Sampler {
         let (sampling, version) = (
             Arc::clone(&process.sampling),
-            vivace_adaptive::MESSAGE_VERSION,
+            vivace_sampler_io::MESSAGE_VERSION,
         );
         server = peer::add(server, version..=version, async move |message| {
             sampling.answer(message).await

@@ -94,7 +94,7 @@ fn run(invocation: &Invocation) -> ExitCode {
         }
     };
     let file = invocation.config_file.as_deref().unwrap_or_default();
-    let advice = match vivace_policies::check_config(&loaded.config, file) {
+    let advice = match vivace_policy_store::check_config(&loaded.config, file) {
         Ok(advice) => advice,
         Err(problems) => return fail_config(&ConfigError::Invalid(problems)),
     };
@@ -144,7 +144,11 @@ fn run(invocation: &Invocation) -> ExitCode {
 fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
     let (mut warnings, mut notes) = (loaded.warnings, loaded.notes);
     let mut problems = Vec::new();
-    match vivace_tenants::check(&loaded.config, expand_env, vivace_policies::check_overrides) {
+    match vivace_tenants::check(
+        &loaded.config,
+        expand_env,
+        vivace_policy_store::check_overrides,
+    ) {
         Ok(tenants) => {
             warnings.extend(tenants.warnings);
             notes.extend(tenants.notes);
@@ -158,11 +162,11 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
         problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
         problems.extend(crate::gate::problems(&loaded.config, target));
         if target.receives() {
-            let errors = vivace_observers::ForwarderSettings::problems(&loaded.config);
+            let errors = vivace_distributor::observers::ForwarderSettings::problems(&loaded.config);
             problems.extend(errors.map(|error| (error.to_string(), error.is_missing_file)));
         }
         if target.samples() {
-            problems.extend(vivace_adaptive::Shared::problem(&loaded.config));
+            problems.extend(vivace_sampler_io::Shared::problem(&loaded.config));
         }
     }
     if let Err(error) = vivace_cache::Caches::check(&loaded.config.cache) {
@@ -264,7 +268,8 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
     }
     let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), shards);
     let mut process = Process::new(config, given, shards, listeners, seed)?;
-    process.kafka_receivers = vivace_kafka_receiver::Receivers::start(&process.config)?;
+    process.kafka_receivers =
+        vivace_distributor::kafka_receiver::Receivers::start(&process.config)?;
     let process = Arc::new(process);
     let runtime = settings::runtime(&process.config, plan, process.memory.budgets);
     shutdown::on_termination_signals()?;

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_config::Config;
-use vivace_forwarder::{ClusterKeys, Upstreams, Verifier};
 use vivace_gateway::Authenticator;
+use vivace_gateway_proxy::{ClusterKeys, Upstreams, Verifier};
 use vivace_shards::BoxError;
 use vivace_tenants::{Authority, TableGate, TenantHeader};
 
@@ -23,7 +23,7 @@ pub fn authority(process: &Arc<Process>) -> Result<Rc<dyn Authority>, BoxError> 
         return Ok(Rc::new(Authenticator::new(gateway)));
     }
     let keys = process.cluster()?.keys()?;
-    vivace_forwarder::sign_calls(config, keys.clone());
+    vivace_gateway_proxy::sign_calls(config, keys.clone());
     Ok(Rc::new(Verifier::new(config, keys)))
 }
 

@@ -2,16 +2,16 @@
 
 use std::sync::{Arc, OnceLock};
 
-use vivace_adaptive::Topics;
 use vivace_backend::Desk;
 use vivace_backend_worker::MergeSlots;
 use vivace_config::{Config, tenant};
+use vivace_distributor::observers::{ForwarderSettings, Usage};
 use vivace_gateway::Gateway;
-use vivace_ingest::Inboxes;
-use vivace_observers::{ForwarderSettings, Usage};
+use vivace_live_store_io::Inboxes;
 use vivace_overrides::Overrides;
-use vivace_policies::Policies;
+use vivace_policy_store::Policies;
 use vivace_redaction::Redactions;
+use vivace_sampler_io::Topics;
 use vivace_shards::BoxError;
 use vivace_shards::grpc::health::Health;
 use vivace_shards::time::unix_nanos;
@@ -62,7 +62,7 @@ pub struct Process {
     /// The sampling policies of all tenants.
     pub policies: Policies,
     /// The sampler's part that all shards share.
-    pub sampling: Arc<vivace_adaptive::Shared>,
+    pub sampling: Arc<vivace_sampler_io::Shared>,
     /// States of modules.
     pub modules: Modules,
     /// Mailboxes.
@@ -76,7 +76,7 @@ pub struct Process {
     /// The distributor's part that all shards share.
     pub distributor: Arc<vivace_distributor::Shared>,
     /// The consumers of the Kafka receivers. Only a server has any.
-    pub kafka_receivers: vivace_kafka_receiver::Receivers,
+    pub kafka_receivers: vivace_distributor::kafka_receiver::Receivers,
     /// Bloom filters and opened blocks.
     pub caches: Arc<vivace_querier::Caches>,
     /// Caches that queriers share.
@@ -95,7 +95,7 @@ pub struct Process {
     /// Whether somebody has said for how long blocks are kept.
     pub has_retention: bool,
     /// None unless the environment asks for traces of the process itself.
-    pub self_tracing: Option<vivace_self_tracing::Settings>,
+    pub self_tracing: Option<vivace_otlp_client::self_tracing::Settings>,
     /// The paths of the HTTP port, as the table of endpoints has them.
     pub endpoints: OnceLock<Vec<String>>,
     gateway: OnceLock<Result<Arc<Gateway>, String>>,
@@ -144,7 +144,7 @@ impl Process {
             true => Some(Cluster::start(&config, target, &host)?),
             false => None,
         };
-        let check = vivace_policies::check_overrides;
+        let check = vivace_policy_store::check_overrides;
         let limits = Arc::new(SharedLimits::start_with(
             Arc::clone(&config),
             given.expand_env,
@@ -157,7 +157,7 @@ impl Process {
         let topics =
             (has_kafka && target.reads_policies()).then(|| Topics::new(&config, target.samples()));
         let known = (policies.clone(), Arc::clone(&redactions));
-        let sampling = vivace_adaptive::Shared::new(
+        let sampling = vivace_sampler_io::Shared::new(
             Arc::clone(&config),
             known,
             topics.transpose()?,
@@ -166,13 +166,13 @@ impl Process {
             memory.anomalies,
         )?;
         let blocklist = Arc::new(Blocklist::new());
-        let identity = vivace_self_tracing::Identity {
+        let identity = vivace_otlp_client::self_tracing::Identity {
             target: &config.target,
             version: crate::version::VIVACE_VERSION,
             host: &host,
         };
         Ok(Self {
-            self_tracing: vivace_self_tracing::Settings::from_environment(&identity),
+            self_tracing: vivace_otlp_client::self_tracing::Settings::from_environment(&identity),
             host,
             target,
             cluster,
@@ -213,7 +213,7 @@ impl Process {
             log: vivace_ingest_log::Shared::new(),
             live_store: vivace_live_store::Shared::new(seed, tenant::SINGLE_TENANT),
             distributor: vivace_distributor::Shared::new(seed, tenant::SINGLE_TENANT),
-            kafka_receivers: vivace_kafka_receiver::Receivers::default(),
+            kafka_receivers: vivace_distributor::kafka_receiver::Receivers::default(),
             started: Barrier::new(shards),
             ingest_stopped: Barrier::new(shards),
             queries_stopped: Barrier::new(shards),

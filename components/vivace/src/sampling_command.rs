@@ -6,6 +6,6 @@ use std::process::ExitCode;
 /// Does what the arguments after `sampling` ask for.
 pub fn run(arguments: &[String]) -> ExitCode {
     let (mut input, mut out, mut err) = (stdin().lock(), stdout().lock(), stderr().lock());
-    let code = vivace_sampling_tool::run(arguments, &mut input, &mut out, &mut err);
+    let code = vivace_cli::sampling::run(arguments, &mut input, &mut out, &mut err);
     ExitCode::from(code)
 }

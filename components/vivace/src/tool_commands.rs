@@ -8,13 +8,13 @@ use crate::settings;
 
 /// Does what the arguments after `doctor` ask for.
 pub fn doctor(arguments: &[String]) -> ExitCode {
-    let server = vivace_doctor::Server {
+    let server = vivace_cli::doctor::Server {
         load: &|invocation| {
             load_config(&with_default_file(invocation)).map_err(|error| error.to_string())
         },
         shards: settings::shards,
     };
-    ExitCode::from(vivace_doctor::run(
+    ExitCode::from(vivace_cli::doctor::run(
         arguments,
         &server,
         &mut stdout(),
@@ -24,5 +24,9 @@ pub fn doctor(arguments: &[String]) -> ExitCode {
 
 /// Does what the arguments after `plan` ask for.
 pub fn plan(arguments: &[String]) -> ExitCode {
-    ExitCode::from(vivace_planner::run(arguments, &mut stdout(), &mut stderr()))
+    ExitCode::from(vivace_cli::plan::run(
+        arguments,
+        &mut stdout(),
+        &mut stderr(),
+    ))
 }

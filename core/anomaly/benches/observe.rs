@@ -5,7 +5,7 @@ use std::hint::black_box;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use vivace_anomaly::{Detectors, Sensitivity};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
-use vivace_operations::Operations;
+use vivace_sampling::operations::Operations;
 use vivace_testkit::span_row;
 
 const SPANS: usize = 24_000;

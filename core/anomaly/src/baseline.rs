@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use vivace_operations::Operation;
+use vivace_sampling::operations::Operation;
 
 use crate::codec::{Parsed, Reader, Writer};
 use crate::episode::{Finding, Kind, Measure};

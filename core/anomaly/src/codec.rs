@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use vivace_model::TraceId;
-use vivace_operations::{MAX_NAME_BYTES, Operation, Source};
+use vivace_sampling::operations::{MAX_NAME_BYTES, Operation, Source};
 
 const VERSION: u8 = 1;
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use vivace_model::{TraceId, View};
-use vivace_operations::Call;
+use vivace_sampling::operations::Call;
 
 use crate::codec::{FormatError, Reader, Writer};
 use crate::edges::Edges;

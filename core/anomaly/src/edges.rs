@@ -67,7 +67,7 @@ impl Edges {
 
     #[inline]
     fn locate(&mut self, trace: u64, span: [u8; 8]) -> (&mut Set, u32) {
-        let hash = vivace_operations::mix(trace, u64::from_le_bytes(span));
+        let hash = vivace_sampling::operations::mix(trace, u64::from_le_bytes(span));
         let at = hash as usize & (self.sets.len() - 1);
         (&mut self.sets[at], (hash >> 32) as u32 & !CHILD | 2)
     }

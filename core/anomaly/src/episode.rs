@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use vivace_model::TraceId;
-use vivace_operations::{Operation, mix, quoted};
+use vivace_sampling::operations::{Operation, mix, quoted};
 
 use crate::codec::{FormatError, Parsed, Reader, Writer};
 use crate::limits::MAX_EXAMPLES;

@@ -30,4 +30,4 @@ pub use detector::{Detector, Evaluation, Observer, Status};
 pub use detectors::Detectors;
 pub use episode::{Episode, Kind};
 pub use tuning::Sensitivity;
-pub use vivace_operations::Operation;
+pub use vivace_sampling::operations::Operation;

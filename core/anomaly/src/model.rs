@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use vivace_operations::Operation;
+use vivace_sampling::operations::Operation;
 
 use crate::baseline::Baseline;
 use crate::codec::{Parsed, Reader, Writer};

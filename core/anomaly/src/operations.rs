@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::View;
-use vivace_operations::{Call, Operation, Source, mix, service_key, service_name};
+use vivace_sampling::operations::{Call, Operation, Source, mix, service_key, service_name};
 
 use crate::baseline::Thresholds;
 use crate::histogram::{BUCKETS, Counts};

@@ -4,7 +4,7 @@ use std::f64::consts::TAU;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use vivace_operations::{Operation, Source};
+use vivace_sampling::operations::{Operation, Source};
 
 use crate::baseline::Baseline;
 use crate::histogram::{BUCKETS, Counts, bucket};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::{TraceId, View};
-use vivace_operations::{Call, mix, service_key, text_of};
+use vivace_sampling::operations::{Call, mix, service_key, text_of};
 
 use crate::codec::{Parsed, Reader, Writer};
 use crate::edges::Edges;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use vivace_model::TraceId;
-use vivace_operations::Operation;
+use vivace_sampling::operations::Operation;
 
 use crate::codec::{Parsed, Reader, Writer};
 use crate::episode::{Episode, Kind};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::TraceId;
-use vivace_operations::Operation;
+use vivace_sampling::operations::Operation;
 
 use crate::episode::{Episode, Kind, describe};
 use crate::limits::{MAX_SELECTED, SELECTED_RETENTION};

@@ -1,9 +1,9 @@
 //! What merging takes.
 //!
-//! `cargo bench -p vivace-compactor -- [blocks=4] [spans=400000] [shared=0] [rounds=3]` prints CPU a span, and at the end the longest times
+//! `cargo bench -p vivace-block-writer -- [blocks=4] [spans=400000] [shared=0] [rounds=3]` prints CPU a span, and at the end the longest times
 //! between two pauses. Of 100 traces `shared` are in two blocks, with half of their spans in each.
 //!
-//! `cargo bench -p vivace-compactor -- peak [blocks=4] [spans=400000] [shared=0] [trace=12]` prints the peak of memory of a process that
+//! `cargo bench -p vivace-block-writer -- peak [blocks=4] [spans=400000] [shared=0] [trace=12]` prints the peak of memory of a process that
 //! does nothing else. Traces have `trace` spans.
 
 #[path = "../../block_reader/tests/it/support/mod.rs"]
@@ -24,8 +24,8 @@ use support::{Memory, load, now, written};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_writer::compactor::{Input, Merged, merge};
 use vivace_block_writer::{Built, Options, Sink};
-use vivace_compactor::{Input, Merged, merge};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 
 /// Counts what is written.

@@ -1,6 +1,7 @@
 //! Writes vParquet blocks from SpanBatches and from rows of other blocks; see README.md.
 
 mod column;
+pub mod compactor;
 mod copy;
 mod encode;
 mod error;

@@ -44,7 +44,7 @@ if [ "$mode" = soak ]; then
   selection=()
   export VIVACE_TEST_KAFKA="${VIVACE_TEST_KAFKA:-$target/kafka}" VIVACE_TEST_PROMETHEUS="${VIVACE_TEST_PROMETHEUS:-$target/prometheus}"
   ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-  ./components/remote_write/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
 fi
 
 # A network namespace, because the tests use the default ports. Their scratch space hides this machine's containers,

@@ -84,4 +84,4 @@ def test_the_npm_licence_check(folder, bundled, status):
     (folder / "dist/LICENCES.txt").write_text(f"{bundled}\n\ntext\n")
     lock = {"packages": {"": {}, "node_modules/left": {"version": "1.0.0"}, "node_modules/tool": {"version": "2.0.0", "dev": True}}}
     (folder / "ui/package-lock.json").write_text(json.dumps(lock))
-    assert ("error: left" in run(sys.executable, REPO / "lint/npm_licences.py", folder, status=status)) == bool(status)
+    assert ("error: left" in run(sys.executable, REPO / ".ci/lint/npm_licences.py", folder, status=status)) == bool(status)

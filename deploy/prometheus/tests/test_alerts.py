@@ -106,7 +106,7 @@ def test_selectors_are_found():
 
 def test_the_server_has_each_metric_of_alerts_and_panels():
     """Finds a renamed metric without a cluster. The soak checks names and labels against real targets."""
-    files = [file for folder in ("components", "pipeline", "shards") for file in (ROOT / folder).glob("**/src/**/*.rs") if "tests" not in str(file.relative_to(ROOT))]
+    files = [file for folder in ("components", "shards") for file in (ROOT / folder).glob("**/src/**/*.rs") if "tests" not in str(file.relative_to(ROOT))]
     literals = [set(re.findall(r'"([a-z_]+)["{]', file.read_text().split("#[cfg(test)]\nmod tests {")[0])) for file in files]
 
     def is_registered(name):

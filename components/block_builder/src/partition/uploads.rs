@@ -1,13 +1,13 @@
 //! The block writer's way to the store.
 
+use crate::{BoxError, UploadStream, Uploads};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_block_builder::{BoxError, UploadStream, Uploads};
 use vivace_follower::Health;
 use vivace_storage::{Error, Storage, Upload};
 
-use crate::health::report;
+use crate::partition::health::report;
 
 /// Uploads to the configured store. The writer retries for ever, so what only an operator can remove is reported from here.
 pub struct StoreUploads {

@@ -12,6 +12,7 @@ mod run;
 mod sidecar;
 mod source;
 mod text;
+pub mod traces;
 mod verify;
 
 pub use arguments::split as split_flags;

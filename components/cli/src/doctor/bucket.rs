@@ -9,9 +9,9 @@ use vivace_config::blocks::storage::TraceStorage;
 use vivace_shards::side;
 use vivace_storage::{Created, Error, Storage};
 
-use crate::finding::{Finding, Status};
-use crate::limits::CLOCK_SKEW;
-use crate::needs::Access;
+use crate::doctor::finding::{Finding, Status};
+use crate::doctor::limits::CLOCK_SKEW;
+use crate::doctor::needs::Access;
 
 const CHECK: &str = "bucket";
 const NETWORK: &str = "check the endpoint and its TLS settings in storage.trace, DNS, and the firewall or network policy";
@@ -126,7 +126,7 @@ fn clock(store: &str, skew: Duration) -> Finding {
         );
     }
     let message = format!("differs by {} s from the clock of {store}", skew.as_secs());
-    Finding::new("clock", Status::Warning, message).fix(crate::host::SYNCHRONIZE)
+    Finding::new("clock", Status::Warning, message).fix(crate::doctor::host::SYNCHRONIZE)
 }
 
 fn failed(status: Status, step: &str, error: &Error) -> Finding {

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use vivace_config::{Command, Config, Invocation, Loaded};
 use vivace_shards::runtime::{Cpus, Plan};
 
-use crate::finding::{Finding, Status};
-use crate::host::Host;
-use crate::limits::{TIMEOUT, TIMEOUTS};
-use crate::{bucket, disk, kafka, needs};
+use crate::doctor::finding::{Finding, Status};
+use crate::doctor::host::Host;
+use crate::doctor::limits::{TIMEOUT, TIMEOUTS};
+use crate::doctor::{bucket, disk, kafka, needs};
 
 const HELP: &str = "\
 Usage: vivace doctor [--json] [--strict] [--timeout=DURATION] [flags of the server]

@@ -5,9 +5,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::finding::{Finding, Status, size};
-use crate::limits::{SLOW_SYNC, SLOW_SYNC_TAIL, SYNCING, SYNCS};
-use crate::needs::{Folder, Use};
+use crate::doctor::finding::{Finding, Status, size};
+use crate::doctor::limits::{SLOW_SYNC, SLOW_SYNC_TAIL, SYNCING, SYNCS};
+use crate::doctor::needs::{Folder, Use};
 
 const CHECK: &str = "disk";
 

@@ -7,9 +7,9 @@ use vivace_kafka::limits::PRODUCER_ID_WAIT;
 use vivace_kafka::{Error, Inspection, Kafka, ProduceError};
 use vivace_shards::side;
 
-use crate::finding::{Finding, Status};
-use crate::limits::{KAFKA_REPLICAS, KAFKA_RETENTION};
-use crate::needs::Topic;
+use crate::doctor::finding::{Finding, Status};
+use crate::doctor::limits::{KAFKA_REPLICAS, KAFKA_RETENTION};
+use crate::doctor::needs::Topic;
 
 const CHECK: &str = "kafka";
 const NETWORK: &str = "check ingest.kafka.address, its TLS and SASL settings, the brokers' advertised.listeners, and the firewall or network policy";
@@ -243,7 +243,7 @@ mod tests {
     use vivace_kafka::Rights;
 
     use super::*;
-    use crate::needs::topics;
+    use crate::doctor::needs::topics;
 
     /// What is not in order for a target, on a good topic after this change.
     fn problems(target: &str, change: impl Fn(&mut Inspection)) -> String {

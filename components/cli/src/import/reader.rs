@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::io::{Read, stdin};
 
+use vivace_cli_files::traces::{InputError, Refusal, Sink};
 use vivace_model::Partitions;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
-use vivace_trace_files::{InputError, Refusal, Sink};
 
 use super::files::Input;
 use super::progress::Progress;
@@ -58,7 +58,7 @@ pub fn read(
         has_problem: false,
         fatal: None,
     };
-    let done = vivace_trace_files::read(&mut progress.watch(file), &mut reader);
+    let done = vivace_cli_files::traces::read(&mut progress.watch(file), &mut reader);
     let Reader {
         other_signals,
         unknown,

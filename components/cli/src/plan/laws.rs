@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_figures_are_those_of_the_last_benchmarks() {
-        let results = include_str!("../../../bench/RESULTS.md");
+        let results = include_str!("../../../../bench/RESULTS.md");
         for (row, figure) in [
             ("log written, B/span", LOG_BYTES),
             ("all objects, B/span", BUCKET_BYTES),

@@ -14,8 +14,8 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::plan::Plan;
-use crate::workload::Workload;
+use crate::plan::plan::Plan;
+use crate::plan::workload::Workload;
 
 /// Estimates replicas, partitions, CPUs, memory, disk and bucket size from measured costs.
 #[derive(Parser)]

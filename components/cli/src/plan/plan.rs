@@ -3,9 +3,9 @@
 use serde::Serialize;
 use vivace_config::Config;
 
-use crate::laws::{BUDGET_SHARE, PROCESS_SHARE, SHARD_BYTES};
-use crate::workload::{Mode, Workload};
-use crate::{cluster, single};
+use crate::plan::laws::{BUDGET_SHARE, PROCESS_SHARE, SHARD_BYTES};
+use crate::plan::workload::{Mode, Workload};
+use crate::plan::{cluster, single};
 
 pub const GIB: f64 = (1_u64 << 30) as f64;
 

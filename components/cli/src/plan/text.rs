@@ -1,10 +1,10 @@
 //! The plan for a person: a table, then all that it rests on.
 
-use crate::cluster::KAFKA_REPLICAS;
-use crate::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
-use crate::plan::{Component, Plan};
-use crate::quantity::{bytes, grouped, percent, time};
-use crate::workload::Workload;
+use crate::plan::cluster::KAFKA_REPLICAS;
+use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
+use crate::plan::plan::{Component, Plan};
+use crate::plan::quantity::{bytes, grouped, percent, time};
+use crate::plan::workload::Workload;
 
 pub fn title(load: &Workload, plan: &Plan) -> String {
     let kind = if plan.kafka.is_some() {

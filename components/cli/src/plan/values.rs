@@ -1,8 +1,8 @@
 //! The plan as values of the Helm chart.
 
-use crate::plan::{Component, Plan};
-use crate::text::{assumptions, title};
-use crate::workload::Workload;
+use crate::plan::plan::{Component, Plan};
+use crate::plan::text::{assumptions, title};
+use crate::plan::workload::Workload;
 
 /// How the file is given to Helm.
 pub fn usage(plan: &Plan) -> &'static str {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use vivace_config::Config;
 
-use crate::laws::{
+use crate::plan::laws::{
     BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_TRACE_BYTES, LOG_BYTES, OTLP_BYTES,
     QUERY_CPU, RECENT_TRACE_BYTES, SINGLE_CPU,
 };
-use crate::quantity;
+use crate::plan::quantity;
 
 /// How long samplers remember a kept trace by default.
 const LATE_SECONDS: f64 = 2.0 * 3600.0;

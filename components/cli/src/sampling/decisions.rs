@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 use vivace_model::TraceId;
-use vivace_rates::{Outline, Round};
+use vivace_sampling::rates::{Outline, Round};
 use vivace_sampling::{
     Candidate, Explanation, Limiter, Mode, PolicySet, PolicyVote, Rules, Threshold, Verdict,
 };
 
-use crate::traces::{Trace, Traces};
+use crate::sampling::traces::{Trace, Traces};
 
 const STEP: Duration = Duration::from_secs(1);
 

@@ -8,8 +8,8 @@ use vivace_config::yaml::{self, Mark, Node, Value};
 use vivace_config::{Field, Secrets, env, text};
 use vivace_sampling::{PolicySet, Problem};
 
-use crate::arguments::Test;
-use crate::documents;
+use crate::sampling::arguments::Test;
+use crate::sampling::documents;
 
 const POLICY_KEYS: [&str; 2] = ["policies", "tail_sampling"];
 

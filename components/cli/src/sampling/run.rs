@@ -6,15 +6,15 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use clap::Parser;
+use vivace_cli_files::traces::{InputError, read_all};
 use vivace_sampling::Rules;
-use vivace_trace_files::{InputError, read_all};
 
-use crate::arguments::{Command, Test};
-use crate::decisions::{self, Report};
-use crate::limits::POLICY_FILE_BYTES;
-use crate::policies::{self, Policies};
-use crate::text;
-use crate::traces::Traces;
+use crate::sampling::arguments::{Command, Test};
+use crate::sampling::decisions::{self, Report};
+use crate::sampling::limits::POLICY_FILE_BYTES;
+use crate::sampling::policies::{self, Policies};
+use crate::sampling::text;
+use crate::sampling::traces::Traces;
 
 const STDIN: &str = "-";
 

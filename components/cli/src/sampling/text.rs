@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use vivace_sampling::Mode;
 
-use crate::decisions::{Count, PolicyReport, Report, TraceReport};
+use crate::sampling::decisions::{Count, PolicyReport, Report, TraceReport};
 
 const LEGEND: &str = "\
 Counts are traces (spans). MATCHED: the policy voted for the trace, before probabilities and limits.

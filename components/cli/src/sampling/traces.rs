@@ -3,12 +3,12 @@
 use std::io::Read;
 
 use foldhash::HashMap;
+use vivace_cli_files::traces::{InputError, Refusal, Sink};
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
-use vivace_rates::{Outline, TenantRates, Voter};
+use vivace_sampling::rates::{Outline, TenantRates, Voter};
 use vivace_sampling::{Candidate, HeadSampler, PolicySet, Rules, Stamper, Summary};
-use vivace_trace_files::{InputError, Refusal, Sink};
 
 #[derive(Default)]
 pub struct Trace {
@@ -40,7 +40,7 @@ pub struct Traces {
     head: Option<(HeadSampler, Stamper, SpanBatchBuilder)>,
     scanner: Scanner,
     summaries: Vec<Summary>,
-    outlines: vivace_rates::Reader,
+    outlines: vivace_sampling::rates::Reader,
     /// For queries over whole traces.
     batches: Vec<SpanBatch>,
 }
@@ -57,7 +57,7 @@ impl Traces {
             head: HeadSampler::new(set).map(with_scratch),
             scanner: Scanner::new(),
             summaries: Vec::new(),
-            outlines: vivace_rates::Reader::default(),
+            outlines: vivace_sampling::rates::Reader::default(),
             batches: Vec::new(),
         }
     }
@@ -67,7 +67,7 @@ impl Traces {
             traces: self,
             contents: Contents::default(),
         };
-        vivace_trace_files::read(file, &mut reader)?;
+        vivace_cli_files::traces::read(file, &mut reader)?;
         Ok(reader.contents)
     }
 

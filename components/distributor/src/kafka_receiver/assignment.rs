@@ -12,14 +12,14 @@ use vivace_kafka::Connection;
 use vivace_limits::Throttle;
 use vivace_shards::rand;
 
-use crate::group::{Client, Link};
-use crate::job::{Event, Failure, Job, Record, Ticket};
-use crate::limits::{
+use crate::kafka_receiver::group::{Client, Link};
+use crate::kafka_receiver::job::{Event, Failure, Job, Record, Ticket};
+use crate::kafka_receiver::limits::{
     DRAIN_WAIT, LINES_PER_SECOND, PARTITION_BYTES, PAUSE_AFTER, RECEIVER_BYTES, REQUEST_TIMEOUT,
 };
-use crate::metrics::{self, PartitionMetrics};
-use crate::offsets::{Offsets, Starts};
-use crate::progress::Progress;
+use crate::kafka_receiver::metrics::{self, PartitionMetrics};
+use crate::kafka_receiver::offsets::{Offsets, Starts};
+use crate::kafka_receiver::progress::Progress;
 
 /// Numbers assignments, so that a late result never counts for a later one.
 static ASSIGNMENTS: AtomicU64 = AtomicU64::new(0);

@@ -12,14 +12,14 @@ use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::{Offset, TopicPartitionList};
 use vivace_kafka::ErrorLog;
 
-use crate::assignment::Assignment;
-use crate::job::{Event, Job};
-use crate::limits::{
+use crate::kafka_receiver::assignment::Assignment;
+use crate::kafka_receiver::job::{Event, Job};
+use crate::kafka_receiver::limits::{
     GAUGE_INTERVAL, LOOKUP_PATIENCE, POLL_RECORDS, REQUEST_PAUSE, RESTART_PAUSE, TICK,
 };
-use crate::offsets::{self, Starts};
-use crate::settings::{Error, Settings};
-use crate::{metrics, monitor};
+use crate::kafka_receiver::offsets::{self, Starts};
+use crate::kafka_receiver::settings::{Error, Settings};
+use crate::kafka_receiver::{metrics, monitor};
 
 pub type Client = BaseConsumer<Group>;
 

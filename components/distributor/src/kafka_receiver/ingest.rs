@@ -6,10 +6,10 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::{Intake, Origin, Refusal, Source, translate};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use vivace_config::blocks::kafka_receiver::KafkaEncoding;
-use vivace_distributor::{Intake, Origin, Refusal, Source, translate};
 use vivace_formats::Format;
 use vivace_model::TraceId;
 use vivace_protocol::access::Grant;
@@ -19,10 +19,10 @@ use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{http, side};
 use vivace_tenants::Authority;
 
-use crate::job::{Failure, Job, Record};
-use crate::limits::{HEADER_GROWTH_BYTES, ON_SHARD_BYTES};
-use crate::select::{has_any, select};
-use crate::settings::Settings;
+use crate::kafka_receiver::job::{Failure, Job, Record};
+use crate::kafka_receiver::limits::{HEADER_GROWTH_BYTES, ON_SHARD_BYTES};
+use crate::kafka_receiver::select::{has_any, select};
+use crate::kafka_receiver::settings::Settings;
 
 // Texts of the OTLP API. A gateway has only these to go by.
 const LARGER_THAN_BURST: &str = "RATE_LIMITED: batch size";

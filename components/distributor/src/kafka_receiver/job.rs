@@ -10,7 +10,7 @@ use vivace_kafka::Connection;
 use vivace_model::TraceId;
 use vivace_protocol::otlp::WriteAttributes;
 
-use crate::limits::{HEADER_VALUE_BYTES, RECORD_OVERHEAD_BYTES};
+use crate::kafka_receiver::limits::{HEADER_VALUE_BYTES, RECORD_OVERHEAD_BYTES};
 
 const TENANT_HEADER: &[u8] = b"X-Scope-OrgID";
 

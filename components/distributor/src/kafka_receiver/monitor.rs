@@ -7,11 +7,11 @@ use rdkafka::Offset;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::KafkaResult;
 
-use crate::group::Client;
-use crate::limits::{LAG_INTERVAL, REQUEST_PAUSE, REQUEST_TIMEOUT};
-use crate::offsets;
-use crate::settings::{Settings, refresh};
-use crate::topics::Topics;
+use crate::kafka_receiver::group::Client;
+use crate::kafka_receiver::limits::{LAG_INTERVAL, REQUEST_PAUSE, REQUEST_TIMEOUT};
+use crate::kafka_receiver::offsets;
+use crate::kafka_receiver::settings::{Settings, refresh};
+use crate::kafka_receiver::topics::Topics;
 
 /// Subscribes, and keeps the subscription and the ends current until the sender of `running` is dropped.
 pub fn run(client: &Client, settings: &Settings, running: &flume::Receiver<()>) {

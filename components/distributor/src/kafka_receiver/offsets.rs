@@ -7,8 +7,8 @@ use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
 use vivace_config::blocks::kafka_receiver::InitialOffset;
 
-use crate::limits::REQUEST_TIMEOUT;
-use crate::settings::Settings;
+use crate::kafka_receiver::limits::REQUEST_TIMEOUT;
+use crate::kafka_receiver::settings::Settings;
 
 /// By topic and partition.
 pub type Offsets = BTreeMap<(String, i32), i64>;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use vivace_config::blocks::kafka_receiver::ErrorBackoff;
 
-use crate::job::Record;
-use crate::limits::{FIRST_WINDOW, MIN_BACKOFF, THROTTLED_FOR};
+use crate::kafka_receiver::job::Record;
+use crate::kafka_receiver::limits::{FIRST_WINDOW, MIN_BACKOFF, THROTTLED_FOR};
 
 struct Entry {
     offset: i64,

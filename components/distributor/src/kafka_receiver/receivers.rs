@@ -6,21 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 
+use crate::Intake;
 use futures_util::future::{Either, join_all, select};
 use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_config::blocks::receivers::Receiver;
-use vivace_distributor::Intake;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::timeout;
 use vivace_shards::{Class, breathe, spawn};
 use vivace_tenants::Authority;
 
-use crate::group::{self, Control, Link};
-use crate::ingest::Writer;
-use crate::job::Job;
-use crate::limits::{MERGED_BYTES, STOP_WAIT};
-use crate::settings::{Error, Settings};
+use crate::kafka_receiver::group::{self, Control, Link};
+use crate::kafka_receiver::ingest::Writer;
+use crate::kafka_receiver::job::Job;
+use crate::kafka_receiver::limits::{MERGED_BYTES, STOP_WAIT};
+use crate::kafka_receiver::settings::{Error, Settings};
 
 /// All that `distributor.receivers` has for this process; there may be none.
 #[derive(Default)]

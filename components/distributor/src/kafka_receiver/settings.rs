@@ -8,8 +8,8 @@ use vivace_config::types::{MIB, secs};
 use vivace_kafka::Connection;
 use vivace_protocol::otlp::WriteAttributes;
 
-use crate::limits::{MAX_FETCH_WAIT, PREFETCH_BYTES};
-use crate::topics::Topics;
+use crate::kafka_receiver::limits::{MAX_FETCH_WAIT, PREFETCH_BYTES};
+use crate::kafka_receiver::topics::Topics;
 
 /// A receiver cannot start.
 #[derive(Debug, thiserror::Error)]

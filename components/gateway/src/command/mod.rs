@@ -9,7 +9,7 @@ mod verify;
 
 use serde_json::{Map, Value, json};
 use vivace_config::Config;
-use vivace_forwarder::{ClusterKeys, assertion};
+use vivace_gateway_proxy::{ClusterKeys, assertion};
 use vivace_shards::BoxError;
 
 pub use self::arguments::Arguments;

@@ -1,4 +1,4 @@
-//! What a sample costs: encoded, on the disk, sent. `cargo bench -p vivace-remote-write` prints it.
+//! What a sample costs: encoded, on the disk, sent. `cargo bench -p vivace-metrics-generator-io` prints it.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_remote_write::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
+use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 

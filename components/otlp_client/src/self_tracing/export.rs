@@ -4,21 +4,23 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
+use crate::{Client, ExportError, Exported};
 use bytes::Bytes;
 use futures_util::future::select;
 use prometheus::IntCounter;
 use vivace_config::Config;
-use vivace_exporter::{Client, ExportError, Exported};
 use vivace_shards::grpc::Code;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, timeout};
 use vivace_shards::{Class, shard_id, spawn, trace};
 
-use crate::encode;
-use crate::limits::{BACKOFF_MAX, FIRST_BACKOFF, FLUSH_TIMEOUT, TRIES, WARNING_INTERVAL};
-use crate::queue::{Queue, spans_total};
-use crate::requests::{RequestTracer, ShownHeader};
-use crate::settings::Settings;
+use crate::self_tracing::encode;
+use crate::self_tracing::limits::{
+    BACKOFF_MAX, FIRST_BACKOFF, FLUSH_TIMEOUT, TRIES, WARNING_INTERVAL,
+};
+use crate::self_tracing::queue::{Queue, spans_total};
+use crate::self_tracing::requests::{RequestTracer, ShownHeader};
+use crate::self_tracing::settings::Settings;
 
 /// Traces the requests of this shard from now on. Awaiting the result exports what is queued, for a bounded time, and stops.
 pub fn start(

@@ -3,7 +3,7 @@
 use http::{HeaderMap, HeaderValue};
 use vivace_shards::trace::Parent;
 
-use crate::limits::TRACESTATE_BYTES;
+use crate::self_tracing::limits::TRACESTATE_BYTES;
 
 /// The caller's span. A malformed or repeated `traceparent` counts as none.
 pub fn parent(headers: &HeaderMap) -> Option<Parent> {

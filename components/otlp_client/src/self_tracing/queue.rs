@@ -9,7 +9,7 @@ use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::trace::{Record, Value};
 
-use crate::limits::{BATCH_BYTES, QUEUE_BYTES};
+use crate::self_tracing::limits::{BATCH_BYTES, QUEUE_BYTES};
 
 /// `vivace_self_tracing_spans_total` with one result.
 pub fn spans_total(result: &str) -> IntCounter {

@@ -10,10 +10,10 @@ use vivace_shards::http::RequestContext;
 use vivace_shards::rand;
 use vivace_shards::trace::{Kind, Parent, Record, Span, Tracer};
 
-use crate::limits::HEADERS;
-use crate::propagation;
-use crate::queue::Queue;
-use crate::sampler::Sampler;
+use crate::self_tracing::limits::HEADERS;
+use crate::self_tracing::propagation;
+use crate::self_tracing::queue::Queue;
+use crate::self_tracing::sampler::Sampler;
 
 /// The value of a header as it may be shown; None if it may hold a credential.
 pub type ShownHeader = fn(&HeaderName, &HeaderValue) -> Option<String>;

@@ -7,8 +7,8 @@ use vivace_config::blocks::adaptive_traces::{Forward, ForwardCompression, Forwar
 use vivace_config::types::{self, Secret};
 use vivace_shards::http::percent_decode;
 
-use crate::limits::NUMBER_MAX;
-use crate::sampler::Sampler;
+use crate::self_tracing::limits::NUMBER_MAX;
+use crate::self_tracing::sampler::Sampler;
 
 /// With any of these, Tempo exports through a Jaeger client.
 const JAEGER_VARIABLES: [&str; 3] = [
@@ -27,7 +27,7 @@ pub struct Identity<'a> {
 /// How the process traces itself. Made once for all shards.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    pub(crate) endpoint: vivace_exporter::Settings,
+    pub(crate) endpoint: crate::Settings,
     pub(crate) resource: BTreeMap<String, String>,
     pub(crate) sampler: Sampler,
     pub(crate) delay: Duration,
@@ -117,7 +117,7 @@ impl Environment<'_> {
         if !self.is_on() {
             return None;
         }
-        let endpoint = vivace_exporter::Settings::new(&self.forward()).unwrap_or_else(|error| {
+        let endpoint = crate::Settings::new(&self.forward()).unwrap_or_else(|error| {
             let (key, why) = (error.key, error.why);
             let warning =
                 format!("own traces are not exported: OTEL_EXPORTER_OTLP_*: {key}: {why}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use vivace_config::blocks::adaptive_traces::ForwardProtocol;
-use vivace_exporter::{Exporter, Settings};
+use vivace_otlp_client::{Exporter, Settings};
 use vivace_shards::dns::TestServer;
 use vivace_shards::grpc::Code;
 use vivace_shards::http::ServerOptions;

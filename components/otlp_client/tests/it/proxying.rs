@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use vivace_config::blocks::adaptive_traces::{ForwardCompression, ForwardProtocol};
 use vivace_config::types::Secret;
-use vivace_exporter::{Exported, Exporter, Settings};
+use vivace_otlp_client::{Exported, Exporter, Settings};
 use vivace_shards::grpc::Code::{self, *};
 use vivace_shards::http::{Router, ServerOptions, response};
 

@@ -2,7 +2,7 @@
 
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardProtocol};
 use vivace_config::types::Secret;
-use vivace_exporter::Settings;
+use vivace_otlp_client::Settings;
 
 use crate::support::forward;
 

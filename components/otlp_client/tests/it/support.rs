@@ -10,8 +10,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use prost::Message;
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardProtocol};
-use vivace_exporter::{Exporter, Settings};
 use vivace_model::{Partitions, SpanBatch};
+use vivace_otlp_client::{Exporter, Settings};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_protocol::tempopb::{
     ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,

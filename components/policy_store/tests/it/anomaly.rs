@@ -5,7 +5,7 @@ use std::cell::Cell;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, pending, ready};
 use serde_json::{Value, json};
-use vivace_policies::{Refusal, TemporaryPolicies};
+use vivace_policy_store::{Refusal, TemporaryPolicies};
 
 use crate::support::*;
 

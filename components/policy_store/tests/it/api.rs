@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use vivace_policies::Source;
+use vivace_policy_store::Source;
 use vivace_protocol::access::{Endpoint, Grant, Need};
 use vivace_shards::http::{Asking, Check, Pass};
 use vivace_shards::time::{sleep, unix_nanos};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use vivace_config::Resolver;
-use vivace_policies::{Source, check_config, check_overrides};
+use vivace_policy_store::{Source, check_config, check_overrides};
 use vivace_shards::time::sleep;
 
 use crate::support::*;

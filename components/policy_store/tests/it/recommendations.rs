@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use serde_json::{Value, json};
-use vivace_policies::{Advice, Proposal};
+use vivace_policy_store::{Advice, Proposal};
 use vivace_shards::time::sleep;
 use vivace_storage::sim::{Effect, Operation};
 

@@ -11,7 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use http::{HeaderMap, Request};
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
-use vivace_policies::{
+use vivace_policy_store::{
     Advice, Advisor, Policies, Refusal, check_overrides, recommendation_routes, routes,
 };
 use vivace_sampling::PolicySet;

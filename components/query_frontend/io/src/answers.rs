@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_ingest::{Message, Shortfalls};
 use vivace_live_store::{
     Error as LiveError, METRICS_ROUTE, SEARCH_ROUTE, Snapshot, lagged_requests,
 };
+use vivace_live_store_io::{Message, Shortfalls};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{
     BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use vivace_config::Config;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_engine::AnswerOptions;
-use vivace_ingest::{Inboxes, Message, run_job};
+use vivace_live_store_io::{Inboxes, Message, run_job};
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{BlockLookup, Caller, SearchQuestion};

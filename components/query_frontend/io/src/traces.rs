@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
 use vivace_protocol::trace::Fragment;

@@ -4,10 +4,10 @@ use std::rc::Rc;
 
 use http::{Method, StatusCode};
 use vivace_model::TraceId;
-use vivace_policies::{PREFIX, Refusal};
+use vivace_policy_store::{PREFIX, Refusal};
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
-use vivace_query::Samplers as _;
+use vivace_query_frontend_io::Samplers as _;
 use vivace_sampler::limits::TENANT_PINS;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
 

@@ -12,8 +12,10 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
-use vivace_query::{Connections, FromSamplers, RecentRange, Samplers, addresses_of, host_of};
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::{
+    Connections, FromSamplers, RecentRange, Samplers, addresses_of, host_of,
+};
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, tls};
 

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use vivace_distributor::{PartitionSink, Push, PushError, split};
-use vivace_exporter::Exporter;
 use vivace_follower::Backoff;
 use vivace_model::{Partitions, SpanBatch};
+use vivace_otlp_client::Exporter;
 use vivace_shards::metrics::counter;
 use vivace_shards::time::{sleep, unix_nanos};
 

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering::Release;
 
 use vivace_config::Config;
 use vivace_follower::Backoff;
-use vivace_ingest::embedded_settings;
 use vivace_ingest_log::{self as log, Handle, Service};
+use vivace_live_store_io::embedded_settings;
 use vivace_sampler::{Position, Step};
 use vivace_shards::event::Lock;
 use vivace_shards::{BoxError, Class, breathe, disk, shard_id, spawn};

@@ -13,10 +13,10 @@ use vivace_config::blocks::ingest_log::RecordFormat;
 use vivace_distributor::{
     Accepted, PartitionSink, Proxy, Push, PushError, Pushed, Refusal, Route, split,
 };
-use vivace_exporter::Exporter;
-use vivace_ingest::{KafkaPartitions, Spread};
+use vivace_live_store_io::{KafkaPartitions, Spread};
 use vivace_model::{Partitions, SpanBatchBuilder};
-use vivace_policies::Effective;
+use vivace_otlp_client::Exporter;
+use vivace_policy_store::Effective;
 use vivace_protocol::record::Header;
 use vivace_sampling::{HeadSampler, Stamper};
 use vivace_shards::metrics::counter_vec;

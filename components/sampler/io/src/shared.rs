@@ -9,8 +9,8 @@ use tokio::sync::{OnceCell, Semaphore};
 use vivace_anomaly::Detectors;
 use vivace_boxed::boxed;
 use vivace_config::Config;
-use vivace_exporter::Exporter;
-use vivace_policies::Policies;
+use vivace_otlp_client::Exporter;
+use vivace_policy_store::Policies;
 use vivace_redaction::Redactions;
 use vivace_sampler::Learning;
 use vivace_shards::BoxError;
@@ -33,7 +33,7 @@ pub struct Shared {
     pub(crate) anomalies: crate::anomaly::Flags,
     /// None: the logs are embedded.
     pub topics: Option<Topics>,
-    forward: Option<vivace_exporter::Settings>,
+    forward: Option<vivace_otlp_client::Settings>,
     pub(crate) adaptive_log: vivace_ingest_log::Shared,
     pub(crate) decision_log: vivace_ingest_log::Shared,
     /// Of the embedded adaptive log. 0: no shard has opened it.
@@ -64,7 +64,7 @@ impl Shared {
             .unzip();
         Ok(Arc::new(Self {
             forward: match forwards {
-                true => vivace_exporter::Settings::new(&config.adaptive_traces.forward)?,
+                true => vivace_otlp_client::Settings::new(&config.adaptive_traces.forward)?,
                 false => None,
             },
             config,
@@ -87,7 +87,7 @@ impl Shared {
 
     /// What is wrong with `adaptive_traces.forward`, and whether that is a missing file.
     pub fn problem(config: &Config) -> Option<(String, bool)> {
-        let error = vivace_exporter::Settings::new(&config.adaptive_traces.forward).err()?;
+        let error = vivace_otlp_client::Settings::new(&config.adaptive_traces.forward).err()?;
         Some((error.to_string(), error.is_missing_file))
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
-use vivace_policies::{Refusal, timestamp};
-use vivace_query::Samplers as _;
+use vivace_policy_store::{Refusal, timestamp};
+use vivace_query_frontend_io::Samplers as _;
 use vivace_sampler::limits::STATS_MINUTES;
 use vivace_sampler::{MinuteStats, Volume};
 use vivace_shards::time::unix_nanos;

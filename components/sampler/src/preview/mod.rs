@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use foldhash::HashMap;
 use vivace_boxed::boxed;
 use vivace_model::{Sizes, SpanBatch, TraceId};
-use vivace_operations::Operations;
 use vivace_pause::Pause;
-use vivace_rates::Outline;
+use vivace_sampling::operations::Operations;
+use vivace_sampling::rates::Outline;
 use vivace_sampling::{PolicySet, Problem};
 use xxhash_rust::xxh64::xxh64;
 

@@ -2,7 +2,7 @@
 
 use foldhash::HashMap;
 use vivace_model::View;
-use vivace_operations::{MAX_NAME_BYTES, service_name, text_of};
+use vivace_sampling::operations::{MAX_NAME_BYTES, service_name, text_of};
 
 use crate::limits::PROFILE_OPERATIONS;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use vivace_operations::quoted;
+use vivace_sampling::operations::quoted;
 use vivace_sampling::{Code, Mode, Policy, PolicySet, default_policies};
 
 use super::profile::Root;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use vivace_pause::Pause;
-use vivace_rates::{Outline, Round, TenantRates, Voter, thin_votes};
+use vivace_sampling::rates::{Outline, Round, TenantRates, Voter, thin_votes};
 use vivace_sampling::{
     Ballot, Candidate, Charge, Learned, Learner, Limiter, Mode, NO_POLICY, Rules, Verdict,
 };

@@ -3,7 +3,7 @@
 use foldhash::HashMap;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_pause::Pause;
-use vivace_rates::{Outline, Reader, TenantRates, Voter};
+use vivace_sampling::rates::{Outline, Reader, TenantRates, Voter};
 use vivace_sampling::{Candidate, HeadSampler, PolicySet, Problem, Rules, Stamper, Summary};
 
 use super::Trace;

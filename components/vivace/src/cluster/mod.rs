@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use vivace_block_builder::partition::{Mirror, ReportedSkips};
 use vivace_config::Config;
 use vivace_follower::{Health, needs_operator};
-use vivace_forwarder::{ClusterKeys, Upstreams};
-use vivace_ingest::Shortfalls;
+use vivace_gateway_proxy::{ClusterKeys, Upstreams};
 use vivace_kafka::{Kafka, Topic};
-use vivace_partition::{Mirror, ReportedSkips};
-use vivace_query::Joined;
+use vivace_live_store_io::Shortfalls;
+use vivace_query_frontend_io::Joined;
 use vivace_ring::{Instance, Rings, Settings};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use vivace_backend::{CompactorJobs, Context, OwnScheduler, RemoteScheduler, RunningScheduler};
 use vivace_backend_worker::Jobs;
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_querier::Querier;
-use vivace_query::Queries;
+use vivace_query_frontend_io::Queries;
 use vivace_shards::BoxError;
 use vivace_shards::peer::Peers;
 use vivace_tenants::ShardLimits;

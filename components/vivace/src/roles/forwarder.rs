@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_distributor::{HttpReceiver, Intake};
-use vivace_forwarder::Forwarder;
+use vivace_gateway_proxy::Forwarder;
 use vivace_protocol::access::Part;
 use vivace_shards::grpc::Server;
 use vivace_shards::http::Router;

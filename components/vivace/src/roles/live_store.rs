@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_ingest::{Embedded, LiveDeps, Log, Message, ReplicaDeps, Replicated};
+use vivace_live_store_io::{Embedded, LiveDeps, Log, Message, ReplicaDeps, Replicated};
 use vivace_querier::Querier;
 use vivace_ring::InstanceState;
 use vivace_shards::peer::Peers;

@@ -26,7 +26,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_follower::Health;
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_shards::grpc::health::Serving;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::shutdown::{self, Signal};

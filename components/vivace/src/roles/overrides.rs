@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_distributor::Observer;
-use vivace_observers::{Forwarders, Tracker};
+use vivace_distributor::observers::{Forwarders, Tracker};
 use vivace_shards::time::timeout;
 use vivace_shards::{Class, spawn};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use vivace_ingest::{Message, run_job};
-use vivace_partition::BuilderCommits;
+use vivace_block_builder::partition::BuilderCommits;
+use vivace_live_store_io::{Message, run_job};
 use vivace_querier::Querier;
-use vivace_query::{ListedBlocks, NoBlocks};
+use vivace_query_frontend_io::{ListedBlocks, NoBlocks};
 use vivace_shards::memory::{self, Kind};
 use vivace_shards::peer::Peers;
 use vivace_shards::shutdown::{self, Signal};
@@ -105,7 +105,7 @@ pub fn serve(
             let mut listeners = process.listeners.iter();
             let grpc = listeners.find(|one| matches!(one.surface, Surface::Grpc));
             let listening = grpc.map(|grpc| grpc.address.ip());
-            vivace_query::join(&process.config, listening, tls, stop).await;
+            vivace_query_frontend_io::join(&process.config, listening, tls, stop).await;
         })
     });
     shard.set("querier", State::Running);

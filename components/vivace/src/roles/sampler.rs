@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_adaptive::{AnomalyService, Client, Deps, Destination, Member, Node, ordinal};
 use vivace_distributor::PartitionSink;
-use vivace_ingest::{KafkaPartitions, Log, Message, Owners, Spread};
+use vivace_live_store_io::{KafkaPartitions, Log, Message, Owners, Spread};
 use vivace_querier::Querier;
+use vivace_sampler_io::{AnomalyService, Client, Deps, Destination, Member, Node, ordinal};
 use vivace_shards::peer::Peers;
 use vivace_shards::{BoxError, Class, spawn};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use vivace_query::{Answers, Late};
+use vivace_query_frontend_io::{Answers, Late};
 use vivace_shards::BoxError;
 
 use super::{
@@ -28,7 +28,8 @@ pub async fn start(shard: &Shard) -> Result<Vec<Role>, BoxError> {
     let mut roles = Vec::new();
     if let Some(settings) = &process.self_tracing {
         // It stops last, so that it exports the spans of the last requests.
-        let flush = vivace_self_tracing::start(settings, &process.config, request_log::shown);
+        let flush =
+            vivace_otlp_client::self_tracing::start(settings, &process.config, request_log::shown);
         roles.push(Role::new("overrides", flush.map(Ok)));
     }
     if let Some(gateway) = process.gateway()?.filter(|_| shard.id == 0) {
@@ -167,7 +168,7 @@ fn check_ordinal(process: &Process) -> Result<(), BoxError> {
             block_builder::assigned(&process.config.block_builder, &process.host)?;
         }
         Target::Sampler => {
-            vivace_adaptive::ordinal(&process.config, &process.host)?;
+            vivace_sampler_io::ordinal(&process.config, &process.host)?;
         }
         _ => {}
     }
@@ -187,7 +188,11 @@ fn listen(
     let is_sampled = move |tenant: &str| policies.has_or_had(tenant);
     let served = Served {
         frontend: match target.has("query-frontend") {
-            true => Some(vivace_query::frontend(&shard.limits, late, is_sampled)?),
+            true => Some(vivace_query_frontend_io::frontend(
+                &shard.limits,
+                late,
+                is_sampled,
+            )?),
             false => None,
         },
         samplers: sampler::client(shard),

@@ -1,4 +1,4 @@
-//! Jaeger's own UI, and a gRPC client built from Jaeger's own descriptors, read a trace. `pipeline/query` tests the details.
+//! Jaeger's own UI, and a gRPC client built from Jaeger's own descriptors, read a trace. `components/query_frontend/io` tests the details.
 //!
 //! `tests/jaeger_query/install.sh` puts Jaeger into the folder that `VIVACE_TEST_CLIENTS` names.
 

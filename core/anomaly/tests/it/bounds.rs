@@ -3,7 +3,7 @@
 use vivace_allocations::{allocations, measure};
 use vivace_anomaly::limits::MAX_OPERATIONS;
 use vivace_anomaly::{Kind, Sensitivity};
-use vivace_operations::Operations;
+use vivace_sampling::operations::Operations;
 
 use crate::support::*;
 

@@ -8,7 +8,7 @@ use vivace_anomaly::{Detector, Detectors, Episode, Kind, Observer, Sensitivity};
 use vivace_model::{
     EventRow, Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value,
 };
-use vivace_operations::Operations;
+use vivace_sampling::operations::Operations;
 use vivace_testkit::span_row;
 
 pub const TENANT: &str = "t";

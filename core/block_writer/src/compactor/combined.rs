@@ -3,14 +3,14 @@
 use std::io;
 use std::ops::Range;
 
+use crate::{Options, Sink, write_block};
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use vivace_block_reader::{OpenBlock, Ranges};
-use vivace_block_writer::{Options, Sink, write_block};
 use vivace_model::SpanBatch;
 use vivace_pause::Pause;
 
-use crate::error::Error;
+use crate::compactor::error::Error;
 
 /// It is read once, and soon.
 const ZSTD_LEVEL: i32 = 1;

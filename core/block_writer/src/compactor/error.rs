@@ -1,8 +1,8 @@
 //! Why blocks can't be merged.
 
+use crate::{CopyError, WriteError};
 use thiserror::Error;
 use vivace_block_reader::ReadError;
-use vivace_block_writer::{CopyError, WriteError};
 
 #[derive(Debug, Error)]
 pub enum Error {

@@ -2,19 +2,19 @@
 
 use std::collections::HashSet;
 
+use crate::{BlockCopier, Built, CopiedRow, Options, Sink, WriteError};
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, Ranges, ReadError, Stretch};
-use vivace_block_writer::{BlockCopier, Built, CopiedRow, Options, Sink, WriteError};
 use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::Pause;
 
-use crate::combined::Combined;
-use crate::error::Error;
-use crate::limits::{ALL_BATCHES_BYTES, BATCHES_BYTES};
-use crate::output;
-use crate::plan::Plan;
-use crate::source::Source;
+use crate::compactor::combined::Combined;
+use crate::compactor::error::Error;
+use crate::compactor::limits::{ALL_BATCHES_BYTES, BATCHES_BYTES};
+use crate::compactor::output;
+use crate::compactor::plan::Plan;
+use crate::compactor::source::Source;
 
 /// A block to merge.
 pub struct Input<'a> {

@@ -4,7 +4,7 @@ use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, Format};
 
-use crate::error::Error;
+use crate::compactor::error::Error;
 
 /// Names of merged blocks: version 5 of UUIDs, over tenant and inputs.
 const NAMESPACE: Uuid = Uuid::from_u128(0x6e0f_2f0e_9b1c_5c1d_8f4e_7a5d_3c2b_1a09);

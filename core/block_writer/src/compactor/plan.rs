@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
-use vivace_block_writer::CopiedRow;
+use crate::CopiedRow;
 use vivace_model::TraceId;
 
-use crate::source::Source;
+use crate::compactor::source::Source;
 
 /// The rows of all inputs up to a trace.
 pub(crate) struct Plan {

@@ -1,11 +1,11 @@
 //! One input, some rows ahead.
 
+use crate::Options;
 use vivace_block::dedicated::assign;
 use vivace_block_reader::{ReadError, Stretch, Stretches};
-use vivace_block_writer::Options;
 use vivace_model::TraceId;
 
-use crate::merge::Input;
+use crate::compactor::merge::Input;
 
 pub(crate) struct Source<'a> {
     rows: Stretches<'a>,

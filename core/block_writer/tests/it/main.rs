@@ -3,6 +3,7 @@
 
 mod allocations;
 mod common;
+mod compactor;
 mod conformance;
 mod copied;
 mod file;

@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-use crate::name::MAX_NAME_BYTES;
+use crate::operations::name::MAX_NAME_BYTES;
 
 const UUID_BYTES: usize = 36;
 const MIN_DIGITS: usize = 4;

@@ -10,10 +10,10 @@ use foldhash::quality::RandomState;
 use vivace_model::{AttributesView, Owner, StringId, ValueView, View};
 use xxhash_rust::xxh64::xxh64;
 
-use crate::name::{Form, Parts, truncate};
+use crate::operations::name::{Form, Parts, truncate};
 
-pub use crate::name::{MAX_NAME_BYTES, Source};
-pub use crate::traceql::quoted;
+pub use crate::operations::name::{MAX_NAME_BYTES, Source};
+pub use crate::operations::traceql::quoted;
 
 /// OTLP's status code of a failed span.
 const STATUS_ERROR: i32 = 2;

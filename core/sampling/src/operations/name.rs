@@ -2,7 +2,7 @@
 
 use vivace_model::{Owner, StringId, ValueType, View};
 
-use crate::mask;
+use crate::operations::mask;
 
 /// Longer names of services, operations and exception types are cut.
 pub const MAX_NAME_BYTES: usize = 200;

@@ -1,7 +1,7 @@
 //! The way back from an operation to its spans.
 
-use crate::Operation;
-use crate::name::{MAX_NAME_BYTES, Parts, Source};
+use crate::operations::Operation;
+use crate::operations::name::{MAX_NAME_BYTES, Parts, Source};
 
 impl Operation {
     /// Conditions for the inside of a TraceQL span filter.

@@ -1,12 +1,12 @@
 //! Fills in the ballots of one policy from its state, and notes each vote in its trace's outline.
 
-use vivace_sampling::{Ballot, Diversity, Level};
+use crate::{Ballot, Diversity, Level};
 
-use crate::diversity::{Occurrence, Quotas, window_of};
-use crate::fingerprint::Fingerprinter;
-use crate::outline::{Outline, Standing, Status};
-use crate::volumetric::{Arrival, SampleRates};
-use crate::voter::Round;
+use crate::rates::diversity::{Occurrence, Quotas, window_of};
+use crate::rates::fingerprint::Fingerprinter;
+use crate::rates::outline::{Outline, Standing, Status};
+use crate::rates::volumetric::{Arrival, SampleRates};
+use crate::rates::voter::Round;
 
 /// The group of traces without a root, while they are the exception.
 const ROOTLESS: u32 = 1;

@@ -1,14 +1,14 @@
 //! The quotas of one `diversity` policy: how often each fingerprint has occurred in the last windows.
 
+use crate::Diversity;
 use foldhash::HashMap;
-use vivace_sampling::Diversity;
 
-use crate::limits::{
+use crate::rates::limits::{
     DIVERSITY_BURST, MAX_REFUNDS, PREMATURE_BURST, PREMATURE_DEBT, PREMATURE_RATE, RESERVED_SHARE,
     WINDOWS,
 };
-use crate::map_bytes;
-use crate::outline::{Entry, Status};
+use crate::rates::map_bytes;
+use crate::rates::outline::{Entry, Status};
 
 const SOURCE_SLOTS: usize = 256;
 

@@ -2,9 +2,9 @@
 
 use std::hash::BuildHasher as _;
 
-use vivace_operations::mix;
+use crate::operations::mix;
 
-use crate::outline::{Node, ROOT};
+use crate::rates::outline::{Node, ROOT};
 
 /// A small hash table with linear probing. It is filled for each trace, where sorting took several times as long. 0 is an empty slot.
 struct Slots {

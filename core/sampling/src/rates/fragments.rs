@@ -1,9 +1,9 @@
 //! Recognizes the rest of a trace that arrives when the trace is forgotten. Keeping it for its shape would store an incomplete trace.
 
-use crate::limits::{
+use crate::rates::limits::{
     FRAGMENT_AGE, FRAGMENT_SHARE, ROOT_FRAGMENT_AGE, ROOTLESS_SHARE, SHARE_TRACES,
 };
-use crate::outline::{Entry, Outline};
+use crate::rates::outline::{Entry, Outline};
 
 const WORDS: usize = 64;
 

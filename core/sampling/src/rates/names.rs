@@ -1,12 +1,12 @@
 //! Bounds the cardinality of operation names: those of a service that invents names without end count as one.
 
+use crate::operations::{Call, mix};
 use foldhash::HashMap;
-use vivace_operations::{Call, mix};
 
-use crate::limits::{
+use crate::rates::limits::{
     MAX_SERVICES, NAME_RETENTION, NAME_SWEEP_INTERVAL, REFUSED_NAMES, SERVICE_NAMES, TENANT_NAMES,
 };
-use crate::map_bytes;
+use crate::rates::map_bytes;
 
 /// The key of all services beyond [`MAX_SERVICES`].
 const OTHER_SERVICES: u32 = 0;

@@ -1,10 +1,10 @@
 //! What the learned policies remember of one trace, and its fingerprints.
 
+use crate::Level;
 use smallvec::SmallVec;
-use vivace_sampling::Level;
 
-use crate::fingerprint::Fingerprinter;
-use crate::limits::{FIRST_SPANS, MAX_LINKED_SPANS, MAX_UNLINKED_LABELS};
+use crate::rates::fingerprint::Fingerprinter;
+use crate::rates::limits::{FIRST_SPANS, MAX_LINKED_SPANS, MAX_UNLINKED_LABELS};
 
 /// Flags in the low bits of a label.
 pub(crate) const ROOT: u32 = 1;
@@ -115,7 +115,7 @@ impl Outline {
         }
     }
 
-    /// A `diversity` policy wants to see it again once it has settled: [`crate::Voter::review`].
+    /// A `diversity` policy wants to see it again once it has settled: [`crate::rates::Voter::review`].
     pub fn is_waiting(&self) -> bool {
         let mut standings = self.standings.iter();
         standings.any(|standing| standing.status == Status::Waiting)

@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
+use crate::operations::{Call, Operations, mix, service_key};
 use vivace_model::{Owner, StringId, ValueType, View};
-use vivace_operations::{Call, Operations, mix, service_key};
 
-use crate::limits::MAX_RETAINED_ENTRIES;
-use crate::outline::{Entry, INBOUND, Node, Outline, ROOT};
-use crate::voter::Voter;
+use crate::rates::limits::MAX_RETAINED_ENTRIES;
+use crate::rates::outline::{Entry, INBOUND, Node, Outline, ROOT};
+use crate::rates::voter::Voter;
 
 const KIND_SERVER: u8 = 2;
 const KIND_CONSUMER: u8 = 5;

@@ -1,14 +1,14 @@
-//! What the partitions of a process share. It lasts for as long as some [`crate::Voter`] uses it.
+//! What the partitions of a process share. It lasts for as long as some [`crate::rates::Voter`] uses it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use vivace_sampling::Diversity;
+use crate::Diversity;
 
-use crate::diversity::Quotas;
-use crate::names::Names;
-use crate::volumetric::SampleRates;
+use crate::rates::diversity::Quotas;
+use crate::rates::names::Names;
+use crate::rates::volumetric::SampleRates;
 
 /// A panic leaves counts that are slightly off at worst.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

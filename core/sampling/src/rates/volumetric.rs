@@ -6,11 +6,11 @@
 
 use foldhash::HashMap;
 
-use crate::limits::{
+use crate::rates::limits::{
     DRIFT_FACTOR, DRIFT_KEEPS, HALF_LIFE, MAX_GROUPS, MIN_HISTORY_TRACES, MIN_PROBABILITY_SHARE,
     REFIT_TRACES, SAMPLE_TRACES,
 };
-use crate::map_bytes;
+use crate::rates::map_bytes;
 
 /// The key of all groups beyond [`MAX_GROUPS`].
 const OTHER_GROUPS: u32 = 0;

@@ -4,18 +4,18 @@ use std::borrow::BorrowMut;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use vivace_sampling::{
+use crate::{
     Ballot, Candidate, Diversity, Learned, LearnedPolicy, Learner, Level, Limiter, Mode, Rules,
     Threshold, Verdict,
 };
 
-use crate::ballots::{Asked, rekey};
-use crate::diversity::{Quotas, window_of};
-use crate::fingerprint::Fingerprinter;
-use crate::fragments::Arrivals;
-use crate::outline::{Outline, Standing, Status};
-use crate::state::{TenantRates, lock};
-use crate::volumetric::SampleRates;
+use crate::rates::ballots::{Asked, rekey};
+use crate::rates::diversity::{Quotas, window_of};
+use crate::rates::fingerprint::Fingerprinter;
+use crate::rates::fragments::Arrivals;
+use crate::rates::outline::{Outline, Standing, Status};
+use crate::rates::state::{TenantRates, lock};
+use crate::rates::volumetric::SampleRates;
 
 /// The times of a step.
 #[derive(Clone, Copy, Debug)]

@@ -9,6 +9,7 @@ mod joins;
 mod learned;
 mod limits;
 mod model;
+mod operations;
 mod stamps;
 mod support;
 mod votes;

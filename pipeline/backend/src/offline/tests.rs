@@ -12,7 +12,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::{Invocation, Source, load};
 use vivace_querier::{Caches, Querier};
-use vivace_query::ListedBlocks;
+use vivace_query_frontend_io::ListedBlocks;
 use vivace_shards::BoxError;
 use vivace_shards::sim::{self, Sim};
 use vivace_shards::time::unix_nanos;

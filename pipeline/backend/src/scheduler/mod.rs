@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use vivace_backend_scheduler::{Config, Deps, Scheduler, grpc};
 use vivace_boxed::boxed;
-use vivace_ingest::Message;
-use vivace_query::Queries;
+use vivace_live_store_io::Message;
+use vivace_query_frontend_io::Queries;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::peer::Peers;
 use vivace_shards::{Class, Task, shutdown, spawn};

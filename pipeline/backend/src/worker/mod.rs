@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_backend_worker::{Config, Deps, Jobs, Redacted, Worker};
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_querier::Querier;
 use vivace_redaction::Redactions;
 use vivace_shards::peer::Peers;

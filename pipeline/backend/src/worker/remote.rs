@@ -10,7 +10,7 @@ use vivace_backend_scheduler::grpc::Client;
 use vivace_backend_worker::{BoxError, Jobs};
 use vivace_config::Config;
 use vivace_protocol::backend_work::{Assigned, Outcome};
-use vivace_query::{addresses_of, host_of};
+use vivace_query_frontend_io::{addresses_of, host_of};
 use vivace_shards::Class;
 use vivace_shards::grpc::Code;
 use vivace_shards::grpc::client::Client as Connection;

@@ -10,7 +10,7 @@ use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_backend_worker::{BoxError, Traces, WholeTraces};
 use vivace_block::{BlockMeta, Commits};
 use vivace_engine::{AnswerOptions, Dedicated};
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{
     Caller, Cost, Found, QueryJob, Question, SearchQuestion, Source, TraceSet,

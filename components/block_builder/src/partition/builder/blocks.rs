@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::limits::BLOCKS_AT_ONCE;
+use crate::{MetaBy, NewBlock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::commit_names::Position;
 use vivace_block::{BlockMeta, LogIds, Origin, id};
-use vivace_block_builder::limits::BLOCKS_AT_ONCE;
-use vivace_block_builder::{MetaBy, NewBlock};
 use vivace_follower::{Backoff, Partition};
 use vivace_live_store::Deduplicator;
 use vivace_model::SpanBatch;
@@ -16,8 +16,8 @@ use vivace_shards::{BoxError, breathe, rand};
 use super::Shard;
 use super::metrics::Metrics;
 use super::section::Section;
-use crate::read_failures::{READ_TIMEOUT, ReadFailures};
-use crate::stored::{NothingStored, StoredSpans};
+use crate::partition::read_failures::{READ_TIMEOUT, ReadFailures};
+use crate::partition::stored::{NothingStored, StoredSpans};
 
 /// [`READ_TIMEOUT`] where whole records may be in blocks.
 const OVERLAP_READ_TIMEOUT: Duration = Duration::from_secs(600);

@@ -13,8 +13,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::Writer;
 use vivace_block::BlockMeta;
-use vivace_block_builder::Writer;
 use vivace_boxed::boxed;
 use vivace_follower::{Backoff, Health};
 use vivace_kafka::Kafka;
@@ -28,7 +28,7 @@ use vivace_storage::{Blocklist, Poller, Storage};
 
 use self::session::{End, Session};
 pub use self::skips::ReportedSkips;
-use crate::health::report;
+use crate::partition::health::report;
 
 /// Its name in logs and metrics.
 const CONSUMER: &str = "block-builder";

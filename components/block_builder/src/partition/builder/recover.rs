@@ -10,8 +10,8 @@ use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
 use super::{CONSUMER, Shard};
-use crate::commits::{CommitLog, Entry, Finished, Head, Mirror, Reached, has_other_log};
-use crate::stored::StoredSpans;
+use crate::partition::commits::{CommitLog, Entry, Finished, Head, Mirror, Reached, has_other_log};
+use crate::partition::stored::StoredSpans;
 
 /// Each round adds an entry to the commit log. More are needed only beside another builder that keeps committing.
 const ROUNDS: usize = 8;

@@ -12,8 +12,8 @@ use super::metrics::Metrics;
 use super::recover::mirror_of;
 use super::section::Section;
 use super::{CONSUMER, Shard};
-use crate::commits::{Entry, Finished, Head, Reached, mirror_period};
-use crate::health::report;
+use crate::partition::commits::{Entry, Finished, Head, Reached, mirror_period};
+use crate::partition::health::report;
 
 /// Where earlier releases note the end of the section whose blocks it has begun to upload.
 const PLAN_GROUP: &str = "block-builder-section";

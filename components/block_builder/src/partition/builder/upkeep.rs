@@ -11,7 +11,7 @@ use vivace_shards::time::{sleep, unix_nanos};
 
 use super::Shard;
 use super::recover::ahead_of;
-use crate::commits::{Mirror, names_of_log};
+use crate::partition::commits::{Mirror, names_of_log};
 
 /// The first round comes when this process has taken up its own partitions. It is also the pause after a failure.
 const SOON: Duration = Duration::from_secs(10);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use crate::limits::BLOCKS_AT_ONCE;
 use chrono::{DateTime, Utc};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block::commit_names::{EntryName, PREFIX, log_prefix, partition_prefix};
 use vivace_block::keys::{BlockObject, block_object};
-use vivace_block_builder::limits::BLOCKS_AT_ONCE;
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
 use vivace_storage::{Error, Storage};

@@ -8,10 +8,10 @@ use std::io::BufRead;
 
 use vivace_protocol::otlp::json_to_protobuf;
 
-use crate::limits::{JSON_WRAPPERS, RECORD_BYTES};
-use crate::output::Output;
-use crate::shape::{Kind, Shape};
-use crate::{InputError, grafana};
+use crate::traces::limits::{JSON_WRAPPERS, RECORD_BYTES};
+use crate::traces::output::Output;
+use crate::traces::shape::{Kind, Shape};
+use crate::traces::{InputError, grafana};
 
 pub const BOM: &[u8] = b"\xef\xbb\xbf";
 

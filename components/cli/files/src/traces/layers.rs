@@ -5,10 +5,10 @@ use std::io::{BufReader, Cursor, Read};
 use flate2::read::MultiGzDecoder;
 use vivace_formats::Format;
 
-use crate::limits::{LAYERS, RECORD_BYTES, SNIFF_BYTES};
-use crate::output::Output;
-use crate::utf16::Utf16;
-use crate::{InputError, json, protobuf, read_all};
+use crate::traces::limits::{LAYERS, RECORD_BYTES, SNIFF_BYTES};
+use crate::traces::output::Output;
+use crate::traces::utf16::Utf16;
+use crate::traces::{InputError, json, protobuf, read_all};
 
 const UNKNOWN: &str = "unknown format: expected OTLP, Jaeger or Zipkin spans as JSON, protobuf or Thrift, plain or compressed with gzip or zstd";
 

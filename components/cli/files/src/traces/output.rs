@@ -5,8 +5,8 @@ use std::fmt::Display;
 use vivace_formats::{Format, Options, Translator};
 use vivace_protocol::otlp::ScanError;
 
-use crate::limits::RECORD_BYTES;
-use crate::{InputError, Refusal, Sink};
+use crate::traces::limits::RECORD_BYTES;
+use crate::traces::{InputError, Refusal, Sink};
 
 pub struct Output<'s> {
     pub sink: &'s mut dyn Sink,

@@ -7,9 +7,9 @@ use std::io::Read;
 use vivace_formats::Format;
 use vivace_protocol::otlp::ScanError;
 
-use crate::InputError;
-use crate::layers::{append, truncated};
-use crate::output::Output;
+use crate::traces::InputError;
+use crate::traces::layers::{append, truncated};
+use crate::traces::output::Output;
 
 /// The tags of length-delimited fields 1 and 2.
 pub const FIRST_FIELD: u8 = 0x0a;

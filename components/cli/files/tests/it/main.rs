@@ -1,3 +1,4 @@
 //! The commands, as the binary calls them.
 
 mod commands;
+mod traces;

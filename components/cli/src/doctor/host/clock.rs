@@ -1,7 +1,7 @@
 //! Whether the clock is right, and quick to read.
 
 use super::Host;
-use crate::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Status};
 
 const CHECK: &str = "clock";
 const SOURCE: &str = "/sys/devices/system/clocksource/clocksource0/current_clocksource";

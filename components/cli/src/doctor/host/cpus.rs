@@ -4,8 +4,8 @@ use vivace_shards::cgroup::Throttling;
 use vivace_shards::runtime::{Cpus, Plan, cpus_of_list};
 
 use super::Host;
-use crate::finding::{Finding, Status};
-use crate::limits::THROTTLED_PERCENT;
+use crate::doctor::finding::{Finding, Status};
+use crate::doctor::limits::THROTTLED_PERCENT;
 
 const DEDICATED: [&str; 3] = [
     "CPUAffinity= with CPUs that nothing else uses, and no CPUQuota=",

@@ -4,8 +4,8 @@ use vivace_config::Config;
 use vivace_shards::cgroup::Limits;
 
 use super::{Host, uring};
-use crate::finding::{Finding, Status, size};
-use crate::limits::{OPEN_FILES, RING_BYTES, SHARD_BYTES};
+use crate::doctor::finding::{Finding, Status, size};
+use crate::doctor::limits::{OPEN_FILES, RING_BYTES, SHARD_BYTES};
 
 pub const MEMLOCK_FIXES: [&str; 3] = [
     "LimitMEMLOCK=infinity",

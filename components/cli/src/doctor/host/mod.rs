@@ -13,7 +13,7 @@ use vivace_config::Config;
 use vivace_shards::runtime::{Cpus, Plan, cpus_of_list};
 
 pub(crate) use self::clock::SYNCHRONIZE;
-use crate::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Status};
 
 /// Reads a file of `/proc` or `/sys`.
 pub type Files = Box<dyn Fn(&Path) -> Option<String>>;

@@ -4,7 +4,7 @@ use vivace_config::Config;
 use vivace_config::blocks::receiver_listeners::Socket;
 
 use super::Host;
-use crate::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Status};
 
 pub(super) fn judge(host: &Host, config: &Config) -> Vec<Finding> {
     if !config.starts_receivers_without_credentials() {

@@ -6,7 +6,7 @@ use vivace_config::blocks::process::{DiskDriver, NetDriver};
 
 use super::Host;
 use super::limits::MEMLOCK_FIXES;
-use crate::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Status};
 
 const CHECK: &str = "io_uring";
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use vivace_cli::doctor::host::Host;
+use vivace_cli::doctor::{Finding, Status};
 use vivace_config::{Command, Config};
-use vivace_doctor::host::Host;
-use vivace_doctor::{Finding, Status};
 use vivace_testkit::Result;
 
 const FINDINGS: &str = "== findings\n";
@@ -37,7 +37,7 @@ fn judged(input: &str) -> Result<Vec<Finding>> {
         is_synchronized: value("synchronized=").map(|word| word == "true"),
         files: Box::new(move |path| files.get(path).cloned()),
     };
-    Ok(host.judge(&config, crate::shards))
+    Ok(host.judge(&config, crate::doctor::shards))
 }
 
 fn hosts() -> Result<Vec<(PathBuf, String, String)>> {

@@ -4,8 +4,8 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
+use vivace_cli::doctor::Server;
 use vivace_config::Source;
-use vivace_doctor::Server;
 use vivace_kafka::Kafka;
 use vivace_kafka::testing::{Cluster, Setup};
 use vivace_shards::side;
@@ -25,11 +25,11 @@ fn load(
 fn doctor(arguments: &str, yaml: &str) -> (u8, String) {
     let server = Server {
         load: &|invocation| load(&invocation, yaml),
-        shards: crate::shards,
+        shards: crate::doctor::shards,
     };
     let arguments: Vec<_> = arguments.split_whitespace().map(str::to_owned).collect();
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = vivace_doctor::run(&arguments, &server, &mut out, &mut err);
+    let code = vivace_cli::doctor::run(&arguments, &server, &mut out, &mut err);
     (
         code,
         String::from_utf8_lossy(&[out, err].concat()).into_owned(),

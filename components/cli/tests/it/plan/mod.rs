@@ -6,7 +6,7 @@ use serde_json::Value;
 fn run(line: &str) -> (u8, String) {
     let arguments: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = vivace_planner::run(&arguments, &mut out, &mut err);
+    let code = vivace_cli::plan::run(&arguments, &mut out, &mut err);
     (code, String::from_utf8([out, err].concat()).unwrap())
 }
 

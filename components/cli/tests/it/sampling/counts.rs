@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{count, request, run, span};
+use crate::sampling::support::{count, request, run, span};
 
 const SET: &str = r#"
 - {name: probes, type: drop, drop: {drop_sub_policy: [{name: p, type: ottl_condition, ottl_condition: {span: ['name == "probe"']}}]}}

@@ -7,7 +7,7 @@ use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 use vivace_protocol::otlp::json_to_protobuf;
 
-use crate::support::{ERRORS, count, request, run, span};
+use crate::sampling::support::{ERRORS, count, request, run, span};
 
 /// Two traces; the first fails in the second request.
 fn requests() -> [Value; 2] {

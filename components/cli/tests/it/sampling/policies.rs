@@ -1,6 +1,6 @@
 //! Files that policies come in.
 
-use crate::support::{ERRORS, Output, count, request, run, span};
+use crate::sampling::support::{ERRORS, Output, count, request, run, span};
 
 /// On one failed trace and two healthy ones.
 fn test(policies: impl AsRef<[u8]>, flags: &[&str]) -> Output {

@@ -37,7 +37,7 @@ pub fn run(policies: impl AsRef<[u8]>, files: &[&[u8]], flags: &[&str], stdin: &
     );
     arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = vivace_sampling_tool::run(&arguments, &mut &*stdin, &mut out, &mut err);
+    let code = vivace_cli::sampling::run(&arguments, &mut &*stdin, &mut out, &mut err);
     let prefix = format!("{}/", folder.path().display());
     let text = |bytes| String::from_utf8(bytes).unwrap().replace(&prefix, "");
     Output {

@@ -8,7 +8,7 @@ use vivace_traceql::{
     BinaryOp, Compare, Expr, Field, Intrinsic, Kind, Matcher, Scope, Static, Status, UnaryOp,
 };
 
-use crate::wire::{self, number};
+use crate::observers::wire::{self, number};
 
 /// The encoded messages around a span. Protobuf merges a resource or scope that occurs several times.
 #[derive(Default)]

@@ -5,8 +5,8 @@ use vivace_sampling::{OttlContext, ottl_condition};
 use vivace_shards::breathe;
 
 use super::condition::{Condition, Subject};
-use crate::limits::SPANS_AT_ONCE;
-use crate::wire::{self, Field, number};
+use crate::observers::limits::SPANS_AT_ONCE;
+use crate::observers::wire::{self, Field, number};
 
 /// `filter.traces` of a forwarder.
 pub struct Filter {

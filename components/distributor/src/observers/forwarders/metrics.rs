@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{counter_vec, gauge_vec};
 
-use crate::limits::TENANTS;
+use crate::observers::limits::TENANTS;
 
 /// Of one shard.
 pub struct Metrics {

@@ -10,9 +10,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::Observer;
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_distributor::Observer;
 use vivace_limits::Throttle;
 use vivace_shards::memory;
 use vivace_shards::time::{Instant, sleep, timeout};
@@ -22,7 +22,7 @@ pub use self::filter::Filter;
 use self::metrics::Metrics;
 use self::queue::Forwarder;
 pub use self::settings::{ForwarderError, ForwarderSettings};
-use crate::limits::{DRAIN_TIMEOUT, LOG_LINES_PER_SECOND, QUEUED_BYTES, QUEUED_SHARE};
+use crate::observers::limits::{DRAIN_TIMEOUT, LOG_LINES_PER_SECOND, QUEUED_BYTES, QUEUED_SHARE};
 
 const DRAIN_STEP: Duration = Duration::from_millis(10);
 

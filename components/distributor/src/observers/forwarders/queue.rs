@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use vivace_exporter::Client;
 use vivace_limits::Throttle;
+use vivace_otlp_client::Client;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 use vivace_shards::{Class, breathe, spawn};
@@ -16,7 +16,7 @@ use vivace_shards::{Class, breathe, spawn};
 use super::filter::Filter;
 use super::metrics::{Metrics, QueueMetrics};
 use super::settings::ForwarderSettings;
-use crate::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
+use crate::observers::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
 
 pub struct Forwarder {
     pub name: String,

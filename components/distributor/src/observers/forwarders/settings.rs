@@ -6,10 +6,10 @@ use vivace_config::Config;
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardCompression, ForwardProtocol};
 use vivace_config::blocks::forwarders::{Forwarder, ForwarderTls};
 use vivace_config::types::secs;
-use vivace_exporter::Settings;
+use vivace_otlp_client::Settings;
 
 use super::filter::Filter;
-use crate::limits::SEND_TIMEOUT_SECONDS;
+use crate::observers::limits::SEND_TIMEOUT_SECONDS;
 
 /// A forwarder that cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -7,16 +7,16 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::Observer;
 use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use vivace_distributor::Observer;
 use vivace_tenants::{Dimension, ShardLimits};
 
 use super::plan::Plan;
 use super::series::Usage;
-use crate::limits::{CACHED_PLANS, LABEL_VALUE_BYTES, PENDING_BYTES};
-use crate::wire::{self, number};
+use crate::observers::limits::{CACHED_PLANS, LABEL_VALUE_BYTES, PENDING_BYTES};
+use crate::observers::wire::{self, number};
 
 /// The usage tracker of one shard.
 pub struct Tracker {

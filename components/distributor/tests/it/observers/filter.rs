@@ -3,11 +3,11 @@
 use futures_util::FutureExt as _;
 use prost::Message;
 use serde_json::{Value, json};
-use vivace_observers::Filter;
+use vivace_distributor::observers::Filter;
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_testkit::fuzz_iterations;
 
-use crate::support::{attributes, batch, damaged, request, simulate, span};
+use crate::observers::support::{attributes, batch, damaged, request, simulate, span};
 
 fn filter(spans: &[&str], events: &[&str]) -> Result<Filter, String> {
     let owned = |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| (*text).to_owned()));

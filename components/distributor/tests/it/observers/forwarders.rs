@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::json;
 use vivace_distributor::Observer;
-use vivace_observers::limits::{DRAIN_TIMEOUT, QUEUE_REQUESTS, QUEUED_BYTES};
-use vivace_observers::{ForwarderSettings, Forwarders};
+use vivace_distributor::observers::limits::{DRAIN_TIMEOUT, QUEUE_REQUESTS, QUEUED_BYTES};
+use vivace_distributor::observers::{ForwarderSettings, Forwarders};
 use vivace_protocol::access::table::OTLP_GRPC;
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Router, ServerOptions, serve};
@@ -16,7 +16,7 @@ use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{Class, Task, memory, metrics, shutdown, spawn};
 
-use crate::support::{batch, limits, request, simulate, span};
+use crate::observers::support::{batch, limits, request, simulate, span};
 
 const SECOND: Duration = Duration::from_secs(1);
 

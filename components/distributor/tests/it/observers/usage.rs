@@ -7,13 +7,13 @@ use prost::Message;
 use serde_json::{Value, json};
 use vivace_allocations::measure;
 use vivace_distributor::Observer;
-use vivace_observers::{Tracker, Usage};
+use vivace_distributor::observers::{Tracker, Usage};
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_shards::time::sleep;
 use vivace_shards::{Class, spawn};
 use vivace_testkit::fuzz_iterations;
 
-use crate::support::{batch, damaged, limits, request, simulate, span};
+use crate::observers::support::{batch, damaged, limits, request, simulate, span};
 
 fn tracker(cost_attribution: &str) -> (Usage, Tracker) {
     let limits = limits(

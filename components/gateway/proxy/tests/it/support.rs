@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use vivace_config::Config;
 use vivace_distributor::HttpReceiver;
-use vivace_forwarder::{ClusterKeys, Forwarder, Upstreams, Verifier};
+use vivace_gateway_proxy::{ClusterKeys, Forwarder, Upstreams, Verifier};
 use vivace_protocol::access::{Endpoint, Grant, Need, Part, Tenants, table};
 use vivace_protocol::internal::Policy;
 use vivace_shards::grpc::{Call, Sender, Server};

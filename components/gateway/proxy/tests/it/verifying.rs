@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::Request;
 use ring::digest::{SHA256, digest};
 use vivace_config::Config;
-use vivace_forwarder::{assertion, sign_calls};
+use vivace_gateway_proxy::{assertion, sign_calls};
 use vivace_protocol::access::{ENDPOINTS, Grant, Need, table};
 use vivace_shards::grpc::Code;
 use vivace_shards::grpc::client::CallOptions;

@@ -7,9 +7,9 @@ mod sections;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_block_builder::partition::{ReadFailures, StoredSpans};
 use vivace_block_builder::{BlockBuilder, Deps, Writer};
 use vivace_live_store::Store;
-use vivace_partition::{ReadFailures, StoredSpans};
 use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Pressure};

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use vivace_partition::StoredSpans;
+use vivace_block_builder::partition::StoredSpans;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, spawn};
 

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 use vivace_block::LogIds;
+use vivace_block_builder::partition::Mirror;
 use vivace_follower::Partition;
 use vivace_kafka::{Error, Topic};
-use vivace_partition::Mirror;
 
 /// What one copy of a partition knows of the commits that queries may have.
 pub struct Generations {

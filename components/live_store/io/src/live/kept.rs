@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use vivace_block_builder::partition::Mirror;
 use vivace_config::Config;
 use vivace_follower::{Backoff, Partition};
 use vivace_live_store::Store;
-use vivace_partition::Mirror;
 use vivace_protocol::record;
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, sleep, unix_nanos};

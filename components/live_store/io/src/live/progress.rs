@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use vivace_block_builder::partition::{Mirror, mirror_period};
 use vivace_config::Config;
-use vivace_partition::{Mirror, mirror_period};
 use vivace_shards::metrics::{counter, counter_vec, gauge_vec};
 use vivace_shards::time::Instant;
 

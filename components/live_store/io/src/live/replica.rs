@@ -9,11 +9,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::{Either, select};
+use vivace_block_builder::partition::{Mirror, NothingStored};
 use vivace_boxed::boxed;
 use vivace_follower::{Backoff, Follower, Health, Partition, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
-use vivace_partition::{Mirror, NothingStored};
 use vivace_querier::Querier;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};

@@ -3,7 +3,7 @@
 use http::header::WWW_AUTHENTICATE;
 use vivace_config::blocks::remote_write::{Authorization, BasicAuth, Oauth2, RemoteWrite, SigV4};
 use vivace_config::types::Secret;
-use vivace_remote_write::TenantSettings;
+use vivace_metrics_generator_io::TenantSettings;
 
 use super::receiver::{Receiver, Reply, Seen, status};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, numbers, open};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::HeaderName;
 use vivace_config::blocks::remote_write::{Relabel, RelabelAction, RemoteWrite};
-use vivace_remote_write::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
 use vivace_shards::metrics::render;
 use vivace_testkit::asynchronous::eventually_some;
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use http::header::{LOCATION, RETRY_AFTER};
 use vivace_config::types::{Any, PromDuration, Secret};
 use vivace_config::yaml::Node;
-use vivace_remote_write::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
 
 use super::receiver::{Receiver, Reply, Seen, status};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, numbers, open};

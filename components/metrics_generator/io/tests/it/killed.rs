@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_remote_write::{TenantSettings, Writer};
+use vivace_metrics_generator_io::{TenantSettings, Writer};
 use vivace_testkit::child;
 
 use super::receiver::{Receiver, Seen, status};

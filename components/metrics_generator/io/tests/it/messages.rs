@@ -2,9 +2,11 @@
 
 use http::HeaderName;
 use prost::Message;
-use vivace_remote_write::wire::MetricType;
-use vivace_remote_write::wire::v2::Request;
-use vivace_remote_write::{Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::wire::MetricType;
+use vivace_metrics_generator_io::wire::v2::Request;
+use vivace_metrics_generator_io::{
+    Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value,
+};
 
 use super::receiver::{Receiver, Reply, status};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, open};

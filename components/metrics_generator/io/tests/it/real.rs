@@ -2,7 +2,9 @@
 
 use serde_json::Value as Json;
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_remote_write::{Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{
+    Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value,
+};
 
 use super::prometheus::{Prometheus, Release};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, open};

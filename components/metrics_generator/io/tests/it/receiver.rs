@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
-use vivace_remote_write::wire::v1::WriteRequest;
+use vivace_metrics_generator_io::wire::v1::WriteRequest;
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::support::Result;
@@ -48,7 +48,7 @@ impl Seen {
     /// The value of each sample with its label `a`.
     pub fn values(&self) -> Result<Vec<(String, f64)>> {
         let message = self.message()?;
-        let of = |series: &vivace_remote_write::wire::v1::TimeSeries| {
+        let of = |series: &vivace_metrics_generator_io::wire::v1::TimeSeries| {
             let label = series.labels.iter().find(|label| label.name == "a");
             let label = label.map_or(String::new(), |label| label.value.clone());
             (

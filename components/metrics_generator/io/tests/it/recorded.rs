@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_remote_write::{Endpoints, Kind, NativeHistogram, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{
+    Endpoints, Kind, NativeHistogram, Samples, TenantSettings, Value,
+};
 
 use super::receiver::{Receiver, Seen, status};
 use super::support::{PATIENCE, Result, endpoint, open};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use vivace_config::blocks::remote_write::{Relabel, RelabelAction};
-use vivace_remote_write::TenantSettings;
+use vivace_metrics_generator_io::TenantSettings;
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::prometheus::{Prometheus, Release};

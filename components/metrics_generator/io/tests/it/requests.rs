@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use vivace_config::types::PromDuration;
-use vivace_remote_write::limits::{PROBES, SEGMENT_BYTES};
-use vivace_remote_write::{Endpoints, Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::limits::{PROBES, SEGMENT_BYTES};
+use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value};
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::receiver::{Receiver, status};

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use tokio::runtime::Handle;
 use vivace_config::blocks::remote_write::RemoteWrite;
 use vivace_config::types::PromDuration;
-use vivace_remote_write::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
+use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
 pub use vivace_testkit::PATIENCE;
 
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

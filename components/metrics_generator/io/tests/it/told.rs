@@ -5,7 +5,7 @@ use std::sync::{Mutex, Once};
 
 use vivace_config::blocks::remote_write::BasicAuth;
 use vivace_config::types::Secret;
-use vivace_remote_write::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
 
 use super::receiver::{Receiver, Reply};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, open};

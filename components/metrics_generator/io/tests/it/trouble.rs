@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use vivace_remote_write::{Kind, Samples, Value};
+use vivace_metrics_generator_io::{Kind, Samples, Value};
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::prometheus::{Prometheus, Release};

@@ -8,7 +8,7 @@ use tokio_rustls::TlsAcceptor;
 use vivace_config::blocks::remote_write::PrometheusTls;
 use vivace_config::types::Any;
 use vivace_config::yaml::Node;
-use vivace_remote_write::TenantSettings;
+use vivace_metrics_generator_io::TenantSettings;
 use vivace_shards::tls::{ClientAuth, Pem, Protocol, ServerTls};
 use vivace_testkit::child;
 

@@ -199,7 +199,7 @@ mod tests {
             assert_eq!(Joining::decode(&joining.encode()).unwrap(), joining);
         }
         // What a release has sent stays readable.
-        let stored = include_bytes!("../../../../protocol/tests/wire/v1/joining");
+        let stored = include_bytes!("../../../../../protocol/tests/wire/v1/joining");
         let joining = Joining {
             address: Some([127, 0, 0, 1].into()),
             port: 9095,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Gaps, Gathered, LiveData, QueryJob, Request, Source, wire};
 use vivace_querier::{Answer, FoundMemory, Querier};

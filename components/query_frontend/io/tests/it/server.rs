@@ -20,8 +20,8 @@ use vivace_block_reader::Ranges;
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_config::Config;
-use vivace_ingest::{Inboxes, Message};
 use vivace_live_store::{LiveBatch, Snapshot};
+use vivace_live_store_io::{Inboxes, Message};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
@@ -30,8 +30,10 @@ use vivace_protocol::internal::{
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
-use vivace_query::{Deps, FromSamplers, Late, RecentRange, Samplers, Workers, connect, frontend};
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::{
+    Deps, FromSamplers, Late, RecentRange, Samplers, Workers, connect, frontend,
+};
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::{Asking, Check, Gate, Pass, Router, ServerOptions, serve};

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use vivace_anomaly::{Detector, Episode, Kind};
-use vivace_policies::timestamp;
+use vivace_policy_store::timestamp;
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{BoxError, side};
 

@@ -7,9 +7,9 @@ use futures_util::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use vivace_model::TraceId;
-use vivace_policies::{PREFIX, Refusal, TEMPORARY_PREFIX, TemporaryPolicies};
+use vivace_policy_store::{PREFIX, Refusal, TEMPORARY_PREFIX, TemporaryPolicies};
 use vivace_protocol::access::Grant;
-use vivace_query::Samplers as _;
+use vivace_query_frontend_io::Samplers as _;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
 use vivace_shards::side;
 

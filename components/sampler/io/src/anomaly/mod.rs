@@ -43,5 +43,5 @@ fn unix_seconds() -> u64 {
 
 fn is_enabled(shared: &Shared, tenant: &str) -> bool {
     let active = shared.policies.of(tenant);
-    active.is_some_and(|active| vivace_policies::detects_anomalies(&active.set, unix_seconds()))
+    active.is_some_and(|active| vivace_policy_store::detects_anomalies(&active.set, unix_seconds()))
 }

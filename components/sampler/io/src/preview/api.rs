@@ -7,11 +7,11 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-use vivace_policies::{
+use vivace_policy_store::{
     Advice, Advisor, PREFIX, Proposal, Refusal, recommendation_routes, request_body, timestamp,
 };
 use vivace_protocol::access::Grant;
-use vivace_query::Late;
+use vivace_query_frontend_io::Late;
 use vivace_sampler::limits::CONCLUSIVE_TRACES;
 use vivace_sampler::recommend;
 use vivace_sampling::{Code, PolicySet};

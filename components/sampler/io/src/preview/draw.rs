@@ -2,7 +2,7 @@
 
 use foldhash::{HashMap, HashSet};
 use vivace_model::{Sizes, SpanBatchBuilder, TraceId};
-use vivace_query::RecentRange;
+use vivace_query_frontend_io::RecentRange;
 use vivace_sampler::Sample;
 use vivace_shards::memory::{Kind, charge};
 use vivace_shards::{BoxError, breathe};

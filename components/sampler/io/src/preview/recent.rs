@@ -2,8 +2,8 @@
 
 use futures_util::{StreamExt as _, stream};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_policies::Refusal;
-use vivace_query::RecentRange;
+use vivace_policy_store::Refusal;
+use vivace_query_frontend_io::RecentRange;
 use vivace_sampler::{Arrival, Sample};
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{BoxError, breathe};

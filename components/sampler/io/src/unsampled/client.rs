@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use vivace_protocol::internal::{Gap, QueryJob, Source, wire};
-use vivace_query::{FromSamplers, RecentRange};
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::{FromSamplers, RecentRange};
 
 use super::message::{RangeJob, Window};
 use crate::client::{Client, add_gap};

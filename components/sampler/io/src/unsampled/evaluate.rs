@@ -9,8 +9,8 @@ use vivace_engine::Met;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Found, Partial, QueryJob, Question, Source, TraceSet};
 use vivace_querier::{Answer, Querier};
-use vivace_query::block_error;
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::block_error;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 

@@ -1,7 +1,7 @@
 //! The parts of sampler messages that unsampled queries use.
 
 use bytes::Bytes;
-use vivace_query::RecentRange;
+use vivace_query_frontend_io::RecentRange;
 
 /// Unix nanoseconds, both included.
 #[derive(Clone, Copy, PartialEq, prost::Message)]

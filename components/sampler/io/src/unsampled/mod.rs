@@ -15,8 +15,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use prometheus::IntCounterVec;
 use vivace_protocol::internal::{Source, wire};
-use vivace_query::{RecentRange, block_error};
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::{RecentRange, block_error};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::{BoxError, memory};
 

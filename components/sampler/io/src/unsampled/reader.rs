@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use tokio::sync::SemaphorePermit;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::TraceSet;
-use vivace_query::RecentRange;
 use vivace_query_frontend::SourceError;
+use vivace_query_frontend_io::RecentRange;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
 

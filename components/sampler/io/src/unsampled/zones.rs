@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use vivace_model::SpanBatch;
 use vivace_protocol::record::Header;
-use vivace_query::RecentRange;
+use vivace_query_frontend_io::RecentRange;
 
 use crate::limits::{RANGE_GROWTH, ZONE_BYTES};
 

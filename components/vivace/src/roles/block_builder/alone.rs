@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
-use vivace_ingest::remove_copies;
-use vivace_partition::{Builder, Deps};
+use vivace_block_builder::partition::{Builder, Deps};
+use vivace_live_store_io::remove_copies;
 use vivace_querier::Querier;
 use vivace_shards::{BoxError, rand, shard_count};
 

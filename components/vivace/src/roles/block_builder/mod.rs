@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_builder::Writer;
+use vivace_block_builder::partition::StoreUploads;
 use vivace_follower::Health;
-use vivace_ingest::BlockDeps;
-use vivace_partition::StoreUploads;
+use vivace_live_store_io::BlockDeps;
 use vivace_shards::BoxError;
 use vivace_storage::Storage;
 

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_adaptive::{Destination, Gateway};
 use vivace_distributor::{self as distributor, Intake, Route, Service};
+use vivace_sampler_io::{Destination, Gateway};
 use vivace_shards::http::Router;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, Task, spawn};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use vivace_adaptive::Node;
 use vivace_follower::Cursor;
-use vivace_ingest::Log;
 use vivace_ingest_log::Handle;
 use vivace_ingest_log::limits::MAX_PARTITIONS;
+use vivace_live_store_io::Log;
 use vivace_metrics_generator::service::{self, Commit, GROUP};
+use vivace_sampler_io::Node;
 use vivace_shards::BoxError;
 
 /// The generator knows the adaptive log's partitions by numbers from this one on. They are stored in its checkpoints.

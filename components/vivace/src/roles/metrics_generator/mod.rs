@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
-use vivace_adaptive::Node;
 use vivace_config::blocks::generator::MetricsGenerator;
-use vivace_ingest::Log;
 use vivace_kafka::Membership;
+use vivace_live_store_io::Log;
 use vivace_metrics_generator::service::{self, Common, GROUP, Overrides};
-use vivace_remote_write::Endpoints;
+use vivace_metrics_generator_io::Endpoints;
+use vivace_sampler_io::Node;
 use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::{BoxError, Class, side, spawn};
 use vivace_tenants::ShardLimits;
@@ -34,7 +34,7 @@ use crate::target::Target;
 const MODULE: &str = "metrics-generator";
 
 /// The limits of tenants, as the generator asks for them.
-struct Limits(Rc<ShardLimits>, vivace_policies::Policies);
+struct Limits(Rc<ShardLimits>, vivace_policy_store::Policies);
 
 impl Limits {
     fn new(shard: &Shard) -> Self {

@@ -9,7 +9,9 @@ use vivace_config::blocks::tenant_limits::{GeneratorLimits, HistogramKind};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_metrics_generator::service::{Opened, Sink, Sinks};
 use vivace_metrics_generator::{Sample, SampleKind, Value};
-use vivace_remote_write::{self as remote_write, Endpoints, Samples, TenantSettings, Writer};
+use vivace_metrics_generator_io::{
+    self as remote_write, Endpoints, Samples, TenantSettings, Writer,
+};
 use vivace_shards::BoxError;
 
 /// The queues of all tenants, each in a folder of its name.

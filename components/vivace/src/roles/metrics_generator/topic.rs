@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_adaptive::Node;
 use vivace_follower::{Checkpoints, Cursor, Follower, Health, Partition};
 use vivace_kafka::{Kafka, Topic};
 use vivace_metrics_generator::service::{self, Commit};
+use vivace_sampler_io::Node;
 use vivace_shards::time::unix_nanos;
 use vivace_shards::{BoxError, shard_count, shard_id};
 

@@ -5,9 +5,9 @@ mod peer_gauges;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_ingest::Message;
+use vivace_live_store_io::Message;
 use vivace_querier::Querier;
-use vivace_query::{Connections, Deps, Late, LiveStores, Others, Queries, Workers};
+use vivace_query_frontend_io::{Connections, Deps, Late, LiveStores, Others, Queries, Workers};
 use vivace_shards::peer::Peers;
 use vivace_shards::{BoxError, Class};
 
@@ -41,7 +41,7 @@ pub fn connect(
         samplers: Some(super::sampler::client(shard)),
         build: format!("{VIVACE_VERSION}:{REVISION}"),
     };
-    let queries = vivace_query::connect(late, deps);
+    let queries = vivace_query_frontend_io::connect(late, deps);
     shard.set("query-frontend", State::Running);
     Ok(queries)
 }

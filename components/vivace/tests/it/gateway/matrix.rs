@@ -1,4 +1,4 @@
-//! Every endpoint of the table is behind the gate on its real port. `pipeline/gateway` has the matrix with all tenants and policies.
+//! Every endpoint of the table is behind the gate on its real port. `components/gateway` has the matrix with all tenants and policies.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

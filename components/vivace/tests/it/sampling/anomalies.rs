@@ -4,7 +4,7 @@ use std::path::Path;
 
 use vivace_anomaly::{Detectors, Sensitivity};
 use vivace_model::{Owner, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
-use vivace_operations::Operations;
+use vivace_sampling::operations::Operations;
 use vivace_testkit::span_row;
 
 use super::*;

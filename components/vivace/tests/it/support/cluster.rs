@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use vivace_forwarder::{ClusterKeys, assertion};
+use vivace_gateway_proxy::{ClusterKeys, assertion};
 use vivace_kafka::testing::Setup;
 use vivace_testkit::{eventually, free_ports};
 

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 
-use crate::common::{Block, leaves, merged, traces, written_block};
-use crate::support::random::Random;
+use crate::compactor::common::{Block, leaves, merged, traces, written_block};
+use crate::compactor::support::random::Random;
 
 /// Each span of the batch into one of the parts, some into two. Parts without any are left out.
 fn split(batch: &SpanBatch, parts: usize, random: &mut Random) -> Vec<SpanBatch> {

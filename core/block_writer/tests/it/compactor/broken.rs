@@ -7,9 +7,9 @@ use vivace_block::Format;
 use vivace_block_reader::OpenBlock;
 use vivace_testkit::fuzz_iterations;
 
-use crate::common::{Block, try_merge, written_block};
-use crate::support::random::Random;
-use crate::support::{Memory, conformance, now, rewrite};
+use crate::compactor::common::{Block, try_merge, written_block};
+use crate::compactor::support::random::Random;
+use crate::compactor::support::{Memory, conformance, now, rewrite};
 
 /// What the merge says of a block, alone and with another one that has the same traces.
 fn errors(broken: Block, whole: &Block) -> Vec<String> {

@@ -8,13 +8,13 @@ use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
+use vivace_block_writer::compactor::{Error, Input, Merged, merge, output_options};
 use vivace_block_writer::{Options, Sink};
-use vivace_compactor::{Error, Input, Merged, merge, output_options};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::never;
 
-use crate::support::canonical::{answer_of, spans};
-use crate::support::{Memory, now, rewrite, written};
+use crate::compactor::support::canonical::{answer_of, spans};
+use crate::compactor::support::{Memory, now, rewrite, written};
 
 #[derive(Default)]
 struct Buffer(BytesMut);

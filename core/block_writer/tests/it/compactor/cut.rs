@@ -9,8 +9,8 @@ use vivace_model::{
     Value,
 };
 
-use crate::common::{Block, leaves, merged, written_block};
-use crate::support::random::Random;
+use crate::compactor::common::{Block, leaves, merged, written_block};
+use crate::compactor::support::random::Random;
 
 /// Ids are few, so that spans share them with others of another kind, and parents are anything: none, itself, a child, or not there.
 #[derive(Clone, Debug)]
@@ -208,7 +208,11 @@ fn reports_without_times_are_duplicates_only_with_equal_contents() {
             parts.map(|part| written_block(&[batch(part.iter()).unwrap()], format, u64::MAX));
         let (block, duplicates) = merged(&blocks, &HashSet::new()).unwrap();
         assert_eq!(duplicates, 10, "{format}");
-        assert_eq!(crate::common::traces(&block)[0].1.len(), 30, "{format}");
+        assert_eq!(
+            crate::compactor::common::traces(&block)[0].1.len(),
+            30,
+            "{format}"
+        );
     }
 }
 

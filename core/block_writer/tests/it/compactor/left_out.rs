@@ -9,9 +9,9 @@ use vivace_model::{
 };
 use vivace_testkit::span_row;
 
-use crate::common::{Block, merged, traces, written_block};
-use crate::support::random::Random;
-use crate::support::{Memory, now};
+use crate::compactor::common::{Block, merged, traces, written_block};
+use crate::compactor::support::random::Random;
+use crate::compactor::support::{Memory, now};
 
 #[test]
 fn traces_can_be_left_out() {

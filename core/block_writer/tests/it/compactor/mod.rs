@@ -5,7 +5,7 @@ mod broken;
 mod common;
 mod cut;
 mod left_out;
-#[path = "../../../block_reader/tests/it/support/mod.rs"]
+#[path = "../../../../block_reader/tests/it/support/mod.rs"]
 mod support;
 mod tempo;
 mod wide;

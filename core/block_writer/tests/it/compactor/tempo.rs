@@ -8,9 +8,9 @@ use vivace_model::SpanBatch;
 use vivace_pause::never;
 use vivace_test_data::conformance;
 
-use crate::common::{Block, merged};
-use crate::support::canonical::{answer, answer_of, spans};
-use crate::support::{Memory, conformance as recorded, now};
+use crate::compactor::common::{Block, merged};
+use crate::compactor::support::canonical::{answer, answer_of, spans};
+use crate::compactor::support::{Memory, conformance as recorded, now};
 
 /// The live blocks of the bucket on which Tempo's workers ran.
 fn cut() -> Vec<Block> {

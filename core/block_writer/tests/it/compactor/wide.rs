@@ -12,9 +12,9 @@ use vivace_block_writer::limits::ROW_GROUP_SPANS;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 use vivace_pause::never;
 
-use crate::common::{leaves, merged, written_block};
-use crate::support::random::Random;
-use crate::support::{Memory, load, now};
+use crate::compactor::common::{leaves, merged, written_block};
+use crate::compactor::support::random::Random;
+use crate::compactor::support::{Memory, load, now};
 
 /// Every `step`th span from one on.
 fn some(batch: &SpanBatch, from: usize, step: usize) -> SpanBatch {

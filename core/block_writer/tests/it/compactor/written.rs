@@ -11,9 +11,9 @@ use vivace_block_writer::Options;
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
 use vivace_testkit::span_row;
 
-use crate::common::{Block, leaves, merged, written_block};
-use crate::support::random::Random;
-use crate::support::{Memory, load, now, written};
+use crate::compactor::common::{Block, leaves, merged, written_block};
+use crate::compactor::support::random::Random;
+use crate::compactor::support::{Memory, load, now, written};
 
 fn metadata((meta, data): &Block) -> ParquetMetaData {
     let end = data.len() - 8;

@@ -1,9 +1,6 @@
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
-use vivace_operations::{Operation, Operations, mix};
+use vivace_sampling::operations::{Operation, Operations, mix};
 use vivace_testkit::span_row;
-
-#[global_allocator]
-static ALLOCATOR: vivace_allocations::Counting = vivace_allocations::Counting;
 
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;

@@ -2,10 +2,10 @@ use std::io::Write;
 
 use prost::Message;
 use serde_json::{Value, json};
+use vivace_cli_files::traces::{InputError, Refusal, Sink, read};
 use vivace_protocol::tempopb::{self, ScopeSpans, Span};
-use vivace_trace_files::{InputError, Refusal, Sink, read};
 
-use crate::samples::{self, NAMES};
+use crate::traces::samples::{self, NAMES};
 
 #[derive(Message)]
 struct Request {

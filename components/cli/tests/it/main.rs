@@ -1,0 +1,5 @@
+//! Integration tests.
+
+mod doctor;
+mod plan;
+mod sampling;

@@ -1,0 +1,6 @@
+//! Integration tests.
+
+mod observers;
+
+#[global_allocator]
+static ALLOCATOR: vivace_allocations::Counting = vivace_allocations::Counting;
