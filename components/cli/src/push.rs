@@ -30,7 +30,7 @@ pub struct Receiver {
     protocol: Protocol,
 }
 
-pub struct Refusal {
+pub struct PushFailure {
     pub kind: Kind,
     pub message: String,
 }
@@ -86,7 +86,7 @@ impl Receiver {
     }
 
     /// Resolves when the server has stored the spans, except for those that the result counts.
-    pub async fn export(&self, request: Bytes) -> Result<ExportTracePartialSuccess, Refusal> {
+    pub async fn export(&self, request: Bytes) -> Result<ExportTracePartialSuccess, PushFailure> {
         let post = self.server.client.post(self.url.clone());
         let post = match self.protocol {
             Protocol::Http => post
@@ -99,7 +99,7 @@ impl Receiver {
                     .body(framed)
             }
         };
-        let unreachable = |message| Refusal {
+        let unreachable = |message| PushFailure {
             kind: Kind::Unreachable,
             message,
         };
@@ -132,7 +132,7 @@ impl Receiver {
             let seconds = headers
                 .get(RETRY_AFTER)
                 .and_then(|value| value.to_str().ok()?.parse().ok());
-            return Err(Refusal {
+            return Err(PushFailure {
                 kind: kind_of(status, &message, seconds.map(Duration::from_secs)),
                 message: self.server.refused(status, &message),
             });
@@ -144,7 +144,7 @@ impl Receiver {
         };
         match body.get(skipped..).map(ExportTraceServiceResponse::decode) {
             Some(Ok(response)) => Ok(response.partial_success.unwrap_or_default()),
-            _ => Err(Refusal {
+            _ => Err(PushFailure {
                 kind: Kind::Fatal,
                 message: self.server.refused(status, "the body is no OTLP response"),
             }),

@@ -8,7 +8,7 @@ use crate::frame::{ALIGN, FrameKey, HEADER_BYTES, Header};
 
 /// A frame whose header is sound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct ValidFrame {
     /// Byte in the segment where the frame starts.
     pub position: u64,
     pub header: Header,
@@ -43,7 +43,7 @@ enum State {
     Header,
     /// Inside a payload and its padding.
     Payload {
-        found: Found,
+        found: ValidFrame,
         crc: u32,
         payload_left: u64,
         frame_left: u64,
@@ -67,7 +67,7 @@ impl Scanner {
         self.position + self.carry.len() as u64
     }
 
-    pub fn feed(&mut self, mut piece: &[u8], mut on: impl FnMut(Found)) {
+    pub fn feed(&mut self, mut piece: &[u8], mut on: impl FnMut(ValidFrame)) {
         while !piece.is_empty() {
             match &mut self.state {
                 State::Payload {
@@ -99,7 +99,7 @@ impl Scanner {
 
     /// Nothing follows: a frame that is cut short is reported with a bad payload. Returns the last
     /// byte outside of frames that is not zero.
-    pub fn finish(mut self, mut on: impl FnMut(Found)) -> Option<u64> {
+    pub fn finish(mut self, mut on: impl FnMut(ValidFrame)) -> Option<u64> {
         match self.state {
             State::Payload { found, .. } => on(found),
             State::Header => {
@@ -111,7 +111,7 @@ impl Scanner {
     }
 
     /// The same for a header that begins in `carry`.
-    fn headers_across<'a>(&mut self, piece: &'a [u8], on: &mut impl FnMut(Found)) -> &'a [u8] {
+    fn headers_across<'a>(&mut self, piece: &'a [u8], on: &mut impl FnMut(ValidFrame)) -> &'a [u8] {
         let taken = piece.len().min(HEADER_BYTES);
         let mut joint = std::mem::take(&mut self.carry);
         joint.extend_from_slice(&piece[..taken]);
@@ -126,7 +126,7 @@ impl Scanner {
 
     /// Looks for a header at each multiple of 8; returns what follows the first one, or nothing
     /// after keeping the last bytes, too few for a header.
-    fn headers_in<'a>(&mut self, mut piece: &'a [u8], on: &mut impl FnMut(Found)) -> &'a [u8] {
+    fn headers_in<'a>(&mut self, mut piece: &'a [u8], on: &mut impl FnMut(ValidFrame)) -> &'a [u8] {
         while piece.len() >= HEADER_BYTES {
             // Segments are made longer than what is written to them.
             let steps = (piece.len() - HEADER_BYTES) / ALIGN as usize + 1;
@@ -137,14 +137,14 @@ impl Scanner {
                 continue;
             }
             if let Some(header) = Header::decode(piece, self.key) {
-                let found = Found {
+                let found = ValidFrame {
                     position: self.position,
                     header,
                     payload_ok: false,
                 };
                 self.position += HEADER_BYTES as u64;
                 if header.length == 0 {
-                    on(Found {
+                    on(ValidFrame {
                         payload_ok: header.payload_crc == 0,
                         ..found
                     });
@@ -191,7 +191,7 @@ mod tests {
     }
 
     /// The whole segment in memory, one position after the other.
-    fn naive(bytes: &[u8]) -> Vec<Found> {
+    fn naive(bytes: &[u8]) -> Vec<ValidFrame> {
         let mut found = Vec::new();
         let mut at = 0;
         while at < bytes.len() {
@@ -204,7 +204,7 @@ mod tests {
                 .get(from..from + header.length as usize)
                 .is_some_and(|payload| crc32c::crc32c(payload) == header.payload_crc)
                 && at + header.frame_bytes() as usize <= bytes.len();
-            found.push(Found {
+            found.push(ValidFrame {
                 position: at as u64,
                 header,
                 payload_ok,
@@ -214,7 +214,7 @@ mod tests {
         found
     }
 
-    fn streamed(bytes: &[u8], pieces: &[usize]) -> Vec<Found> {
+    fn streamed(bytes: &[u8], pieces: &[usize]) -> Vec<ValidFrame> {
         let mut found = Vec::new();
         let mut scanner = Scanner::new(key(), 0);
         let mut rest = bytes;

@@ -13,7 +13,7 @@
 use crate::frame::Header;
 use crate::index::SparseIndex;
 use crate::limits::{INDEX_STRIDE_BYTES, MAX_CORRUPT_RANGES, MAX_GROUP_RECORDS};
-use crate::scan::Found;
+use crate::scan::ValidFrame;
 
 /// A stretch of a segment without sound frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,8 +79,8 @@ impl Survey {
         }
     }
 
-    pub fn see(&mut self, found: Found) {
-        let Found {
+    pub fn see(&mut self, found: ValidFrame) {
+        let ValidFrame {
             position, header, ..
         } = found;
         self.last_seen = position + 1;
@@ -181,7 +181,7 @@ mod tests {
 
     #[derive(Clone, Debug)]
     struct Frame {
-        found: Found,
+        found: ValidFrame,
         fate: Fate,
     }
 
@@ -199,7 +199,7 @@ mod tests {
                     payload_crc: 0,
                 };
                 frames.push(Frame {
-                    found: Found {
+                    found: ValidFrame {
                         position,
                         header,
                         payload_ok: *fate == Fate::Whole,

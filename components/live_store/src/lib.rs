@@ -24,7 +24,7 @@ pub use config::Config;
 pub use error::{BoxError, Error};
 pub use loan::Loan;
 pub use metrics::{METRICS_ROUTE, SEARCH_ROUTE, lagged_requests};
-pub use once::{Deduplicator, Place, Stored};
+pub use once::{BatchOrigin, Deduplicator, Stored};
 pub use replay::{RecordSource, Replayed};
 pub use shared::{Reason, Shared};
 pub use snapshot::{LiveBatch, Snapshot};

@@ -19,7 +19,7 @@ use crate::limits::{DOCUMENT_BYTES, REQUEST_TIMEOUT};
 use crate::object;
 use crate::overrides::Overrides;
 use crate::schema::Origin;
-use crate::write::{Change, Refusal};
+use crate::write::{Change, OverridesApiError};
 
 const SKIP_CHECK: &str = "skip-conflicting-overrides-check";
 const CONFLICT: &str = "tenant has conflicting overrides set in runtime config, contact your system administrator to perform changes through the API";
@@ -37,8 +37,8 @@ pub fn route(overrides: &Overrides) -> Result<Route, TemplateError> {
         };
         match timeout(REQUEST_TIMEOUT, serve(&overrides, &tenant, &mut request)).await {
             Ok(Ok(response)) => response,
-            Ok(Err(Refusal(status, text))) if text.is_empty() => response::empty(status),
-            Ok(Err(Refusal(status, text))) => response::error(status, &text),
+            Ok(Err(OverridesApiError(status, text))) if text.is_empty() => response::empty(status),
+            Ok(Err(OverridesApiError(status, text))) => response::error(status, &text),
             Err(_) => {
                 let text = format!(
                     "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
@@ -53,7 +53,7 @@ async fn serve(
     overrides: &Overrides,
     tenant: &str,
     request: &mut RequestContext,
-) -> Result<Response, Refusal> {
+) -> Result<Response, OverridesApiError> {
     if request.method.is_safe() {
         return get(overrides, tenant, request).await;
     }
@@ -69,7 +69,7 @@ async fn serve(
             let document = Document::read(&value, Origin::Request)?;
             check(&document, &config).map(|()| document)
         });
-        Change::Replace(checked.await?.map_err(Refusal::invalid)?, tags)
+        Change::Replace(checked.await?.map_err(OverridesApiError::invalid)?, tags)
     } else {
         Change::Patch(body(request).await?)
     };
@@ -84,23 +84,23 @@ async fn get(
     overrides: &Overrides,
     tenant: &str,
     request: &RequestContext,
-) -> Result<Response, Refusal> {
+) -> Result<Response, OverridesApiError> {
     let is_merged = match parameter(request, "scope").as_deref() {
         None | Some("" | "api") => false,
         Some("merged") => true,
         Some(other) => {
             let other = shorten(other);
             let text = format!("unknown scope {other:?}, valid options are api and merged");
-            return Err(Refusal::invalid(text));
+            return Err(OverridesApiError::invalid(text));
         }
     };
     let stored = overrides.read(tenant).await?;
-    let stored = stored.ok_or_else(Refusal::not_found)?;
+    let stored = stored.ok_or_else(OverridesApiError::not_found)?;
     let document = stored
         .document
         .as_ref()
         .map_err(|why| stored.unusable(why))?;
-    let document = document.as_ref().ok_or_else(Refusal::not_found)?;
+    let document = document.as_ref().ok_or_else(OverridesApiError::not_found)?;
     let etag = object::etag(&stored.bytes);
     if !is_merged {
         return Ok(reply(Some(document), &etag));
@@ -110,7 +110,7 @@ async fn get(
     document.apply(&mut limits);
     let merged = Document::of_limits(&limits).map_err(|why| {
         let text = format!("the runtime overrides cannot be shown: {why}");
-        Refusal(StatusCode::INTERNAL_SERVER_ERROR, text)
+        OverridesApiError(StatusCode::INTERNAL_SERVER_ERROR, text)
     })?;
     Ok(reply(Some(&merged), &etag))
 }
@@ -137,7 +137,7 @@ fn parameter(request: &RequestContext, name: &str) -> Option<String> {
 }
 
 /// Quotes are optional. Weak tags count too: proxies that compress make them weak.
-fn if_match(request: &RequestContext) -> Result<Vec<String>, Refusal> {
+fn if_match(request: &RequestContext) -> Result<Vec<String>, OverridesApiError> {
     let lists = request.headers.get_all(IF_MATCH).iter();
     let tags = lists.flat_map(|list| list.to_str().unwrap_or("?").split(','));
     let tags: Vec<String> = (tags.map(str::trim).filter(|tag| !tag.is_empty()))
@@ -145,31 +145,31 @@ fn if_match(request: &RequestContext) -> Result<Vec<String>, Refusal> {
         .collect();
     if tags.is_empty() {
         let text = "must specify If-Match header".to_owned();
-        return Err(Refusal(StatusCode::PRECONDITION_REQUIRED, text));
+        return Err(OverridesApiError(StatusCode::PRECONDITION_REQUIRED, text));
     }
     Ok(tags)
 }
 
-async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
+async fn body(request: &mut RequestContext) -> Result<Value, OverridesApiError> {
     let bytes = request.body.collect_as(DOCUMENT_BYTES, Kind::Query).await;
-    let bytes = bytes.map_err(|error| Refusal(error.status(), error.to_string()))?;
+    let bytes = bytes.map_err(|error| OverridesApiError(error.status(), error.to_string()))?;
     let parsed = side::blocking(move || {
         let text = text::decode(&bytes).map_err(|error| error.to_string())?;
         serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))
     });
-    parsed.await?.map_err(Refusal::invalid)
+    parsed.await?.map_err(OverridesApiError::invalid)
 }
 
 fn refuse_conflict(
     overrides: &Overrides,
     tenant: &str,
     request: &RequestContext,
-) -> Result<(), Refusal> {
+) -> Result<(), OverridesApiError> {
     let skips = match parameter(request, SKIP_CHECK).as_deref() {
         None | Some("" | "0" | "f" | "F" | "false" | "False" | "FALSE") => false,
         Some("1" | "t" | "T" | "true" | "True" | "TRUE") => true,
         Some(_) => {
-            return Err(Refusal::invalid(format!(
+            return Err(OverridesApiError::invalid(format!(
                 "{SKIP_CHECK} must be true or false"
             )));
         }
@@ -177,7 +177,7 @@ fn refuse_conflict(
     let api = &overrides.config().overrides.user_configurable_overrides.api;
     let source = overrides.0.limits.current().runtime_limits(tenant).source;
     if api.check_for_conflicting_runtime_overrides && !skips && source == LimitSource::Tenant {
-        return Err(Refusal::invalid(CONFLICT));
+        return Err(OverridesApiError::invalid(CONFLICT));
     }
     Ok(())
 }

@@ -16,9 +16,9 @@ use crate::object;
 use crate::overrides::{Entry, Overrides};
 
 /// The status and the text of a response.
-pub struct Refusal(pub StatusCode, pub String);
+pub struct OverridesApiError(pub StatusCode, pub String);
 
-impl Refusal {
+impl OverridesApiError {
     pub fn invalid(message: impl Into<String>) -> Self {
         Self(StatusCode::BAD_REQUEST, message.into())
     }
@@ -35,14 +35,14 @@ impl Refusal {
     }
 }
 
-impl From<side::Error> for Refusal {
+impl From<side::Error> for OverridesApiError {
     fn from(error: side::Error) -> Self {
         Self(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
     }
 }
 
 /// Tenants are not told the names of buckets and paths.
-impl From<vivace_storage::Error> for Refusal {
+impl From<vivace_storage::Error> for OverridesApiError {
     fn from(error: vivace_storage::Error) -> Self {
         tracing::warn!(%error, "failed to access user-configurable overrides");
         let text = "the store of overrides is unavailable; a change may still have been made";
@@ -68,18 +68,18 @@ pub struct Stored {
 
 impl Stored {
     /// Says how to repair it.
-    pub fn unusable(&self, why: &str) -> Refusal {
+    pub fn unusable(&self, why: &str) -> OverridesApiError {
         let etag = object::etag(&self.bytes);
         let text = format!(
             "the stored overrides are unusable: {why}; replace or delete them with If-Match: {etag}"
         );
-        Refusal(StatusCode::INTERNAL_SERVER_ERROR, text)
+        OverridesApiError(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 }
 
 impl Change {
     /// The document after the change.
-    fn apply(&self, stored: Option<&Stored>) -> Result<Option<Document>, Refusal> {
+    fn apply(&self, stored: Option<&Stored>) -> Result<Option<Document>, OverridesApiError> {
         let stored = stored.filter(|stored| !matches!(stored.document, Ok(None)));
         let etag = stored.map(|stored| object::etag(&stored.bytes));
         let matches = |tags: &[String]| match &etag {
@@ -87,10 +87,10 @@ impl Change {
             None => tags.iter().any(|tag| tag == "0"),
         };
         let document = match self {
-            Self::Delete(_) if stored.is_none() => return Err(Refusal::not_found()),
+            Self::Delete(_) if stored.is_none() => return Err(OverridesApiError::not_found()),
             Self::Delete(tags) if matches(tags) => return Ok(None),
             Self::Replace(document, tags) if matches(tags) => Ok(document.clone()),
-            Self::Delete(_) | Self::Replace(..) => return Err(Refusal::mismatch()),
+            Self::Delete(_) | Self::Replace(..) => return Err(OverridesApiError::mismatch()),
             Self::Patch(patch) => {
                 let before = match stored.map(|stored| (stored, &stored.document)) {
                     Some((stored, Err(why))) => return Err(stored.unusable(why)),
@@ -100,12 +100,12 @@ impl Change {
                 Document::patched(before, patch)
             }
         };
-        document.map(Some).map_err(Refusal::invalid)
+        document.map(Some).map_err(OverridesApiError::invalid)
     }
 }
 
 impl Overrides {
-    pub(crate) async fn read(&self, tenant: &str) -> Result<Option<Stored>, Refusal> {
+    pub(crate) async fn read(&self, tenant: &str) -> Result<Option<Stored>, OverridesApiError> {
         let read = self.storage()?.get_versioned(&object::key(tenant)).await?;
         let Some((bytes, version)) = read else {
             return Ok(None);
@@ -123,7 +123,7 @@ impl Overrides {
         &self,
         tenant: &str,
         change: Change,
-    ) -> Result<(Option<Arc<Document>>, String), Refusal> {
+    ) -> Result<(Option<Arc<Document>>, String), OverridesApiError> {
         let (change, key) = (Arc::new(change), object::key(tenant));
         let mut stored = self.read(tenant).await?;
         for attempt in 0..WRITE_ATTEMPTS {
@@ -163,7 +163,7 @@ impl Overrides {
             side::blocking(install).await?;
             return Ok((document, object::etag(&bytes)));
         }
-        Err(Refusal::mismatch())
+        Err(OverridesApiError::mismatch())
     }
 
     /// Runs beside the shards.
@@ -172,17 +172,17 @@ impl Overrides {
         tenant: &str,
         change: &Change,
         stored: Option<&Stored>,
-    ) -> Result<Option<Arc<Document>>, Refusal> {
+    ) -> Result<Option<Arc<Document>>, OverridesApiError> {
         let Some(document) = change.apply(stored)? else {
             return Ok(None);
         };
         if let Change::Patch(_) = change {
-            check(&document, self.config()).map_err(Refusal::invalid)?;
+            check(&document, self.config()).map_err(OverridesApiError::invalid)?;
         }
         let bytes = object::encode(Some(&document)).len();
         let state = self.state();
         let admitted = state.totals().replace(state.size_of(tenant), Some(bytes));
-        admitted.map_err(|why| Refusal(StatusCode::INSUFFICIENT_STORAGE, why))?;
+        admitted.map_err(|why| OverridesApiError(StatusCode::INSUFFICIENT_STORAGE, why))?;
         Ok(Some(Arc::new(document)))
     }
 }

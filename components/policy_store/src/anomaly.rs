@@ -4,7 +4,7 @@ use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
 use vivace_sampling::{Code, Mode, Policy, PolicySet};
 
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 /// Of the ID of a temporary policy, before that of its episode.
 pub const TEMPORARY_PREFIX: &str = "anomaly-";
@@ -14,13 +14,16 @@ const INVERSE_KEY: &str = "disable_anomaly_policies";
 
 /// The policies that samplers make of open episodes. They are in no stored set.
 pub trait TemporaryPolicies {
-    fn list<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<Vec<Value>, Refusal>>;
+    fn list<'a>(
+        &'a self,
+        tenant: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Vec<Value>, PolicyApiError>>;
 
     fn remove<'a>(
         &'a self,
         tenant: &'a str,
         episode: &'a str,
-    ) -> LocalBoxFuture<'a, Result<(), Refusal>>;
+    ) -> LocalBoxFuture<'a, Result<(), PolicyApiError>>;
 }
 
 /// It is an `anomaly` policy, or has one inside.
@@ -57,7 +60,7 @@ pub(crate) fn take_switches(
     settings: &mut Value,
     set: &PolicySet,
     now: u64,
-) -> Result<Vec<(Option<usize>, Value)>, Refusal> {
+) -> Result<Vec<(Option<usize>, Value)>, PolicyApiError> {
     let (is_on, mut flips) = (detects_anomalies(set, now), false);
     let mut take = |key| settings.as_object_mut().and_then(|keys| keys.remove(key));
     let enabled = take("anomaly").map(|switch| ("anomaly.enabled", switch["enabled"].as_bool()));
@@ -65,7 +68,7 @@ pub(crate) fn take_switches(
         take(INVERSE_KEY).map(|switch| (INVERSE_KEY, switch.as_bool().map(|is_off| !is_off)));
     for (path, wanted) in enabled.into_iter().chain(disabled) {
         flips |= wanted
-            .ok_or_else(|| Refusal::at(path, Code::InvalidValue, "must be true or false"))?
+            .ok_or_else(|| PolicyApiError::at(path, Code::InvalidValue, "must be true or false"))?
             != is_on;
     }
     if !flips {
@@ -74,7 +77,11 @@ pub(crate) fn take_switches(
     let keeps = |policy: &Policy| policy.mode_at(now) == Mode::Enforce && policy.kind != "drop";
     if !is_on && !set.policies.iter().any(keeps) {
         let message = "anomaly detection alone would drop all normal traces; add a policy that keeps some of them first";
-        return Err(Refusal::at("anomaly.enabled", Code::Conflict, message));
+        return Err(PolicyApiError::at(
+            "anomaly.enabled",
+            Code::Conflict,
+            message,
+        ));
     }
     let own = set
         .policies

@@ -9,7 +9,7 @@ use crate::effective::{self, Source};
 use crate::limits::EXPIRED_FOR;
 use crate::object::Object;
 use crate::policies::Policies;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 pub struct Current {
     pub version: u64,
@@ -62,10 +62,10 @@ impl Current {
         }
     }
 
-    pub fn usable(&self) -> Result<&PolicySet, Refusal> {
-        self.set.as_ref().map_err(|unusable| Refusal {
+    pub fn usable(&self) -> Result<&PolicySet, PolicyApiError> {
+        self.set.as_ref().map_err(|unusable| PolicyApiError {
             details: unusable.problems.clone(),
-            ..Refusal::new(
+            ..PolicyApiError::new(
                 StatusCode::CONFLICT,
                 "unusable_set",
                 "this release cannot use the stored policy set, so all spans are kept; replace, roll back or delete it at /policy-set",
@@ -74,10 +74,10 @@ impl Current {
     }
 
     /// A policy and its index.
-    pub fn policy(&self, id: &str) -> Result<(usize, &Policy), Refusal> {
+    pub fn policy(&self, id: &str) -> Result<(usize, &Policy), PolicyApiError> {
         let mut policies = self.usable()?.policies.iter().enumerate();
         let found = policies.find(|(_, policy)| policy.id.as_deref() == Some(id));
-        found.ok_or_else(|| Refusal::not_found("there is no policy with this ID"))
+        found.ok_or_else(|| PolicyApiError::not_found("there is no policy with this ID"))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::current::Current;
 use crate::edit::{Change, Edit};
 use crate::effective::unix_seconds;
 use crate::policies::Policies;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 /// A set that is not stored, beside the one that it would replace.
 pub struct Draft {
@@ -27,7 +27,7 @@ impl Policies {
         &self,
         storage: &Storage,
         tenant: &str,
-    ) -> Result<Current, Refusal> {
+    ) -> Result<Current, PolicyApiError> {
         let object = self.read(storage).await?.usable()?;
         let (this, tenant) = (self.clone(), tenant.to_owned());
         Ok(side::blocking(move || Current::of(&this, &object, &tenant, unix_seconds())).await?)
@@ -40,7 +40,7 @@ impl Policies {
         storage: &Storage,
         tenant: &str,
         document: Option<Value>,
-    ) -> Result<Draft, Refusal> {
+    ) -> Result<Draft, PolicyApiError> {
         let current = self.current(storage, tenant).await?;
         let (this, tenant) = (self.clone(), tenant.to_owned());
         side::blocking(move || {
@@ -62,7 +62,7 @@ impl Policies {
                 }
                 None => {
                     let set = current.usable()?.clone();
-                    let warnings = set.check().map_err(Refusal::invalid)?;
+                    let warnings = set.check().map_err(PolicyApiError::invalid)?;
                     Checked { set, warnings }
                 }
             };

@@ -13,7 +13,7 @@ use crate::effective::{self, Source};
 use crate::limits::SET_BYTES;
 use crate::policies::Policies;
 use crate::recommendations::{self, Item};
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 pub enum Edit {
     Create(Value),
@@ -56,7 +56,7 @@ pub struct Edited {
 }
 
 impl Edited {
-    fn unchanged(current: &Current) -> Result<Self, Refusal> {
+    fn unchanged(current: &Current) -> Result<Self, PolicyApiError> {
         Ok(Self {
             after: Current {
                 set: Ok(current.usable()?.clone()),
@@ -82,7 +82,7 @@ impl Change {
         policies: &Policies,
         current: &Current,
         now: u64,
-    ) -> Result<Edited, Refusal> {
+    ) -> Result<Edited, PolicyApiError> {
         self.check_precondition(current)?;
         let version = current.version.saturating_add(1);
         let (mut set, index) = match &self.edit {
@@ -111,12 +111,12 @@ impl Change {
                 let mut document = set.to_value();
                 merge(&mut document, settings);
                 (
-                    effective::parse(&document, version).map_err(Refusal::invalid)?,
+                    effective::parse(&document, version).map_err(PolicyApiError::invalid)?,
                     None,
                 )
             }
             Edit::Restore(document) => (
-                effective::parse(document, version).map_err(Refusal::invalid)?,
+                effective::parse(document, version).map_err(PolicyApiError::invalid)?,
                 None,
             ),
             Edit::Recommended(item) if item.is_part_of(current.usable()?) => {
@@ -139,12 +139,12 @@ impl Change {
         };
         set.version = version;
         let checked = set.check().map_err(|problems| relative(problems, index));
-        let warnings = relative(checked.map_err(Refusal::invalid)?, index);
+        let warnings = relative(checked.map_err(PolicyApiError::invalid)?, index);
         let bytes = set.to_value().to_string().len();
         if bytes > SET_BYTES && !matches!(self.edit, Edit::Delete { .. }) {
             let message =
                 format!("the policy set would take {bytes} bytes; the limit is {SET_BYTES}");
-            return Err(Refusal::at("", Code::TooMany, message));
+            return Err(PolicyApiError::at("", Code::TooMany, message));
         }
         Ok(Edited {
             policy: index.and_then(|index| set.policies.get(index).cloned()),
@@ -158,7 +158,7 @@ impl Change {
     }
 
     /// A request for one policy may have the tag of that policy, or of the set.
-    fn check_precondition(&self, current: &Current) -> Result<(), Refusal> {
+    fn check_precondition(&self, current: &Current) -> Result<(), PolicyApiError> {
         let Some(tags) = &self.if_match else {
             return Ok(());
         };
@@ -173,7 +173,7 @@ impl Change {
             "If-Match is out of date: the policy set has version {}; read it again",
             current.version
         );
-        Err(Refusal::new(
+        Err(PolicyApiError::new(
             StatusCode::PRECONDITION_FAILED,
             "precondition_failed",
             message,
@@ -187,8 +187,8 @@ impl Change {
         index: Option<usize>,
         document: &Value,
         now: u64,
-    ) -> Result<(PolicySet, Option<usize>), Refusal> {
-        let mut policy = Policy::from_value(document).map_err(Refusal::invalid)?;
+    ) -> Result<(PolicySet, Option<usize>), PolicyApiError> {
+        let mut policy = Policy::from_value(document).map_err(PolicyApiError::invalid)?;
         let old = index.and_then(|index| before.policies.get(index));
         if old.is_none_or(|old| old.name != policy.name)
             && before
@@ -197,14 +197,14 @@ impl Change {
                 .any(|other| other.name == policy.name)
         {
             let message = format!("a policy named {:?} already exists", policy.name);
-            return Err(Refusal {
+            return Err(PolicyApiError {
                 status: StatusCode::CONFLICT,
-                ..Refusal::at("name", Code::DuplicateName, message)
+                ..PolicyApiError::at("name", Code::DuplicateName, message)
             });
         }
         policy.id = None;
         self.stamp(&mut policy, old, now)
-            .map_err(|problem| Refusal::invalid(vec![problem]))?;
+            .map_err(|problem| PolicyApiError::invalid(vec![problem]))?;
         let mut set = before.clone();
         let index = index.unwrap_or(set.policies.len());
         match set.policies.get_mut(index) {
@@ -214,7 +214,12 @@ impl Change {
         Ok((set, Some(index)))
     }
 
-    fn recommended(&self, before: &PolicySet, item: &Item, now: u64) -> Result<PolicySet, Refusal> {
+    fn recommended(
+        &self,
+        before: &PolicySet,
+        item: &Item,
+        now: u64,
+    ) -> Result<PolicySet, PolicyApiError> {
         if !item.fits(before, now) {
             return Err(recommendations::stale());
         }
@@ -240,9 +245,14 @@ impl Change {
     }
 
     /// A policy without an ID keeps that of the current policy with its name.
-    fn replace(&self, current: &Current, document: &Value, now: u64) -> Result<PolicySet, Refusal> {
+    fn replace(
+        &self,
+        current: &Current,
+        document: &Value,
+        now: u64,
+    ) -> Result<PolicySet, PolicyApiError> {
         let mut set = PolicySet::from_value(document)
-            .map_err(Refusal::invalid)?
+            .map_err(PolicyApiError::invalid)?
             .set;
         let before = current.set.as_ref().map_or(&[][..], |set| &set.policies);
         // A client may write back what `GET /policies` listed. Stored, an episode's policy would lose its cap.
@@ -259,7 +269,7 @@ impl Change {
         for (index, policy) in set.policies.iter_mut().enumerate() {
             if policy.id.is_some() && claimed[..index].contains(&policy.id) {
                 let path = format!("policies[{index}].id");
-                return Err(Refusal::at(
+                return Err(PolicyApiError::at(
                     &path,
                     Code::Conflict,
                     "another policy has the same ID",
@@ -277,7 +287,7 @@ impl Change {
         if problems.is_empty() {
             Ok(set)
         } else {
-            Err(Refusal::invalid(problems))
+            Err(PolicyApiError::invalid(problems))
         }
     }
 

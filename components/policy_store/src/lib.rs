@@ -33,4 +33,4 @@ pub use effective::{Effective, Source};
 pub use object::StoreError;
 pub use policies::Policies;
 pub use recommendations::{Advice, Advisor, Proposal, recommendation_routes};
-pub use refusal::Refusal;
+pub use refusal::PolicyApiError;

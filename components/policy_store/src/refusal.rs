@@ -9,7 +9,7 @@ use crate::object::StoreError;
 
 /// The body of an error response.
 #[derive(Debug, Serialize)]
-pub struct Refusal {
+pub struct PolicyApiError {
     #[serde(skip)]
     pub status: StatusCode,
     pub code: String,
@@ -17,7 +17,7 @@ pub struct Refusal {
     pub details: Vec<Problem>,
 }
 
-impl Refusal {
+impl PolicyApiError {
     pub fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
         Self {
             status,
@@ -63,19 +63,19 @@ impl Refusal {
     }
 }
 
-impl From<vivace_shards::http::Refusal> for Refusal {
-    fn from(refusal: vivace_shards::http::Refusal) -> Self {
+impl From<vivace_shards::http::PolicyApiError> for PolicyApiError {
+    fn from(refusal: vivace_shards::http::PolicyApiError) -> Self {
         Self::new(refusal.status, refusal.reason, refusal.text)
     }
 }
 
-impl From<StoreError> for Refusal {
+impl From<StoreError> for PolicyApiError {
     fn from(error: StoreError) -> Self {
         Self::unavailable(error.to_string())
     }
 }
 
-impl From<side::Error> for Refusal {
+impl From<side::Error> for PolicyApiError {
     fn from(error: side::Error) -> Self {
         StoreError::from(error).into()
     }

@@ -17,7 +17,7 @@ use crate::history;
 use crate::limits::{ATTEMPTS, OBJECT_BYTES, RETRY_PAUSE, TENANTS, WRITE_IDS};
 use crate::object::{self, Entry, KEY, Object, Revision, StoreError, Unreadable};
 use crate::policies::Policies;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 use crate::snapshot::Stored;
 
 /// A random pause that grows with the attempts, and is no shorter than the store wants between two writes.
@@ -58,7 +58,7 @@ impl Policies {
         &self,
         storage: &Storage,
         change: Change,
-    ) -> Result<Edited, Refusal> {
+    ) -> Result<Edited, PolicyApiError> {
         let _turn = self.0.writing.lock().await;
         let change = Arc::new(change);
         // The last attempt may have been written although the store did not say so.
@@ -101,7 +101,7 @@ impl Policies {
         Err(StoreError::Contended(KEY.to_owned()).into())
     }
 
-    fn prepare(&self, object: &Object, change: &Change) -> Result<Prepared, Refusal> {
+    fn prepare(&self, object: &Object, change: &Change) -> Result<Prepared, PolicyApiError> {
         let now = unix_seconds();
         let (tenant, id) = (&change.tenant, write_id(change));
         let current = Current::of(self, object, tenant, now);
@@ -118,7 +118,7 @@ impl Policies {
             let message = format!(
                 "{TENANTS} tenants have stored policies, which is the limit; use the overrides file"
             );
-            return Err(Refusal::new(
+            return Err(PolicyApiError::new(
                 StatusCode::INSUFFICIENT_STORAGE,
                 "too_many",
                 message,
@@ -158,7 +158,7 @@ impl Policies {
                 "the policies of all tenants would take {} bytes; the limit is {OBJECT_BYTES}",
                 bytes.len()
             );
-            return Err(Refusal::new(
+            return Err(PolicyApiError::new(
                 StatusCode::INSUFFICIENT_STORAGE,
                 "too_large",
                 message,

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use vivace_engine::{AnswerOptions, Order};
 use vivace_protocol::internal::{
-    Caller, Cost, Found, MetricsQuestion, QueryJob, Question, SearchQuestion, TagsQuestion,
+    Caller, Cost, JobOutput, MetricsQuestion, QueryJob, Question, SearchQuestion, TagsQuestion,
     TraceSet, WantedTags,
 };
 use vivace_querier::{Caches, Querier, View, block_of_sort_key, with_sort_keys};
@@ -166,13 +166,13 @@ async fn ask(querier: &Querier, folder: &Folder, question: &Question) -> Result<
         let parts = partial.apart.iter().filter(|part| plan.may_match(part.met));
         apart.extend(parts.map(|part| part.trace));
         match (partial.found, &mut series) {
-            (Found::Traces(found), _) => traces.extend(found),
-            (Found::Tags(found), _) => {
+            (JobOutput::Traces(found), _) => traces.extend(found),
+            (JobOutput::Tags(found), _) => {
                 tags.names.extend(found.names);
                 tags.values.extend(found.values);
             }
-            (Found::Metrics(found), Some((_, merged))) => merged.merge(found),
-            (Found::Metrics(_), None) => return Err("series without a metrics query".into()),
+            (JobOutput::Metrics(found), Some((_, merged))) => merged.merge(found),
+            (JobOutput::Metrics(_), None) => return Err("series without a metrics query".into()),
         }
     }
     if let Question::Search(search) = question {

@@ -42,7 +42,7 @@ pub enum Error {
     Gather { why: String },
     /// There is no memory for what the query finds.
     #[error("not enough memory for the query results: {why}")]
-    Found { why: String },
+    JobOutput { why: String },
     /// The query can't be evaluated on the data.
     #[error(transparent)]
     Query(#[from] QueryError),
@@ -107,7 +107,7 @@ impl Error {
             | Self::Outdated { .. }
             | Self::Memory { .. }
             | Self::Gather { .. }
-            | Self::Found { .. } => true,
+            | Self::JobOutput { .. } => true,
             Self::Read { source, .. } => source.is_retryable(),
             Self::Corrupt { .. }
             | Self::Query(_)

@@ -23,7 +23,7 @@ use crate::params::{
     Page, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What, check_tag_filter,
 };
 use crate::query::Question;
-use crate::run::{Found, Progress};
+use crate::run::{Progress, TenantTrace};
 use crate::source::tenant_label;
 use crate::{answer, partial, query};
 
@@ -180,7 +180,7 @@ impl Api {
     pub(crate) async fn traces(
         &self,
         callers: &[Caller],
-        found: &[Found],
+        found: &[TenantTrace],
         legacy: bool,
     ) -> Vec<vivace_protocol::tempopb::TraceSearchMetadata> {
         let ids: Vec<Ids> = callers

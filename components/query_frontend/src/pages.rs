@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use vivace_engine::{Place, TraceResult};
+use vivace_engine::{SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::Caller;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
@@ -13,11 +13,11 @@ use crate::jobs::{Remembered, SearchSpec};
 use crate::limits::ANSWER_FACTOR;
 use crate::metrics::Op;
 use crate::params::{Cursor, SearchPlan};
-use crate::run::{Found, Page, Progress, Runner, no_memory};
+use crate::run::{Page, Progress, Runner, TenantTrace, no_memory};
 
 /// A page that is ready.
 pub struct Paged {
-    pub traces: Vec<Found>,
+    pub traces: Vec<TenantTrace>,
     /// Where the next one begins; None: this is the last.
     pub next: Option<Cursor>,
     pub progress: Progress,
@@ -31,7 +31,7 @@ impl Api {
         &self,
         callers: &[Caller],
         plan: &SearchPlan,
-        after: Option<Place>,
+        after: Option<SortPosition>,
     ) -> Result<Paged, QueryError> {
         let question = &plan.spec.question;
         let mut page = Page::new(question.options, after);
@@ -99,7 +99,8 @@ impl Api {
                 let Some(caller) = callers.get(tenant) else {
                     continue;
                 };
-                let (places, parts): (Vec<Place>, Vec<TraceResult>) = parts.into_iter().unzip();
+                let (places, parts): (Vec<SortPosition>, Vec<TraceResult>) =
+                    parts.into_iter().unzip();
                 let ids: Vec<TraceId> = parts.iter().map(|part| part.trace_id).collect();
                 let whole = source.complete(caller, Rc::clone(spec), parts);
                 let whole = runner.during(whole).await?;

@@ -186,7 +186,7 @@ pub fn carry_out(ring: &mut PartitionRingDesc, changes: &[Change], now: i64) {
 
 /// What a sign of life has found in the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum HeartbeatOutcome {
     /// What was expected.
     Itself,
     /// Nothing: the instance is new, or somebody has forgotten it.
@@ -200,26 +200,27 @@ pub enum Found {
 /// Registers an instance, or shows that it lives. It keeps its id from whoever registered earlier.
 ///
 /// `registered` is when it came. `alive` is how long a sign of life counts.
-pub fn beat(ring: &mut RingDesc, me: &Instance, alive: Duration, now: i64) -> Found {
+pub fn beat(ring: &mut RingDesc, me: &Instance, alive: Duration, now: i64) -> HeartbeatOutcome {
     let last = ring.instances.get(&me.id);
     let found = match last {
-        None => Found::Nothing,
-        Some(last) if last.state == InstanceState::Left => Found::Nothing,
-        Some(last) if last.address == me.address => Found::Itself,
+        None => HeartbeatOutcome::Nothing,
+        Some(last) if last.state == InstanceState::Left => HeartbeatOutcome::Nothing,
+        Some(last) if last.address == me.address => HeartbeatOutcome::Itself,
         Some(last) => {
             let is_later = (last.registered, &last.address) > (me.registered, &me.address);
             if is_later && last.is_alive(now, alive) {
-                return Found::Taken {
+                return HeartbeatOutcome::Taken {
                     by: last.address.clone(),
                 };
             }
-            Found::Moved {
+            HeartbeatOutcome::Moved {
                 from: last.address.clone(),
             }
         }
     };
     let mut beat = last.cloned().unwrap_or_default();
-    let is_same = found == Found::Itself && beat.state == me.state && beat.zone == me.zone;
+    let is_same =
+        found == HeartbeatOutcome::Itself && beat.state == me.state && beat.zone == me.zone;
     beat.heartbeat = match is_same {
         true => max(now, beat.heartbeat),
         false => later(now, beat.heartbeat),

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures_util::FutureExt as _;
 use http::HeaderMap;
 use vivace_protocol::access::{ENDPOINTS, Endpoint, Grant, Need, Tenants};
-use vivace_shards::http::{Asking, Check, Gate, Pass, Refusal};
+use vivace_shards::http::{Asking, Check, Gate, Pass, Rejection};
 
 /// Says who asks, and what they may do. It is not asked about open endpoints.
 pub trait Authority {
@@ -26,9 +26,9 @@ pub trait Authority {
         _tenant: Option<&str>,
         _source: IpAddr,
         _bytes: u64,
-    ) -> Result<Rc<Grant>, Refusal> {
+    ) -> Result<Rc<Grant>, Rejection> {
         let text = "this component does not know the access policies";
-        Err(Refusal::unavailable("no_policies", text))
+        Err(Rejection::unavailable("no_policies", text))
     }
 
     /// Removes the credentials and identity headers that it reads.
@@ -71,7 +71,7 @@ impl Gate for TableGate {
         if need == Need::Open || (self.is_internal && endpoint.is_internal) {
             return Check::Now(Ok(Pass::default()));
         }
-        let fits = move |verdict: Result<Pass, Refusal>| fitting(endpoint, verdict?);
+        let fits = move |verdict: Result<Pass, Rejection>| fitting(endpoint, verdict?);
         match self.authority.check(endpoint, need, request) {
             Check::Now(verdict) => Check::Now(fits(verdict)),
             Check::Later(verdict) => Check::Later(verdict.map(fits).boxed_local()),
@@ -84,17 +84,17 @@ impl Gate for TableGate {
 }
 
 /// Refuses a grant that the endpoint's handler can't honour.
-fn fitting(endpoint: &Endpoint, pass: Pass) -> Result<Pass, Refusal> {
+fn fitting(endpoint: &Endpoint, pass: Pass) -> Result<Pass, Rejection> {
     let grant = pass.grant.as_deref();
     let grant = grant.and_then(|grant| grant.downcast_ref::<Grant>());
     if !endpoint.filters && grant.is_some_and(Grant::is_restricted) {
         let text = "this endpoint is not available to a principal with label policies";
-        return Err(Refusal::forbidden("restricted_principal", text));
+        return Err(Rejection::forbidden("restricted_principal", text));
     }
     let tenants = grant.map_or(0, |grant| grant.callers.len());
     match (endpoint.tenants, tenants) {
         (Tenants::None, _) | (_, 1) | (Tenants::Several, 2..) => Ok(pass),
-        (_, 0) => Err(Refusal::invalid("tenant_required", "no org id")),
-        (Tenants::One, _) => Err(Refusal::invalid("bad_tenant", "multiple org IDs present")),
+        (_, 0) => Err(Rejection::invalid("tenant_required", "no org id")),
+        (Tenants::One, _) => Err(Rejection::invalid("bad_tenant", "multiple org IDs present")),
     }
 }

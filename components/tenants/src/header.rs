@@ -10,7 +10,7 @@ use vivace_config::Config;
 use vivace_config::tenant::{self, METADATA_KEY, SINGLE_TENANT, TenantError};
 use vivace_protocol::access::{Endpoint, Grant, Need, Tenants, table};
 use vivace_shards::grpc::Code;
-use vivace_shards::http::{Asking, Check, Pass, Refusal};
+use vivace_shards::http::{Asking, Check, Pass, Rejection};
 
 use crate::gate::{Authority, TableGate};
 
@@ -51,7 +51,7 @@ impl TenantHeader {
         endpoint: &Endpoint,
         need: Need,
         headers: &HeaderMap,
-    ) -> Result<Rc<Grant>, Refusal> {
+    ) -> Result<Rc<Grant>, Rejection> {
         if let Some(single) = &self.single {
             return Ok(Rc::clone(single));
         }
@@ -76,7 +76,7 @@ impl TenantHeader {
     }
 
     /// The header may be repeated if it names the same tenant each time.
-    fn writer(&self, headers: &HeaderMap) -> Result<Rc<Grant>, Refusal> {
+    fn writer(&self, headers: &HeaderMap) -> Result<Rc<Grant>, Rejection> {
         let mut found: Option<Rc<Grant>> = None;
         for value in headers.get_all(METADATA_KEY) {
             let grant = self.writer_named(value.as_bytes())?;
@@ -89,7 +89,7 @@ impl TenantHeader {
         found.ok_or_else(|| missing(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable))
     }
 
-    fn writer_named(&self, name: &[u8]) -> Result<Rc<Grant>, Refusal> {
+    fn writer_named(&self, name: &[u8]) -> Result<Rc<Grant>, Rejection> {
         let mut writers = self.writers.borrow_mut();
         if let Some(grant) = writers.get(name) {
             return Ok(Rc::clone(grant));
@@ -125,7 +125,7 @@ impl Authority for TenantHeader {
         tenant: Option<&str>,
         _: IpAddr,
         _: u64,
-    ) -> Result<Rc<Grant>, Refusal> {
+    ) -> Result<Rc<Grant>, Rejection> {
         match (&self.single, tenant) {
             (Some(single), _) => Ok(Rc::clone(single)),
             (None, Some(tenant)) => self.writer_named(tenant.as_bytes()),
@@ -134,13 +134,13 @@ impl Authority for TenantHeader {
     }
 }
 
-fn missing(status: StatusCode, code: Code) -> Refusal {
+fn missing(status: StatusCode, code: Code) -> Rejection {
     let text = TenantError::NoOrgId.to_string();
-    Refusal::new(status, code, "unauthorized", text)
+    Rejection::new(status, code, "unauthorized", text)
 }
 
-fn invalid(error: &TenantError) -> Refusal {
-    Refusal::invalid("bad_request", error.to_string())
+fn invalid(error: &TenantError) -> Rejection {
+    Rejection::invalid("bad_request", error.to_string())
 }
 
 /// The tenants that `X-Scope-OrgID` names; None if it is missing or empty. Repeated headers must agree: a proxy that appends its own

@@ -17,7 +17,7 @@ use crate::values::Budget;
 
 /// A trace, and what it took to read it.
 #[derive(Debug)]
-pub struct Found {
+pub struct FoundTrace {
     pub batch: SpanBatch,
     pub bytes_read: u64,
     pub requests: u32,
@@ -38,7 +38,7 @@ impl OpenBlock {
         id: TraceId,
         ranges: &dyn Ranges,
         pause: Pause,
-    ) -> Result<Option<Found>, ReadError> {
+    ) -> Result<Option<FoundTrace>, ReadError> {
         let (mut bytes_read, mut requests) = (0, 0);
         for group in self.groups.iter().filter(|group| group.may_have(id)) {
             let candidates = candidates(group, id);
@@ -75,7 +75,7 @@ impl OpenBlock {
             bytes_read += bytes;
             requests += count;
             if let Some(batch) = batch {
-                return Ok(Some(Found {
+                return Ok(Some(FoundTrace {
                     batch,
                     bytes_read,
                     requests,

@@ -20,7 +20,7 @@ mod values;
 pub use chunk::ColumnReader;
 pub use error::{Corrupt, Malformed, ReadError};
 pub use fetch::Fetched;
-pub use find::Found;
+pub use find::FoundTrace;
 pub use kept::{KeptPage, KeptPages};
 pub use open::{Chunk, Leaf, OldColumn, OpenBlock, PageAt, Part, RowGroup};
 pub use page::{Codec, ColumnPage, DefLevels, RepLevels, Wanted};

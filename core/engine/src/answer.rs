@@ -11,7 +11,7 @@ use vivace_traceql::{Field, Intrinsic, Static};
 use crate::dedicated::MISSING;
 use crate::error::EngineError;
 use crate::filter::{Test, without_member};
-use crate::order::{Order, Place};
+use crate::order::{Order, SortPosition};
 use crate::pipeline::{Matches, Plan, Spanset, Visible};
 use crate::result::{SpanResult, SpanSetResult, TraceResult};
 use crate::root::root_names;
@@ -27,7 +27,7 @@ pub struct AnswerOptions {
     /// Which ones, if there are more.
     pub order: Order,
     /// Only those that have this place in the order, or come after it.
-    pub from: Option<Place>,
+    pub from: Option<SortPosition>,
 }
 
 impl AnswerOptions {
@@ -54,7 +54,7 @@ pub async fn answer(
     chunk: &mut dyn Chunk,
     matches: Matches,
     options: AnswerOptions,
-    until: Option<Place>,
+    until: Option<SortPosition>,
     pause: Pause,
 ) -> Result<Vec<TraceResult>, EngineError> {
     let Matches {
@@ -124,7 +124,7 @@ async fn chosen(
     chunk: &mut dyn Chunk,
     mut sets: Vec<(u32, Vec<Spanset>)>,
     options: AnswerOptions,
-    until: Option<Place>,
+    until: Option<SortPosition>,
 ) -> Result<Vec<(u32, Vec<Spanset>)>, EngineError> {
     let limit = match options.limit {
         0 => usize::MAX,
@@ -148,7 +148,7 @@ async fn chosen(
     loaded.map_err(EngineError::Load)?;
     chunk.load_trace_ids().await.map_err(EngineError::Load)?;
     let (nanos, ids) = (chunk.cells(&key), chunk.trace_ids().unwrap_or_default());
-    let place = |trace: u32| Place {
+    let place = |trace: u32| SortPosition {
         nanos: nanos.map_or(0, |nanos| nanos.get(trace).1),
         trace: ids.get(trace as usize).copied().unwrap_or_default(),
     };

@@ -17,7 +17,7 @@ pub use gaps::{Gap, Gaps};
 pub use job::{QueryJob, TraceSet};
 pub use lookup::{BlockLookup, FromBlocks, Gathered};
 pub use mask::Mask;
-pub use partial::{Cost, Found, Partial};
+pub use partial::{Cost, JobOutput, Partial};
 pub use question::{MetricsQuestion, Question, SearchQuestion, TagsQuestion, WantedTags};
 pub use request::{LiveData, LiveRange, Request};
 pub use source::Source;

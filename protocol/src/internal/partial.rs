@@ -6,7 +6,7 @@ use vivace_query_metrics::Partials;
 /// The part of an answer that one job has found. Those of a query merge in any order.
 #[derive(Clone, Debug)]
 pub struct Partial {
-    pub found: Found,
+    pub found: JobOutput,
     /// Parts of traces that are left to the last jobs.
     pub apart: Vec<Part>,
     pub cost: Cost,
@@ -14,7 +14,7 @@ pub struct Partial {
 
 /// As it was asked for.
 #[derive(Clone, Debug)]
-pub enum Found {
+pub enum JobOutput {
     Traces(Vec<TraceResult>),
     Metrics(Partials),
     Tags(FoundTags),

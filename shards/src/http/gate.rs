@@ -51,9 +51,9 @@ pub struct Asking<'a> {
 /// A gate's answer. Only a gate that has to wait allocates a future.
 pub enum Check<'a> {
     /// Known at once.
-    Now(Result<Pass, Refusal>),
+    Now(Result<Pass, Rejection>),
     /// Known after a wait, which the gate has to bound.
-    Later(Pin<Box<dyn Future<Output = Result<Pass, Refusal>> + 'a>>),
+    Later(Pin<Box<dyn Future<Output = Result<Pass, Rejection>> + 'a>>),
 }
 
 /// A request may go on.
@@ -78,7 +78,7 @@ impl Pass {
 /// A gate's view of a request that it has let through. It is dropped when the answer has been sent or the client has gone.
 pub trait Watch {
     /// Sees the message of a unary gRPC call before the handler does.
-    fn message(&self, _message: &[u8]) -> Result<(), Refusal> {
+    fn message(&self, _message: &[u8]) -> Result<(), Rejection> {
         Ok(())
     }
 
@@ -89,7 +89,7 @@ pub trait Watch {
 /// Why a request does not reach its handler.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
-pub struct Refusal {
+pub struct Rejection {
     /// For HTTP.
     pub status: StatusCode,
     /// For gRPC.
@@ -104,7 +104,7 @@ pub struct Refusal {
     pub has_challenge: bool,
 }
 
-impl Refusal {
+impl Rejection {
     /// Without a retry hint or a challenge.
     pub fn new(
         status: StatusCode,
@@ -193,9 +193,9 @@ impl Refusal {
 }
 
 /// The grant of a request, if it is of this type.
-pub(crate) fn grant<G: 'static>(grant: Option<&Rc<dyn Any>>) -> Result<Rc<G>, Refusal> {
+pub(crate) fn grant<G: 'static>(grant: Option<&Rc<dyn Any>>) -> Result<Rc<G>, Rejection> {
     let grant = grant.and_then(|grant| Rc::clone(grant).downcast().ok());
-    grant.ok_or_else(|| Refusal::internal("internal error: the request has no grant"))
+    grant.ok_or_else(|| Rejection::internal("internal error: the request has no grant"))
 }
 
 /// Knows every path, lets everything pass and grants nothing.
@@ -218,7 +218,7 @@ pub(crate) async fn pass(
     request: &mut RequestContext,
     proxy: Option<IpAddr>,
     certificate_names: &[String],
-) -> Result<Option<Box<dyn Watch>>, Refusal> {
+) -> Result<Option<Box<dyn Watch>>, Rejection> {
     let asking = Asking {
         method: &request.method,
         headers: &request.headers,
@@ -238,7 +238,7 @@ pub(crate) async fn pass(
     gate.strip(&mut request.headers);
     let pass = verdict.unwrap_or_else(|_| {
         run::count_panic("gate");
-        Err(Refusal::internal("internal server error"))
+        Err(Rejection::internal("internal server error"))
     })?;
     request.grant = pass.grant;
     Ok(pass.watch)

@@ -32,7 +32,7 @@ pub use answer_log::{AnswerLog, Answered};
 pub use body::{Body, BodyError, MinimumProgress};
 pub use charged::charged_bytes;
 pub(crate) use charged::{ChargedBuf, Refused};
-pub use gate::{Asking, Check, Gate, Pass, Refusal, Watch};
+pub use gate::{Asking, Check, Gate, Pass, Rejection, Watch};
 pub use options::{Http2Options, ServerOptions};
 pub use path::{TemplateError, percent_decode, route_label};
 pub use proxy_protocol::ProxyProtocol;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use http::{HeaderMap, Method, Uri, Version};
 
 use super::body::Body;
-use super::gate::{self, Refusal};
+use super::gate::{self, Rejection};
 use super::head::LongQuery;
 
 /// The values of a template's variables, percent-decoded.
@@ -71,7 +71,7 @@ impl RequestContext {
     }
 
     /// What the gate has granted. A handler that needs a grant and has none refuses the request.
-    pub fn grant<G: 'static>(&self) -> Result<Rc<G>, Refusal> {
+    pub fn grant<G: 'static>(&self) -> Result<Rc<G>, Rejection> {
         gate::grant(self.grant.as_ref())
     }
 

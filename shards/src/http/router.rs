@@ -11,7 +11,7 @@ use vivace_boxed::boxed;
 
 use super::answer_log::{AnswerLog, Answered};
 use super::body::Body;
-use super::gate::{self, Gate, Refusal};
+use super::gate::{self, Gate, Rejection};
 use super::head::{HeadError, LongQuery};
 use super::metrics::{RouteMetrics, StatusLabel};
 use super::path::{self, Template, TemplateError};
@@ -25,7 +25,7 @@ use crate::{Class, grpc, trace};
 const GZIP_FROM: usize = 1400;
 
 pub(crate) type Handler = Rc<dyn Fn(RequestContext) -> Pin<Box<dyn Future<Output = Response>>>>;
-type Refuse = Box<dyn Fn(&Refusal, &RequestContext) -> Response>;
+type Refuse = Box<dyn Fn(&Rejection, &RequestContext) -> Response>;
 
 /// The methods a route takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl Route {
     /// How the gate's refusals are answered, if not in plain text. The router adds the challenge and the retry hint.
     pub fn refuse(
         mut self,
-        answer: impl Fn(&Refusal, &RequestContext) -> Response + 'static,
+        answer: impl Fn(&Rejection, &RequestContext) -> Response + 'static,
     ) -> Self {
         self.refuse = Some(Box::new(answer));
         self

@@ -11,7 +11,7 @@ use vivace_shards::grpc::{Call, Code, Server};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::response::text;
 use vivace_shards::http::{
-    Asking, Check, Gate, Methods, Pass, Refusal, RequestContext, Router, ServerOptions, Watch,
+    Asking, Check, Gate, Methods, Pass, Rejection, RequestContext, Router, ServerOptions, Watch,
 };
 use vivace_shards::time::sleep;
 
@@ -24,9 +24,9 @@ struct Names(Rc<Cell<u32>>);
 struct Watching(Rc<Cell<u32>>);
 
 impl Watch for Watching {
-    fn message(&self, message: &[u8]) -> Result<(), Refusal> {
+    fn message(&self, message: &[u8]) -> Result<(), Rejection> {
         match message {
-            b"forbidden" => Err(Refusal::forbidden("message", "not this message")),
+            b"forbidden" => Err(Rejection::forbidden("message", "not this message")),
             _ => Ok(()),
         }
     }
@@ -46,7 +46,7 @@ impl Gate for Names {
 
     fn check<'a>(&'a self, _: usize, request: &'a Asking<'a>) -> Check<'a> {
         let Some(user) = request.headers.get("user") else {
-            return Check::Now(Err(Refusal::unauthenticated("missing", "who are you?")));
+            return Check::Now(Err(Rejection::unauthenticated("missing", "who are you?")));
         };
         assert_ne!(user, "panic", "on purpose");
         Check::Later(Box::pin(async move {

@@ -12,7 +12,7 @@ use rustls::{ClientConfig, RootCertStore};
 use vivace_shards::http::client::{Client, ClientOptions, Error, Version};
 use vivace_shards::http::response::text;
 use vivace_shards::http::{
-    Asking, Check, Gate, Methods, Refusal, RequestContext, Router, ServerOptions,
+    Asking, Check, Gate, Methods, Rejection, RequestContext, Router, ServerOptions,
 };
 use vivace_shards::tls::{ClientAuth, ClientTls, MinVersion, Pem, Protocol, ServerTls};
 
@@ -338,7 +338,7 @@ impl Gate for TellsNames {
 
     fn check<'a>(&'a self, _: usize, request: &'a Asking<'a>) -> Check<'a> {
         let names = request.certificate_names.join(" ");
-        Check::Now(Err(Refusal::forbidden("names", names)))
+        Check::Now(Err(Rejection::forbidden("names", names)))
     }
 }
 

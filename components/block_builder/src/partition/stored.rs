@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
-use vivace_live_store::{BoxError, Place, Stored};
+use vivace_live_store::{BatchOrigin, BoxError, Stored};
 use vivace_model::SpanBatch;
 use vivace_querier::{Error as QuerierError, Querier};
 
@@ -23,7 +23,7 @@ pub struct StoredSpans {
 impl StoredSpans {
     async fn rows(
         &self,
-        place: Place<'_>,
+        place: BatchOrigin<'_>,
         batches: &[(u64, SpanBatch)],
     ) -> Result<Vec<Vec<u32>>, QuerierError> {
         let listed = self.querier.countable(place.tenant)?;
@@ -42,7 +42,7 @@ impl StoredSpans {
     }
 
     /// Whether a block can't have a span of the partition that the live store does not remember.
-    fn is_known(&self, place: Place<'_>, meta: &BlockMeta) -> bool {
+    fn is_known(&self, place: BatchOrigin<'_>, meta: &BlockMeta) -> bool {
         meta.origin.is_some_and(|origin| {
             let is_remembered = || origin.first_offset >= place.known_from;
             Some(origin.log) == self.log_id
@@ -54,7 +54,7 @@ impl StoredSpans {
 impl Stored for StoredSpans {
     fn find<'a>(
         &'a self,
-        place: Place<'a>,
+        place: BatchOrigin<'a>,
         batches: &'a [(u64, SpanBatch)],
     ) -> LocalBoxFuture<'a, Result<Vec<Vec<u32>>, BoxError>> {
         async move {
@@ -76,7 +76,7 @@ pub struct NothingStored;
 impl Stored for NothingStored {
     fn find<'a>(
         &'a self,
-        _: Place<'a>,
+        _: BatchOrigin<'a>,
         _: &'a [(u64, SpanBatch)],
     ) -> LocalBoxFuture<'a, Result<Vec<Vec<u32>>, BoxError>> {
         async { Ok(Vec::new()) }.boxed_local()

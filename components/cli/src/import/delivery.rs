@@ -14,7 +14,7 @@ use super::spans::{Span, to_request};
 use crate::limits::{
     BATCH_BYTES, BATCH_SPANS, FIRST_BACKOFF, LONGEST_BACKOFF, LONGEST_RETRY_AFTER,
 };
-use crate::push::{Kind, Receiver, Refusal};
+use crate::push::{Kind, PushFailure, Receiver};
 
 /// In a partial success. It is backpressure for an import: traces stop counting as live after some seconds.
 const TOO_MANY_TRACES: &str = "live_traces_exceeded";
@@ -90,7 +90,7 @@ impl<'d> Delivery<'d> {
             let outcome = self.runtime.block_on(self.receiver.export(request.clone()));
             self.has_responded |= !matches!(
                 outcome,
-                Err(Refusal {
+                Err(PushFailure {
                     kind: Kind::Unreachable,
                     ..
                 })
@@ -127,7 +127,7 @@ impl<'d> Delivery<'d> {
                     report.reject(rejected, &partial.error_message);
                     return Ok(None);
                 }
-                Err(Refusal { kind, message }) => match kind {
+                Err(PushFailure { kind, message }) => match kind {
                     Kind::TooLarge if total > 1 => {
                         self.most_bytes = self.most_bytes.min(request.len() / 2);
                         let mut first = spans;

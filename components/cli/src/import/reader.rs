@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{Read, stdin};
 
-use vivace_cli_files::traces::{InputError, Refusal, Sink};
+use vivace_cli_files::traces::{InputError, Sink, SinkError};
 use vivace_model::Partitions;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 
@@ -93,7 +93,7 @@ pub fn read(
 }
 
 impl Sink for Reader<'_, '_> {
-    fn request(&mut self, request: &[u8]) -> Result<(), Refusal> {
+    fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
         // Malformed bytes would make the server refuse the spans that are batched with them.
         let options = ScanOptions {
             max_attribute_bytes: ATTRIBUTE_BYTES,
@@ -102,7 +102,7 @@ impl Sink for Reader<'_, '_> {
         let scanned = self
             .scanner
             .scan("", request, &options)
-            .map_err(Refusal::Invalid)?;
+            .map_err(SinkError::Invalid)?;
         self.report.read += scanned.spans;
         self.report.long_attributes += scanned.truncated.total();
         if self.reports_invalid_spans {
@@ -110,7 +110,7 @@ impl Sink for Reader<'_, '_> {
             self.report.reject(scanned.rejected.total(), &why);
         }
         self.fatal = (self.take)(request, self.report).err();
-        self.fatal.as_ref().map_or(Ok(()), |_| Err(Refusal::Stop))
+        self.fatal.as_ref().map_or(Ok(()), |_| Err(SinkError::Stop))
     }
 
     fn invalid(&mut self, error: InputError) -> Result<(), InputError> {

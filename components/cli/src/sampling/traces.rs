@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use foldhash::HashMap;
-use vivace_cli_files::traces::{InputError, Refusal, Sink};
+use vivace_cli_files::traces::{InputError, Sink, SinkError};
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
@@ -133,7 +133,7 @@ struct Reader<'t> {
 }
 
 impl Sink for Reader<'_> {
-    fn request(&mut self, request: &[u8]) -> Result<(), Refusal> {
+    fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
         let options = ScanOptions {
             max_attribute_bytes: self.traces.max_attribute_bytes,
             partitions: Partitions::new(1),
@@ -142,7 +142,7 @@ impl Sink for Reader<'_> {
             .traces
             .scanner
             .scan("", request, &options)
-            .map_err(Refusal::Invalid)?;
+            .map_err(SinkError::Invalid)?;
         self.contents.spans += scanned.spans;
         self.traces.truncated += scanned.truncated.total();
         self.contents.rejected += scanned.rejected.total();
@@ -152,6 +152,6 @@ impl Sink for Reader<'_> {
         let mut batches = scanned.batches.iter();
         batches
             .try_for_each(|(_, batch)| self.traces.add(batch))
-            .map_err(Refusal::Invalid)
+            .map_err(SinkError::Invalid)
     }
 }

@@ -14,7 +14,7 @@ use vivace_limits::Throttle;
 use vivace_protocol::access::{Endpoint, Form, Grant, Need, Tenants};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::http::client::{Client, Error};
-use vivace_shards::http::{Body, BodyError, Refusal, RequestContext, Response, ResponseBody};
+use vivace_shards::http::{Body, BodyError, Rejection, RequestContext, Response, ResponseBody};
 use vivace_shards::memory::{Kind, Pressure, pressure};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::Instant;
@@ -28,7 +28,7 @@ use crate::upstream::{Lease, Upstream};
 
 /// Forwards the requests of one shard. Clones share its connections.
 #[derive(Clone)]
-pub struct Forwarder(pub(crate) Rc<Inner>);
+pub struct ReverseProxy(pub(crate) Rc<Inner>);
 
 pub(crate) struct Inner {
     keys: ClusterKeys,
@@ -51,7 +51,7 @@ enum Attempt {
     Unverified,
 }
 
-impl Forwarder {
+impl ReverseProxy {
     /// `traces_path`: where the components receive OTLP/HTTP.
     pub fn new(
         config: &Config,
@@ -79,7 +79,7 @@ impl Forwarder {
         endpoint: &'static Endpoint,
         from: &mut RequestContext,
         limit: usize,
-    ) -> Result<Response, Refusal> {
+    ) -> Result<Response, Rejection> {
         let (inner, is_grpc) = (&*self.0, endpoint.form == Form::Grpc);
         let need = endpoint.need(from.method.as_str());
         let grant = match from.grant::<Grant>() {
@@ -100,7 +100,7 @@ impl Forwarder {
 const TENANT: http::HeaderName = http::HeaderName::from_static(METADATA_KEY);
 
 impl Inner {
-    pub(crate) fn upstream(&self, endpoint: &Endpoint) -> Result<&Upstream, Refusal> {
+    pub(crate) fn upstream(&self, endpoint: &Endpoint) -> Result<&Upstream, Rejection> {
         let wanted = (endpoint.part, endpoint.form == Form::Grpc);
         let mut upstreams = self.upstreams.iter();
         let upstream = upstreams.find(|one| (one.addresses.part, one.addresses.is_grpc) == wanted);
@@ -113,13 +113,13 @@ impl Inner {
         request: &mut Request<Bytes>,
         (endpoint, need): (&Endpoint, Need),
         grant: &Grant,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, Rejection> {
         if need != Need::Open {
             // After the body, which a client may take long to send.
             let signed =
                 assertion::sign(&self.keys, (endpoint, need), grant, &[], assertion::now());
             let signed =
-                signed.map_err(|error| Refusal::invalid("too_large", error.to_string()))?;
+                signed.map_err(|error| Rejection::invalid("too_large", error.to_string()))?;
             request.headers_mut().insert(assertion::HEADER, signed);
         }
         // A component without `gateway.enabled` reads the tenant from its header, and would ignore the rest of the grant.
@@ -142,7 +142,7 @@ impl Inner {
         request: &Request<Bytes>,
         need: Need,
         must_verify: bool,
-    ) -> Result<(http::Response<Body>, (Lease, Client)), Refusal> {
+    ) -> Result<(http::Response<Body>, (Lease, Client)), Rejection> {
         let component = upstream.addresses.component;
         let mut lease = upstream.choose(None).ok_or_else(|| {
             let why = match upstream.addresses.current().is_empty() {
@@ -245,12 +245,12 @@ fn is_unavailable(answer: &http::Response<Body>) -> bool {
     answer.status() == StatusCode::SERVICE_UNAVAILABLE || has_code(answer, Code::Unavailable)
 }
 
-pub(crate) fn unavailable(text: impl Into<String>) -> Refusal {
-    Refusal::unavailable("upstream_unavailable", text)
+pub(crate) fn unavailable(text: impl Into<String>) -> Rejection {
+    Rejection::unavailable("upstream_unavailable", text)
 }
 
-async fn collect(from: &mut RequestContext, need: Need, limit: usize) -> Result<Bytes, Refusal> {
-    let no_memory = || Refusal::unavailable("memory", "the gateway is over its memory limit");
+async fn collect(from: &mut RequestContext, need: Need, limit: usize) -> Result<Bytes, Rejection> {
+    let no_memory = || Rejection::unavailable("memory", "the gateway is over its memory limit");
     let kind = match need {
         Need::TracesWrite if pressure() != Pressure::Normal => return Err(no_memory()),
         Need::TracesWrite => Kind::Ingest,
@@ -265,17 +265,17 @@ async fn collect(from: &mut RequestContext, need: Need, limit: usize) -> Result<
                     .header("content-type")
                     .is_none_or(|kind| !kind.starts_with("application/grpc"));
             match is_otlp_http {
-                true => Refusal::invalid("too_large", error.to_string()),
+                true => Rejection::invalid("too_large", error.to_string()),
                 false => {
                     let text = format!("the request exceeds the limit of {limit} bytes");
-                    Refusal::new(error.status(), Code::ResourceExhausted, "too_large", text)
+                    Rejection::new(error.status(), Code::ResourceExhausted, "too_large", text)
                 }
             }
         }
-        BodyError::Malformed(_) => Refusal::invalid("bad_request", error.to_string()),
+        BodyError::Malformed(_) => Rejection::invalid("bad_request", error.to_string()),
         BodyError::OverBudget => no_memory(),
         BodyError::Timeout | BodyError::Disconnected(_) => {
-            Refusal::unavailable("bad_request", error.to_string())
+            Rejection::unavailable("bad_request", error.to_string())
         }
     })
 }
@@ -284,7 +284,7 @@ async fn relay(
     answer: http::Response<Body>,
     is_grpc: bool,
     kept: (Lease, Client),
-) -> Result<Response, Refusal> {
+) -> Result<Response, Rejection> {
     let (mut head, mut body) = answer.into_parts();
     for name in [VERIFIED, CONTENT_LENGTH, DATE] {
         head.headers.remove(name);

@@ -14,11 +14,11 @@ use vivace_shards::grpc::{Code, RpcStatus, Status};
 use vivace_shards::http::{Body, charged_bytes};
 use vivace_shards::memory::{Kind, Pressure, pressure, try_charge};
 
-use crate::forward::{Forwarder, unavailable};
+use crate::forward::{ReverseProxy, unavailable};
 use crate::limits::WHOLE_ANSWER_BYTES;
 use crate::routes::FRAME_HEAD_BYTES;
 
-impl Intake for Forwarder {
+impl Intake for ReverseProxy {
     fn has_room(&self, _: &str) -> Result<(), Refusal> {
         match pressure() {
             Pressure::Normal => Ok(()),
@@ -36,7 +36,7 @@ impl Intake for Forwarder {
     }
 }
 
-impl Forwarder {
+impl ReverseProxy {
     async fn export_otlp(
         &self,
         grant: &Grant,

@@ -13,7 +13,7 @@ mod upstream;
 mod verifier;
 
 pub use addresses::{SettingsError, Upstreams};
-pub use forward::Forwarder;
+pub use forward::ReverseProxy;
 pub use keys::{ClusterKeys, KeyError};
 pub use signer::sign_calls;
 pub use verifier::Verifier;

@@ -7,7 +7,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use vivace_config::Config;
 use vivace_protocol::access::{Endpoint, Form, Part, Tenants};
-use vivace_shards::http::{Refusal, RequestContext};
+use vivace_shards::http::{Rejection, RequestContext};
 use vivace_shards::trace::Span;
 
 use crate::assertion;
@@ -67,7 +67,7 @@ impl Builder {
         endpoint: &Endpoint,
         from: &RequestContext,
         mut body: Bytes,
-    ) -> Result<Request<Bytes>, Refusal> {
+    ) -> Result<Request<Bytes>, Rejection> {
         let mut headers = HeaderMap::with_capacity(from.headers.len() + 2);
         for (name, value) in &from.headers {
             let is_for_mcp = endpoint.path == "/api/mcp" && MCP_HEADERS.contains(&name.as_str());
@@ -102,7 +102,9 @@ impl Builder {
                 let target = format!("{}{mark}{query}", from.path());
                 let uri = Some(target).filter(|target| target.len() <= URL_BYTES + 4096);
                 let uri = uri.and_then(|target| Uri::try_from(target).ok());
-                uri.ok_or_else(|| Refusal::invalid("bad_path", "the URL is too long or malformed"))?
+                uri.ok_or_else(|| {
+                    Rejection::invalid("bad_path", "the URL is too long or malformed")
+                })?
             }
         };
         let mut request = Request::new(body);

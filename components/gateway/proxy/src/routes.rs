@@ -9,13 +9,13 @@ use vivace_shards::Class;
 use vivace_shards::grpc::{Server, trailers_only};
 use vivace_shards::http::{Gate, Methods, RequestContext, Response, Route, Router, TemplateError};
 
-use crate::forward::Forwarder;
+use crate::forward::ReverseProxy;
 use crate::limits::BODY_BYTES;
 
 /// In front of each gRPC message.
 pub(crate) const FRAME_HEAD_BYTES: usize = 5;
 
-impl Forwarder {
+impl ReverseProxy {
     /// The listener of an OTLP/HTTP receiver.
     pub fn otlp_router(
         &self,

@@ -9,7 +9,7 @@ use prometheus::IntCounterVec;
 use ring::digest::{SHA256, digest};
 use vivace_config::Config;
 use vivace_protocol::access::{Endpoint, Grant, Need};
-use vivace_shards::http::{Asking, Check, Pass, Refusal, Response, Watch};
+use vivace_shards::http::{Asking, Check, Pass, Rejection, Response, Watch};
 use vivace_shards::metrics::counter_vec;
 use vivace_tenants::{Authority, TenantHeader};
 
@@ -57,7 +57,7 @@ impl Authority for Verifier {
             self.unsigned.with_label_values(&[need.name()]).inc();
             return match &self.lenient {
                 Some(lenient) => lenient.check(endpoint, need, request),
-                None => Check::Now(Err(Refusal::unauthenticated("unsigned", UNSIGNED))),
+                None => Check::Now(Err(Rejection::unauthenticated("unsigned", UNSIGNED))),
             };
         };
         let (value, now) = (value.as_bytes(), assertion::now());
@@ -82,13 +82,13 @@ impl Authority for Verifier {
         tenant: Option<&str>,
         source: IpAddr,
         bytes: u64,
-    ) -> Result<Rc<Grant>, Refusal> {
+    ) -> Result<Rc<Grant>, Rejection> {
         self.unsigned
             .with_label_values(&[Need::TracesWrite.name()])
             .inc();
         match &self.lenient {
             Some(lenient) => lenient.grant_of_policy(policy, tenant, source, bytes),
-            None => Err(Refusal::unauthenticated("unsigned", UNSIGNED)),
+            None => Err(Rejection::unauthenticated("unsigned", UNSIGNED)),
         }
     }
 
@@ -98,11 +98,13 @@ impl Authority for Verifier {
     }
 }
 
-fn refusal(need: Need, error: Error) -> Refusal {
+fn refusal(need: Need, error: Error) -> Rejection {
     match need {
         // Components sign these themselves. While keys or clocks differ they must retry, not drop their work.
-        Need::Peer | Need::TracesWrite => Refusal::unavailable("bad_assertion", error.to_string()),
-        _ => Refusal::unauthenticated("bad_assertion", error.to_string()),
+        Need::Peer | Need::TracesWrite => {
+            Rejection::unavailable("bad_assertion", error.to_string())
+        }
+        _ => Rejection::unauthenticated("bad_assertion", error.to_string()),
     }
 }
 
@@ -112,7 +114,7 @@ struct Verified {
 }
 
 impl Watch for Verified {
-    fn message(&self, message: &[u8]) -> Result<(), Refusal> {
+    fn message(&self, message: &[u8]) -> Result<(), Rejection> {
         match &self.digest {
             Some(signed) if signed != digest(&SHA256, message).as_ref() => {
                 Err(refusal(Need::Peer, Error::OtherRequest))

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use vivace_access::Problem;
 use vivace_protocol::access::{ENDPOINTS, Part};
 use vivace_shards::http::response::private_json;
-use vivace_shards::http::{Methods, Refusal, RequestContext, Response, Route, TemplateError};
+use vivace_shards::http::{Methods, Rejection, RequestContext, Response, Route, TemplateError};
 use vivace_shards::memory::Kind;
 
 use crate::Gateway;
@@ -51,7 +51,7 @@ pub fn routes(gateway: &Arc<Gateway>) -> Result<Vec<Route>, TemplateError> {
     .collect()
 }
 
-fn problem_of(refusal: Refusal) -> Problem {
+fn problem_of(refusal: Rejection) -> Problem {
     Problem::new(refusal.status.as_u16(), refusal.reason, refusal.text)
 }
 

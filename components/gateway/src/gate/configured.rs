@@ -8,7 +8,7 @@ use http::{HeaderMap, Method};
 use vivace_access::{Ask, Problem, Requested, Scope, Time};
 use vivace_config::blocks::gateway::AuthMode;
 use vivace_protocol::access::{ENDPOINTS, Grant, Need, table};
-use vivace_shards::http::{Asking, Refusal};
+use vivace_shards::http::{Asking, Rejection};
 use vivace_shards::time::unix_nanos;
 
 use super::identity::Identity;
@@ -23,7 +23,7 @@ impl Authenticator {
         tenant: Option<&str>,
         source: IpAddr,
         bytes: u64,
-    ) -> Result<Grant, Refusal> {
+    ) -> Result<Grant, Rejection> {
         let request = Asking {
             method: &Method::POST,
             headers: &HeaderMap::new(),

@@ -20,7 +20,7 @@ use vivace_access::{Ask, Limits, Problem, Requested, Scope, Time};
 use vivace_config::blocks::gateway::{AuditReads, AuthMode};
 use vivace_config::tenant::METADATA_KEY;
 use vivace_protocol::access::{Endpoint, Grant, Need, Tenants};
-use vivace_shards::http::{Asking, Check, Pass, Refusal};
+use vivace_shards::http::{Asking, Check, Pass, Rejection};
 use vivace_shards::time::unix_nanos;
 use vivace_tenants::Authority;
 
@@ -98,7 +98,7 @@ impl Authority for Authenticator {
         tenant: Option<&str>,
         source: IpAddr,
         bytes: u64,
-    ) -> Result<Rc<Grant>, Refusal> {
+    ) -> Result<Rc<Grant>, Rejection> {
         self.configured(policy, tenant, source, bytes).map(Rc::new)
     }
 
@@ -145,7 +145,7 @@ impl Authenticator {
         case: &Case<'_>,
         presented: &Presented<'_>,
         waited: &Waited,
-    ) -> Option<Result<Pass, Refusal>> {
+    ) -> Option<Result<Pass, Rejection>> {
         let (store, settings) = (&self.gateway.store, &self.gateway.config.gateway);
         let (mut own, generation) = (self.snapshot.borrow_mut(), store.generation());
         if own.0 != generation {
@@ -316,7 +316,7 @@ impl Authenticator {
         presented: Option<&Presented<'_>>,
         identity: Option<&Identity<'_>>,
         problem: Problem,
-    ) -> Refusal {
+    ) -> Rejection {
         let (
             Case {
                 endpoint,
@@ -361,11 +361,11 @@ impl Authenticator {
                 .with("tenant", tenant)
         });
         match status {
-            400 => Refusal::invalid(code, message),
-            401 => Refusal::unauthenticated(code, message),
-            403 => Refusal::forbidden(code, message),
-            429 => Refusal::limited(code, message, SECOND),
-            _ => Refusal::unavailable(code, message),
+            400 => Rejection::invalid(code, message),
+            401 => Rejection::unauthenticated(code, message),
+            403 => Rejection::forbidden(code, message),
+            429 => Rejection::limited(code, message, SECOND),
+            _ => Rejection::unavailable(code, message),
         }
     }
 }

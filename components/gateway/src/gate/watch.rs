@@ -7,7 +7,7 @@ use http::header::USER_AGENT;
 use serde_json::json;
 use vivace_access::{Digest, token};
 use vivace_protocol::access::{Endpoint, Grant};
-use vivace_shards::http::{Asking, Refusal, Response, Watch};
+use vivace_shards::http::{Asking, Rejection, Response, Watch};
 use vivace_shards::time::Instant;
 
 use super::identity::Identity;
@@ -104,7 +104,7 @@ pub struct Watched {
 }
 
 impl Watch for Watched {
-    fn message(&self, message: &[u8]) -> Result<(), Refusal> {
+    fn message(&self, message: &[u8]) -> Result<(), Rejection> {
         if let Some(audited) = &self.audited {
             audited.query.set(Some(Digest::of(message)));
         }

@@ -12,7 +12,7 @@ use vivace_config::{Config, Invocation, Source, load};
 use vivace_gateway::{Authenticator, Gateway, command, routes};
 use vivace_protocol::access::Grant;
 use vivace_shards::http::client::{Client, Version};
-use vivace_shards::http::{Asking, Check, Gate, Pass, Refusal, Router, ServerOptions, serve};
+use vivace_shards::http::{Asking, Check, Gate, Pass, Rejection, Router, ServerOptions, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::sim::{self, Ended, Sim};
@@ -184,7 +184,7 @@ impl Replica {
         self.running.await;
     }
 
-    pub async fn check(&self, ask: Ask) -> Result<Pass, Refusal> {
+    pub async fn check(&self, ask: Ask) -> Result<Pass, Rejection> {
         let asking = Asking {
             method: &ask.method.parse().unwrap(),
             headers: &ask.headers,

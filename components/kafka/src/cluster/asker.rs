@@ -32,7 +32,7 @@ pub struct Asker {
 
 /// What [`Asker::offsets`] looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum OffsetSpec {
     Start,
     End,
     /// The first record at or after this time.
@@ -150,7 +150,7 @@ impl Asker {
         }
         let has_leader = |partition| self.leaders().contains_key(partition);
         if partitions.iter().all(has_leader)
-            && let Ok(ends) = self.find_offsets(partitions, Place::End, FIRST_TIMEOUT)
+            && let Ok(ends) = self.find_offsets(partitions, OffsetSpec::End, FIRST_TIMEOUT)
         {
             return Ok(ends);
         }
@@ -160,7 +160,7 @@ impl Asker {
             // One request for each leader: the metadata lists a dead broker until its session expires.
             let (mut ends, mut failed) = (BTreeMap::new(), None);
             for partitions in self.by_leader(partitions, limit)?.values() {
-                match self.find_offsets(partitions, Place::End, limit) {
+                match self.find_offsets(partitions, OffsetSpec::End, limit) {
                     Ok(found) => ends.extend(found),
                     Err(failure) => failed = Some(failure),
                 }
@@ -212,11 +212,15 @@ impl Asker {
             let found = self.offsets(&[partition], place)?.remove(&partition);
             found.ok_or_else(|| Failure::other("the response has no offset"))
         };
-        Ok(find(Place::Start)?..find(Place::End)?)
+        Ok(find(OffsetSpec::Start)?..find(OffsetSpec::End)?)
     }
 
     /// Of each partition. One that has no such place is missing in the answer.
-    pub fn offsets(&self, partitions: &[u32], place: Place) -> Result<BTreeMap<u32, u64>, Failure> {
+    pub fn offsets(
+        &self,
+        partitions: &[u32],
+        place: OffsetSpec,
+    ) -> Result<BTreeMap<u32, u64>, Failure> {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -243,13 +247,13 @@ impl Asker {
     fn find_offsets(
         &self,
         partitions: &[u32],
-        place: Place,
+        place: OffsetSpec,
         timeout: Duration,
     ) -> Result<BTreeMap<u32, End>, Failure> {
         let place = match place {
-            Place::Start => Offset::Beginning,
-            Place::End => Offset::End,
-            Place::Time(millis) => Offset::Offset(millis.max(0)),
+            OffsetSpec::Start => Offset::Beginning,
+            OffsetSpec::End => Offset::End,
+            OffsetSpec::Time(millis) => Offset::Offset(millis.max(0)),
         };
         let mut list = TopicPartitionList::new();
         for partition in partitions {

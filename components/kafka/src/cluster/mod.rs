@@ -39,7 +39,7 @@ use vivace_config::blocks::ingest::Kafka as Config;
 use vivace_shards::mailbox::oneshot;
 use vivace_shards::{side, time};
 
-use asker::{Asker, Place};
+use asker::{Asker, OffsetSpec};
 pub use connection::{Connection, ErrorLog};
 use consumers::Consumers;
 use context::Context;
@@ -54,7 +54,7 @@ use producer::Producer;
 pub use reader::ClusterReader;
 use service::{Desk, Service};
 use settings::Settings;
-use topic::Known;
+use topic::TopicInfo;
 
 use crate::error::Error;
 use crate::limits::REQUESTS;
@@ -82,7 +82,7 @@ pub struct Cluster {
     available_ends: Arc<Ends<End>>,
     groups: Groups,
     lookup: Lookup,
-    known: Mutex<Known>,
+    known: Mutex<TopicInfo>,
     naming: Naming,
     /// The topic when it was looked at last, for readers.
     seen: tokio::sync::Mutex<Option<(Instant, Option<Topic>)>>,
@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     pub async fn ends(&self, partitions: &[u32]) -> Result<Offsets, Error> {
-        let find = |asker: &Asker, partitions: &[u32]| asker.offsets(partitions, Place::End);
+        let find = |asker: &Asker, partitions: &[u32]| asker.offsets(partitions, OffsetSpec::End);
         self.shared_ends(&self.ends, partitions, find).await
     }
 
@@ -239,7 +239,7 @@ impl Cluster {
 
     pub async fn starts(&self, partitions: &[u32]) -> Result<Offsets, Error> {
         let partitions = partitions.to_vec();
-        let find = move |asker: &Asker| asker.offsets(&partitions, Place::Start);
+        let find = move |asker: &Asker| asker.offsets(&partitions, OffsetSpec::Start);
         self.ask("fetch the start offset of", find).await
     }
 
@@ -247,8 +247,8 @@ impl Cluster {
         let find = move |asker: &Asker| {
             let one = [partition];
             // The end comes first: what is written after it is behind it, whenever that is.
-            let ends = asker.offsets(&one, Place::End)?;
-            let found = asker.offsets(&one, Place::Time(unix_millis))?;
+            let ends = asker.offsets(&one, OffsetSpec::End)?;
+            let found = asker.offsets(&one, OffsetSpec::Time(unix_millis))?;
             let offset = found.get(&partition).or(ends.get(&partition));
             offset
                 .copied()

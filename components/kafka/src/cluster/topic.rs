@@ -17,7 +17,7 @@ use crate::record::Topic;
 
 /// What callers have been told about the topic.
 #[derive(Default)]
-pub struct Known {
+pub struct TopicInfo {
     topic: Option<Topic>,
     /// When its configuration was last found good.
     checked: Option<Instant>,
@@ -25,7 +25,7 @@ pub struct Known {
 }
 
 impl Cluster {
-    fn lock_known(&self) -> MutexGuard<'_, Known> {
+    fn lock_known(&self) -> MutexGuard<'_, TopicInfo> {
         // Each field is valid on its own.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -13,12 +13,12 @@ use vivace_kafka::testing::Cluster;
 use vivace_kafka::{Error, Kafka, ProduceError};
 use vivace_shards::time::{Instant, sleep};
 
-use crate::suite::{self, Control, Place};
+use crate::suite::{self, Control, TopicProvider};
 use crate::support::{Result, noise, offsets, take, with_cluster, write};
 
 struct Broker<'a>(&'a Cluster);
 
-impl Place for Broker<'_> {
+impl TopicProvider for Broker<'_> {
     type Topic = Topic;
 
     async fn topic(&self, name: &str) -> Result<(Kafka, Topic)> {

@@ -11,12 +11,12 @@ use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, rand, spawn};
 
-use crate::suite::{self, Control, Place};
+use crate::suite::{self, Control, TopicProvider};
 use crate::support::{NextRecords as _, Result, offsets, take, texts, write};
 
 struct World;
 
-impl Place for World {
+impl TopicProvider for World {
     type Topic = SimTopic;
 
     async fn topic(&self, _: &str) -> Result<(Kafka, SimTopic)> {

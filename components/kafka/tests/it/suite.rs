@@ -11,7 +11,7 @@ use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use crate::support::{NextRecords as _, Result, noise, offsets, take, texts, write};
 
 /// Where topics come from.
-pub trait Place {
+pub trait TopicProvider {
     type Topic: Control;
     /// A client of a new topic with four partitions.
     async fn topic(&self, name: &str) -> Result<(Kafka, Self::Topic)>;
@@ -34,7 +34,7 @@ pub trait Control {
     ) -> Result;
 }
 
-pub async fn all(place: &impl Place) -> Result {
+pub async fn all(place: &impl TopicProvider) -> Result {
     records(place).await?;
     sizes(place).await?;
     waiting(place).await?;
@@ -49,7 +49,7 @@ pub async fn all(place: &impl Place) -> Result {
     closed(place).await
 }
 
-async fn deleted(place: &impl Place) -> Result {
+async fn deleted(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("deleted").await?;
     let before = kafka.open().await?;
     assert!(before.has_id() && before.key == before.id);
@@ -79,7 +79,7 @@ async fn deleted(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn gaps(place: &impl Place) -> Result {
+async fn gaps(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("gaps").await?;
     write(&kafka, 0, "a").await?;
     // An open transaction hides nothing.
@@ -132,7 +132,7 @@ async fn gaps(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn records(place: &impl Place) -> Result {
+async fn records(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("records").await?;
     assert_eq!(kafka.topic().await?.partitions, 4);
     for n in 0..10 {
@@ -166,7 +166,7 @@ async fn records(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn sizes(place: &impl Place) -> Result {
+async fn sizes(place: &impl TopicProvider) -> Result {
     let (kafka, _) = place.topic("sizes").await?;
     let most = 15_983_616;
     let records = [
@@ -201,7 +201,7 @@ async fn sizes(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn waiting(place: &impl Place) -> Result {
+async fn waiting(place: &impl TopicProvider) -> Result {
     let (kafka, _) = place.topic("waiting").await?;
     let mut reader = kafka.read(2, 0)?;
     for n in 0..20 {
@@ -215,7 +215,7 @@ async fn waiting(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn places(place: &impl Place) -> Result {
+async fn places(place: &impl TopicProvider) -> Result {
     let (kafka, _) = place.topic("places").await?;
     assert_eq!(kafka.ends(&[0, 3]).await?, offsets([(0, 0), (3, 0)]));
     assert_eq!(kafka.ends(&[]).await?, offsets([]));
@@ -247,7 +247,7 @@ async fn places(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn commits(place: &impl Place) -> Result {
+async fn commits(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("commits").await?;
     assert_eq!(kafka.committed("builder").await?, offsets([]));
     write(&kafka, 0, "a").await?;
@@ -272,7 +272,7 @@ async fn commits(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn partitions(place: &impl Place) -> Result {
+async fn partitions(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("partitions").await?;
     write(&kafka, 0, "a").await?;
     let error = write(&kafka, 4, "nowhere").await.unwrap_err();
@@ -291,7 +291,7 @@ async fn partitions(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn retention(place: &impl Place) -> Result {
+async fn retention(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("retention").await?;
     for n in 0..10 {
         write(&kafka, 0, n).await?;
@@ -322,7 +322,7 @@ async fn retention(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn replaced(place: &impl Place) -> Result {
+async fn replaced(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("replaced").await?;
     let before = kafka.topic().await?;
     write(&kafka, 0, "old").await?;
@@ -338,7 +338,7 @@ async fn replaced(place: &impl Place) -> Result {
     Ok(())
 }
 
-async fn closed(place: &impl Place) -> Result {
+async fn closed(place: &impl TopicProvider) -> Result {
     let (kafka, _) = place.topic("closed").await?;
     write(&kafka, 0, "a").await?;
     let mut reader = kafka.read(0, 0)?;
@@ -363,7 +363,7 @@ async fn holding(member: &Member, count: usize) -> Result<BTreeSet<u32>> {
 }
 
 /// Members share out the partitions, and have none twice at any time.
-async fn members(place: &impl Place) -> Result {
+async fn members(place: &impl TopicProvider) -> Result {
     let (kafka, control) = place.topic("members").await?;
     let membership = |name: &str, leaves_at_once| Membership {
         group: "members".to_owned(),

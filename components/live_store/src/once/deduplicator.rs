@@ -7,7 +7,7 @@ use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 
 use super::seen::{Piece, Seen};
-use super::{Place, Stored, without_rows};
+use super::{BatchOrigin, Stored, without_rows};
 use crate::error::Error;
 use crate::limits::REMEMBERED_SPANS;
 
@@ -40,7 +40,7 @@ impl Deduplicator {
         batches: Vec<(u64, SpanBatch)>,
         stored: &dyn Stored,
     ) -> Result<Vec<(u64, SpanBatch)>, Error> {
-        let place = Place {
+        let place = BatchOrigin {
             tenant,
             partition: self.partition,
             known_from: self.seen.known_from(self.first),

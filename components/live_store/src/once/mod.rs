@@ -38,7 +38,7 @@ pub(crate) use seen::Seen;
 
 /// Where batches come from.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'t> {
+pub struct BatchOrigin<'t> {
     pub tenant: &'t str,
     pub partition: u32,
     /// Blocks made of offsets of the partition from this one on are not to be looked at.
@@ -50,7 +50,7 @@ pub trait Stored {
     /// By batch: the rows, ascending, whose spans are in listed blocks.
     fn find<'a>(
         &'a self,
-        place: Place<'a>,
+        place: BatchOrigin<'a>,
         batches: &'a [(u64, SpanBatch)],
     ) -> LocalBoxFuture<'a, Result<Vec<Vec<u32>>, BoxError>>;
 }
@@ -71,7 +71,7 @@ impl Store {
     ) -> Result<Vec<(u64, SpanBatch)>, Error> {
         let key = self.inner.hasher.hash_one(tenant);
         while let Some((first, known_from)) = self.first_new(key, partition, &batches) {
-            let place = Place {
+            let place = BatchOrigin {
                 tenant,
                 partition,
                 known_from,

@@ -11,7 +11,7 @@ use vivace_model::SpanBatch;
 
 use super::support::{batch, simulate, store};
 use crate::limits::SPANS_PER_BREATH;
-use crate::{BoxError, Config, Error, Place, Store, Stored, TraceLimits};
+use crate::{BatchOrigin, BoxError, Config, Error, Store, Stored, TraceLimits};
 
 /// Trace and span ids of what is in blocks, with the offset that it had.
 #[derive(Default)]
@@ -32,7 +32,7 @@ fn spans_of(batch: &SpanBatch) -> Vec<(u64, u64)> {
 impl Stored for Blocks {
     fn find<'a>(
         &'a self,
-        place: Place<'a>,
+        place: BatchOrigin<'a>,
         batches: &'a [(u64, SpanBatch)],
     ) -> LocalBoxFuture<'a, Result<Vec<Vec<u32>>, BoxError>> {
         self.asked.set(self.asked.get() + 1);

@@ -16,7 +16,7 @@ use crate::metrics::{Metrics, newest};
 use crate::queue::{Opened, PositionFile, Queue, Reader, position_path};
 use crate::quiet::Quiet;
 use crate::samples::Samples;
-use crate::send::{Link, Place, RefusalStreak, Sender, Suspects, now_ms};
+use crate::send::{Link, QueueCursor, RefusalStreak, Sender, Suspects, now_ms};
 use crate::tenant::{Tenant, TenantSettings};
 
 /// Takes the samples of one tenant and sends them to all endpoints. Dropped, it sends no more; the queue stays.
@@ -172,7 +172,7 @@ impl Drop for Writer {
     }
 }
 
-fn place(folder: &Path, opened: &Opened, endpoint: &Endpoint) -> Result<Place, Error> {
+fn place(folder: &Path, opened: &Opened, endpoint: &Endpoint) -> Result<QueueCursor, Error> {
     let path = position_path(folder, &endpoint.id);
     let read_from = |next| Reader::new(Arc::clone(opened.queue.shared()), next);
     let position = match opened.positions.get(&endpoint.id) {
@@ -186,5 +186,5 @@ fn place(folder: &Path, opened: &Opened, endpoint: &Endpoint) -> Result<Place, E
     };
     let file = PositionFile::open(path, position)?;
     let reader = read_from(position.next);
-    Ok(Place::new(reader, file, position))
+    Ok(QueueCursor::new(reader, file, position))
 }

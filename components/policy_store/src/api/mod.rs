@@ -21,7 +21,7 @@ use crate::limits::{REQUEST_TIMEOUT, TEMPORARY_TIMEOUT, VERSIONS};
 use crate::object::Revision;
 use crate::policies::Policies;
 use crate::recommendations;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 /// Of all routes, below `http_api_prefix`.
 pub const PREFIX: &str = "/adaptive-traces/api/v1";
@@ -74,7 +74,7 @@ pub fn routes(
         let handler = async move |request| api.serve(resource, request).await;
         let path = format!("{prefix}{PREFIX}{path}");
         let route = Route::new(Methods::only(methods), &path, handler)?;
-        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
+        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
     };
     ROUTES.into_iter().map(route).collect()
 }
@@ -101,7 +101,7 @@ impl Api {
             let message = format!(
                 "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
             );
-            Err(Refusal::unavailable(message))
+            Err(PolicyApiError::unavailable(message))
         };
         reply
             .await
@@ -114,7 +114,7 @@ impl Api {
         &self,
         tenant: &str,
         request: &RequestContext,
-    ) -> Result<Option<Reply>, Refusal> {
+    ) -> Result<Option<Reply>, PolicyApiError> {
         let id = policy_id(request);
         let Some(episode) = id.strip_prefix(TEMPORARY_PREFIX) else {
             return Ok(None);
@@ -129,7 +129,11 @@ impl Api {
         };
         if request.method == Method::PUT {
             let message = "the policy of an anomaly episode cannot be changed, only deleted";
-            return Err(Refusal::new(StatusCode::CONFLICT, "read_only", message));
+            return Err(PolicyApiError::new(
+                StatusCode::CONFLICT,
+                "read_only",
+                message,
+            ));
         }
         if request.method == Method::DELETE && !request::flag(request, "dry_run")? {
             self.temporary.remove(tenant, episode).await?;
@@ -144,7 +148,7 @@ impl Api {
         resource: Resource,
         tenant: String,
         request: &RequestContext,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, PolicyApiError> {
         if resource == Resource::Versions {
             let versions = self.versions(&tenant).await?;
             let newest = versions.first().map_or(0, |revision| revision.version);
@@ -176,7 +180,7 @@ impl Api {
         resource: Resource,
         tenant: String,
         request: &mut RequestContext,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, PolicyApiError> {
         let is_dry_run = request::flag(request, "dry_run")?;
         let if_match = request::if_match(request);
         let mut edit = self.edit(resource, &tenant, request).await?;
@@ -187,7 +191,7 @@ impl Api {
         if matches!(edit, Edit::Replace(_)) && if_match.is_none() && !is_dry_run {
             let message =
                 "set If-Match to the ETag of GET /policy-set, or to * to replace whatever is there";
-            return Err(Refusal::new(
+            return Err(PolicyApiError::new(
                 StatusCode::PRECONDITION_REQUIRED,
                 "precondition_required",
                 message,
@@ -230,12 +234,16 @@ impl Api {
         Ok(reply.with_warnings(edited.warnings))
     }
 
-    async fn recommends(&self, tenant: &str) -> Result<bool, Refusal> {
+    async fn recommends(&self, tenant: &str) -> Result<bool, PolicyApiError> {
         let (list, _) = recommendations::read(&self.storage, tenant).await?;
         Ok(!list.is_disabled)
     }
 
-    async fn switch_recommendations(&self, tenant: &str, is_on: bool) -> Result<bool, Refusal> {
+    async fn switch_recommendations(
+        &self,
+        tenant: &str,
+        is_on: bool,
+    ) -> Result<bool, PolicyApiError> {
         let switched = (self.policies).change_recommendations(&self.storage, tenant, |list| {
             list.is_disabled = !is_on;
             Ok(())
@@ -248,7 +256,7 @@ impl Api {
         resource: Resource,
         tenant: &str,
         request: &mut RequestContext,
-    ) -> Result<Edit, Refusal> {
+    ) -> Result<Edit, PolicyApiError> {
         let id = policy_id(request).to_owned();
         if request.method == Method::DELETE {
             return Ok(if resource == Resource::Policy {
@@ -271,10 +279,10 @@ impl Api {
     }
 
     /// Version 0 is the tenant before its first write.
-    async fn rollback(&self, tenant: &str, body: &Value) -> Result<Edit, Refusal> {
+    async fn rollback(&self, tenant: &str, body: &Value) -> Result<Edit, PolicyApiError> {
         let version = body["version"].as_u64();
         let version = version.ok_or_else(|| {
-            Refusal::at(
+            PolicyApiError::at(
                 "version",
                 Code::Required,
                 "expected the number of a version",
@@ -286,13 +294,13 @@ impl Api {
         let mut versions = self.versions(tenant).await?.into_iter();
         match versions.find(|revision| revision.version == version) {
             Some(revision) => Ok(revision.set.map_or(Edit::Reset, Edit::Restore)),
-            None => Err(Refusal::not_found(format!(
+            None => Err(PolicyApiError::not_found(format!(
                 "there is no version {version}; the last {VERSIONS} are kept"
             ))),
         }
     }
 
-    async fn versions(&self, tenant: &str) -> Result<Vec<Revision>, Refusal> {
+    async fn versions(&self, tenant: &str) -> Result<Vec<Revision>, PolicyApiError> {
         let object = self.policies.read(&self.storage).await?.usable()?;
         match object.entry(tenant) {
             Some(entry) => Ok(history::list(&self.storage, tenant, entry).await?),

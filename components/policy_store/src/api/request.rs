@@ -15,10 +15,10 @@ use vivace_shards::{rand, side};
 
 use crate::edit::{Change, Edit};
 use crate::limits::SET_BYTES;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
-pub fn bad_request(message: impl Into<String>) -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, "bad_request", message)
+pub fn bad_request(message: impl Into<String>) -> PolicyApiError {
+    PolicyApiError::new(StatusCode::BAD_REQUEST, "bad_request", message)
 }
 
 /// Weak tags count too: proxies that compress make them weak.
@@ -38,7 +38,7 @@ pub fn if_match(request: &RequestContext) -> Option<Vec<String>> {
 }
 
 /// Any other parameter is refused: a mistyped `dry_run` must not write.
-pub fn flag(request: &RequestContext, name: &str) -> Result<bool, Refusal> {
+pub fn flag(request: &RequestContext, name: &str) -> Result<bool, PolicyApiError> {
     let mut is_set = false;
     for pair in request.query().split('&').filter(|pair| !pair.is_empty()) {
         match pair.to_ascii_lowercase().strip_prefix(name) {
@@ -56,7 +56,11 @@ pub fn flag(request: &RequestContext, name: &str) -> Result<bool, Refusal> {
 }
 
 /// An edit in the name of whoever has sent the request.
-pub fn change(request: &RequestContext, edit: Edit, is_dry_run: bool) -> Result<Change, Refusal> {
+pub fn change(
+    request: &RequestContext,
+    edit: Edit,
+    is_dry_run: bool,
+) -> Result<Change, PolicyApiError> {
     let grant = request.grant::<Grant>()?;
     let mut random = [0; 16];
     rand::fill(&mut random);
@@ -76,7 +80,7 @@ pub fn change(request: &RequestContext, edit: Edit, is_dry_run: bool) -> Result<
 
 /// The body, which is an object.
 #[boxed]
-pub async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
+pub async fn body(request: &mut RequestContext) -> Result<Value, PolicyApiError> {
     let content_type = request
         .header("content-type")
         .unwrap_or_default()
@@ -86,13 +90,13 @@ pub async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
         .collect_as(SET_BYTES, Kind::Query)
         .await
         .map_err(|error| match error {
-            BodyError::TooLarge { limit } => Refusal::new(
+            BodyError::TooLarge { limit } => PolicyApiError::new(
                 error.status(),
                 "too_large",
                 format!("the request body exceeds the limit of {limit} bytes"),
             ),
-            BodyError::OverBudget => Refusal::unavailable(error.to_string()),
-            _ => Refusal::new(error.status(), "bad_request", error.to_string()),
+            BodyError::OverBudget => PolicyApiError::unavailable(error.to_string()),
+            _ => PolicyApiError::new(error.status(), "bad_request", error.to_string()),
         })?;
     match side::blocking(move || parse(&bytes, &content_type)).await?? {
         object @ Value::Object(_) => Ok(object),
@@ -103,7 +107,7 @@ pub async fn body(request: &mut RequestContext) -> Result<Value, Refusal> {
 }
 
 /// Without a content type that says which it is, as from `curl --data-binary`, a body that starts with `{` is JSON.
-fn parse(bytes: &[u8], content_type: &str) -> Result<Value, Refusal> {
+fn parse(bytes: &[u8], content_type: &str) -> Result<Value, PolicyApiError> {
     let text: Cow<'_, str> = text::decode(bytes).map_err(|error| bad_request(error.to_string()))?;
     if content_type.contains("json")
         || (!content_type.contains("yaml") && text.trim_start().starts_with('{'))
@@ -169,22 +173,22 @@ pub fn policy_set(mut body: Value) -> Value {
 }
 
 /// Takes `recommendations.enabled` out of settings: it is stored with the recommendations, not in the set.
-pub fn take_recommendations(settings: &mut Value) -> Result<Option<bool>, Refusal> {
+pub fn take_recommendations(settings: &mut Value) -> Result<Option<bool>, PolicyApiError> {
     let switch = settings.as_object_mut();
     let Some(switch) = switch.and_then(|keys| keys.remove("recommendations")) else {
         return Ok(None);
     };
     let invalid = || {
         let message = "must be true or false";
-        Refusal::at("recommendations.enabled", Code::InvalidValue, message)
+        PolicyApiError::at("recommendations.enabled", Code::InvalidValue, message)
     };
     switch["enabled"].as_bool().map(Some).ok_or_else(invalid)
 }
 
-pub fn settings(mut body: Value) -> Result<Value, Refusal> {
+pub fn settings(mut body: Value) -> Result<Value, PolicyApiError> {
     for key in ["keep", "policies", "tail_sampling"] {
         if body.get(key).is_some() {
-            return Err(Refusal::at(
+            return Err(PolicyApiError::at(
                 key,
                 Code::UnknownField,
                 "policies are changed at /policies or /policy-set",

@@ -8,7 +8,7 @@ use vivace_shards::http::{Response, response};
 use crate::anomaly;
 use crate::current::{Current, policy_etag};
 use crate::effective::unix_seconds;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 /// The codes of a write's warnings, for clients that ignore the body.
 const WARNINGS: &str = "x-vivace-warnings";
@@ -53,7 +53,7 @@ impl Reply {
         }
     }
 
-    pub fn policies(current: &Current, temporary: Vec<Value>) -> Result<Self, Refusal> {
+    pub fn policies(current: &Current, temporary: Vec<Value>) -> Result<Self, PolicyApiError> {
         let policies = current.usable()?.policies.iter();
         Ok(Self::of(
             current.version,
@@ -76,7 +76,7 @@ impl Reply {
         Self::of(current.version, body)
     }
 
-    pub fn settings(current: &Current, recommends: bool) -> Result<Self, Refusal> {
+    pub fn settings(current: &Current, recommends: bool) -> Result<Self, PolicyApiError> {
         let set = current.usable()?;
         let mut reply = Self::policy_set(current);
         if let Some(Value::Object(body)) = &mut reply.body {
@@ -125,8 +125,8 @@ impl From<Reply> for Response {
     }
 }
 
-impl From<Refusal> for Response {
-    fn from(refusal: Refusal) -> Self {
+impl From<PolicyApiError> for Response {
+    fn from(refusal: PolicyApiError) -> Self {
         let mut response = response::private_json(refusal.status, &json!(refusal));
         if refusal.status == StatusCode::SERVICE_UNAVAILABLE {
             response

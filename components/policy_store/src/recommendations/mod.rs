@@ -22,7 +22,7 @@ use crate::edit::Edit;
 use crate::effective::unix_seconds;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::policies::Policies;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 
 /// Knows the traffic of tenants.
 pub trait Advisor {
@@ -31,7 +31,7 @@ pub trait Advisor {
         &'a self,
         tenant: &'a str,
         set: &'a PolicySet,
-    ) -> LocalBoxFuture<'a, Result<Advice, Refusal>>;
+    ) -> LocalBoxFuture<'a, Result<Advice, PolicyApiError>>;
 }
 
 #[derive(Clone, Copy)]
@@ -64,7 +64,7 @@ pub fn recommendation_routes(
         let handler = async move |request| api.serve(verb, request).await;
         let path = format!("{prefix}{PREFIX}/recommendations{path}");
         let route = Route::new(Methods::only(&[method]), &path, handler)?;
-        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
+        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
     };
     let routes = [
         (Method::GET, "", Verb::List),
@@ -74,14 +74,14 @@ pub fn recommendation_routes(
     routes.into_iter().map(route).collect()
 }
 
-pub fn stale() -> Refusal {
+pub fn stale() -> PolicyApiError {
     let message = "the recommendation is stale: the policies or the traffic have changed since it was made; list the recommendations again";
-    Refusal::new(StatusCode::CONFLICT, "stale", message)
+    PolicyApiError::new(StatusCode::CONFLICT, "stale", message)
 }
 
-fn find<'l>(list: &'l mut List, id: &str) -> Result<&'l mut Item, Refusal> {
+fn find<'l>(list: &'l mut List, id: &str) -> Result<&'l mut Item, PolicyApiError> {
     let found = list.items.iter_mut().find(|item| item.id == id);
-    found.ok_or_else(|| Refusal::not_found("there is no recommendation with this ID"))
+    found.ok_or_else(|| PolicyApiError::not_found("there is no recommendation with this ID"))
 }
 
 impl Api {
@@ -100,7 +100,7 @@ impl Api {
             }
         });
         let late = |_| {
-            Err(Refusal::unavailable(format!(
+            Err(PolicyApiError::unavailable(format!(
                 "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
             )))
         };
@@ -110,7 +110,7 @@ impl Api {
         }
     }
 
-    async fn list(&self, tenant: &str, is_forced: bool) -> Result<Value, Refusal> {
+    async fn list(&self, tenant: &str, is_forced: bool) -> Result<Value, PolicyApiError> {
         let current = self.policies.current(&self.storage, tenant).await?;
         let set = current.usable()?;
         let (mut list, version) = read(&self.storage, tenant).await?;
@@ -136,7 +136,12 @@ impl Api {
         Ok(list.items.iter().map(Item::to_json).collect())
     }
 
-    async fn store(&self, tenant: &str, advice: &Advice, set: &PolicySet) -> Result<List, Refusal> {
+    async fn store(
+        &self,
+        tenant: &str,
+        advice: &Advice,
+        set: &PolicySet,
+    ) -> Result<List, PolicyApiError> {
         // The analysis took a while. Its advice on a replaced set would bring back what has just been applied.
         let current = self.policies.current(&self.storage, tenant).await?;
         let (newest, now) = (current.usable()?, unix_seconds());
@@ -153,15 +158,15 @@ impl Api {
     async fn change(
         &self,
         tenant: &str,
-        change: impl Fn(&mut List) -> Result<(), Refusal>,
-    ) -> Result<List, Refusal> {
+        change: impl Fn(&mut List) -> Result<(), PolicyApiError>,
+    ) -> Result<List, PolicyApiError> {
         (self.policies)
             .change_recommendations(&self.storage, tenant, change)
             .await
     }
 
     /// An item, checked against the traffic again if the policies have changed since the last analysis.
-    async fn item(&self, tenant: &str, id: &str) -> Result<Item, Refusal> {
+    async fn item(&self, tenant: &str, id: &str) -> Result<Item, PolicyApiError> {
         let current = self.policies.current(&self.storage, tenant).await?;
         let set = current.usable()?;
         let (mut list, version) = read(&self.storage, tenant).await?;
@@ -187,7 +192,7 @@ impl Api {
         tenant: &str,
         id: &str,
         request: &RequestContext,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, PolicyApiError> {
         let mut item = self.item(tenant, id).await?;
         if item.applied_at.is_some() {
             return Ok(item.to_json());
@@ -215,14 +220,18 @@ impl Api {
         Ok(item.to_json())
     }
 
-    async fn dismiss(&self, tenant: &str, id: &str) -> Result<Value, Refusal> {
+    async fn dismiss(&self, tenant: &str, id: &str) -> Result<Value, PolicyApiError> {
         self.item(tenant, id).await?;
         let now = unix_seconds();
         let dismiss = |list: &mut List| {
             let item = find(list, id)?;
             if item.applied_at.is_some() {
                 let message = "the recommendation has been applied; delete its policies, or roll the policy set back";
-                return Err(Refusal::new(StatusCode::CONFLICT, "applied", message));
+                return Err(PolicyApiError::new(
+                    StatusCode::CONFLICT,
+                    "applied",
+                    message,
+                ));
             }
             item.dismissed_at.get_or_insert(now);
             Ok(())

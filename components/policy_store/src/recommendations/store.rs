@@ -8,7 +8,7 @@ use super::list::List;
 use crate::limits::ATTEMPTS;
 use crate::object::{self, StoreError, Unreadable};
 use crate::policies::Policies;
-use crate::refusal::Refusal;
+use crate::refusal::PolicyApiError;
 use crate::write::pause;
 
 /// At the root and with a `=`, like the history of policies.
@@ -45,8 +45,8 @@ impl Policies {
         &self,
         storage: &Storage,
         tenant: &str,
-        change: impl Fn(&mut List) -> Result<(), Refusal>,
-    ) -> Result<List, Refusal> {
+        change: impl Fn(&mut List) -> Result<(), PolicyApiError>,
+    ) -> Result<List, PolicyApiError> {
         let _turn = self.0.writing.lock().await;
         for attempt in 0..ATTEMPTS {
             let (before, version) = read(storage, tenant).await?;

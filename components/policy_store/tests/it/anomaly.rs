@@ -5,7 +5,7 @@ use std::cell::Cell;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, pending, ready};
 use serde_json::{Value, json};
-use vivace_policy_store::{Refusal, TemporaryPolicies};
+use vivace_policy_store::{PolicyApiError, TemporaryPolicies};
 
 use crate::support::*;
 
@@ -16,7 +16,10 @@ pub struct Episode {
 }
 
 impl TemporaryPolicies for Episode {
-    fn list<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<Vec<Value>, Refusal>> {
+    fn list<'a>(
+        &'a self,
+        tenant: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Vec<Value>, PolicyApiError>> {
         let is_open = tenant == "noisy" && !self.is_closed.get();
         match tenant {
             "away" => pending().boxed_local(),
@@ -31,7 +34,7 @@ impl TemporaryPolicies for Episode {
         &'a self,
         _: &'a str,
         episode: &'a str,
-    ) -> LocalBoxFuture<'a, Result<(), Refusal>> {
+    ) -> LocalBoxFuture<'a, Result<(), PolicyApiError>> {
         self.is_closed.set(episode == "1f");
         ready(Ok(())).boxed_local()
     }

@@ -12,7 +12,7 @@ use http::{HeaderMap, Request};
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
 use vivace_policy_store::{
-    Advice, Advisor, Policies, Refusal, check_overrides, recommendation_routes, routes,
+    Advice, Advisor, Policies, PolicyApiError, check_overrides, recommendation_routes, routes,
 };
 use vivace_sampling::PolicySet;
 use vivace_shards::http::client::{Client, Version};
@@ -81,11 +81,11 @@ impl Advisor for Script {
         &'a self,
         _: &'a str,
         set: &'a PolicySet,
-    ) -> LocalBoxFuture<'a, Result<Advice, Refusal>> {
+    ) -> LocalBoxFuture<'a, Result<Advice, PolicyApiError>> {
         Box::pin(async move {
             self.calls.update(|calls| calls + 1);
             let advice = self.advice.borrow().clone();
-            let mut advice = advice.ok_or_else(|| Refusal::unavailable("no sampler"))?;
+            let mut advice = advice.ok_or_else(|| PolicyApiError::unavailable("no sampler"))?;
             let has = |new: &Value| {
                 let mut policies = set.policies.iter();
                 policies.any(|old| new["name"] == *old.name && new["body"] == old.body)

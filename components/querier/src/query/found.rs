@@ -18,7 +18,7 @@ impl FoundMemory {
     /// So many bytes are there now.
     pub(crate) fn is_now(&mut self, bytes: usize) -> Result<(), Error> {
         let resized = self.0.try_resize(bytes as u64);
-        resized.map_err(|why| Error::Found {
+        resized.map_err(|why| Error::JobOutput {
             why: why.to_string(),
         })
     }
@@ -26,7 +26,7 @@ impl FoundMemory {
     /// So many more than before.
     pub fn grows(&mut self, bytes: usize) -> Result<(), Error> {
         let grown = self.0.try_grow(bytes as u64);
-        grown.map_err(|why| Error::Found {
+        grown.map_err(|why| Error::JobOutput {
             why: why.to_string(),
         })
     }

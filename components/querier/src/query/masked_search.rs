@@ -7,7 +7,9 @@ use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column};
-use vivace_engine::{AnswerOptions, Order, Place, Scope, TraceResult, answer, find, traces_of};
+use vivace_engine::{
+    AnswerOptions, Order, Scope, SortPosition, TraceResult, answer, find, traces_of,
+};
 use vivace_protocol::internal::Cost;
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
@@ -24,7 +26,7 @@ pub(super) async fn search(
     plan: &SearchPlan,
     chunk: &mut dyn Chunk,
     visible: &Bitmap,
-    until: Option<Place>,
+    until: Option<SortPosition>,
 ) -> Result<Vec<TraceResult>, VisitError> {
     // No window: the stored times of a trace leave out a visible span that is the copy of a hidden one.
     let scope = Scope {
@@ -97,7 +99,7 @@ impl Candidates<'_> {
     }
 
     /// The `count` most promising ones, ascending.
-    fn take(&mut self, chunk: &dyn Chunk, count: usize, until: Option<Place>) -> Vec<u32> {
+    fn take(&mut self, chunk: &dyn Chunk, count: usize, until: Option<SortPosition>) -> Vec<u32> {
         let AnswerOptions { order, from, .. } = self.plan.options;
         let [Some(starts), Some(durations)] = TIMES.each_ref().map(|one| chunk.cells(one)) else {
             return Vec::new();
@@ -143,7 +145,7 @@ impl Candidates<'_> {
 /// The first traces of the order among the ranges that were joined so far.
 struct Best<'p> {
     plan: &'p SearchPlan,
-    until: Option<Place>,
+    until: Option<SortPosition>,
     traces: Vec<TraceResult>,
 }
 

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use vivace_columns::{Bitmap, Chunk, Column, Level, LoadError, Selection};
 use vivace_engine::{Compiler, Dedicated, Filter, Keep, Met, Part, Plan, Scope, find, select};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Found, MetricsQuestion, Partial, TraceSet};
+use vivace_protocol::internal::{Cost, JobOutput, MetricsQuestion, Partial, TraceSet};
 use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
 use vivace_traceql::parse;
 
@@ -146,7 +146,7 @@ impl<'j> Counting<'j> {
         }
         Answer {
             partial: Partial {
-                found: Found::Metrics(self.partials),
+                found: JobOutput::Metrics(self.partials),
                 apart: self.parts,
                 cost: Cost::default(),
             },

@@ -7,7 +7,7 @@ use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Column};
 use vivace_engine::{Scope, find};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Found, Mask, Partial, QueryJob};
+use vivace_protocol::internal::{Cost, JobOutput, Mask, Partial, QueryJob};
 use vivace_query_metrics::{Aggregate, ExemplarSearch, Partials, RollupAdder, Sampling};
 use vivace_shards::breathe;
 use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summary, Tier};
@@ -222,7 +222,7 @@ impl Querier {
             .await?;
         self.count_rollup_job();
         let partial = Partial {
-            found: Found::Metrics(counted.partials),
+            found: JobOutput::Metrics(counted.partials),
             apart: Vec::new(),
             cost: *cost,
         };

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
 use vivace_columns::{Bitmap, Chunk, plan_rows};
-use vivace_protocol::internal::{Cost, Found, Mask};
+use vivace_protocol::internal::{Cost, JobOutput, Mask};
 use vivace_query_metrics::{ExemplarSearch, Partials};
 
 use super::masked::Shortcut as _;
@@ -142,8 +142,8 @@ impl Querier {
         .await
         .map(drop)?;
         match visitor.counting.answer().partial.found {
-            Found::Metrics(partials) => Ok((partials, cost)),
-            Found::Traces(_) | Found::Tags(_) => Err(Error::Internal {
+            JobOutput::Metrics(partials) => Ok((partials, cost)),
+            JobOutput::Traces(_) | JobOutput::Tags(_) => Err(Error::Internal {
                 why: "a metrics job returned no series".into(),
             }),
         }

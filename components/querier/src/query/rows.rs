@@ -9,7 +9,7 @@ use vivace_block_reader::OpenBlock;
 use vivace_columns::{Bitmap, Chunk, in_both, plan_rows, spans_in};
 use vivace_engine::{Scope, TraceResult, answer, find};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Found, Partial};
+use vivace_protocol::internal::{Cost, JobOutput, Partial};
 use vivace_shards::breathe;
 
 use super::found::FoundMemory;
@@ -67,7 +67,7 @@ impl Querier {
         }
         traces.sort_by_key(|trace| trace.trace_id);
         let partial = Partial {
-            found: Found::Traces(traces),
+            found: JobOutput::Traces(traces),
             apart: Vec::new(),
             cost,
         };

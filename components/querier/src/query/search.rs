@@ -5,10 +5,10 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{
-    AnswerOptions, Dedicated, Order, Part, Place, Plan, Scope, TraceResult, answer, find,
+    AnswerOptions, Dedicated, Order, Part, Plan, Scope, SortPosition, TraceResult, answer, find,
 };
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Found, Partial, SearchQuestion, TraceSet};
+use vivace_protocol::internal::{Cost, JobOutput, Partial, SearchQuestion, TraceSet};
 use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, Static, UnaryOp, parse};
 
 use super::found::FoundMemory;
@@ -108,7 +108,7 @@ impl<'j> Search<'j> {
     }
 
     /// Keeps no more of an order than is wanted, and says where that ends.
-    fn until(&mut self) -> Result<Option<Place>, Error> {
+    fn until(&mut self) -> Result<Option<SortPosition>, Error> {
         let AnswerOptions { limit, order, .. } = self.plan.options;
         let limit = limit as usize;
         if order == Order::Any || limit == 0 || self.traces.len() < limit {
@@ -157,7 +157,7 @@ impl<'j> Search<'j> {
     pub fn answer(self) -> Answer {
         Answer {
             partial: Partial {
-                found: Found::Traces(self.traces),
+                found: JobOutput::Traces(self.traces),
                 apart: self.parts,
                 cost: Cost::default(),
             },

@@ -8,10 +8,10 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Chunk, Column, ServiceStats};
 use vivace_engine::{
-    AnswerOptions, Dedicated, Order, Part, Place, Scope, TraceResult, find, traces_of,
+    AnswerOptions, Dedicated, Order, Part, Scope, SortPosition, TraceResult, find, traces_of,
 };
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Found, Partial, QueryJob, SearchQuestion, TraceSet};
+use vivace_protocol::internal::{Cost, JobOutput, Partial, QueryJob, SearchQuestion, TraceSet};
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
@@ -56,16 +56,16 @@ pub fn block_of_sort_key(result: &TraceResult) -> Option<Uuid> {
 /// The first places of an order.
 struct Top {
     options: AnswerOptions,
-    places: Vec<Place>,
+    places: Vec<SortPosition>,
 }
 
 impl Top {
     /// No place after this one can enter.
-    fn until(&self) -> Option<Place> {
+    fn until(&self) -> Option<SortPosition> {
         self.places.get(self.options.limit as usize - 1).copied()
     }
 
-    fn add(&mut self, places: impl Iterator<Item = Place>) {
+    fn add(&mut self, places: impl Iterator<Item = SortPosition>) {
         let (from, until, limit) = (self.options.from, self.until(), self.options.limit as usize);
         let places = places.filter(|place| from.is_none_or(|from| *place >= from));
         let places = places.filter(|place| until.is_none_or(|until| *place < until));
@@ -83,11 +83,11 @@ impl Top {
             spans: 0,
             errors: 0,
         };
-        let key = |order, place: &Place| match self.options.order == order {
+        let key = |order, place: &SortPosition| match self.options.order == order {
             true => place.nanos,
             false => 0,
         };
-        let result = |place: &Place| TraceResult {
+        let result = |place: &SortPosition| TraceResult {
             trace_id: place.trace,
             root_service: Box::default(),
             root_name: Box::default(),
@@ -145,7 +145,7 @@ impl Querier {
         scan.memory.grows(bytes.sum())?;
         Ok(Answer {
             partial: Partial {
-                found: Found::Traces(traces),
+                found: JobOutput::Traces(traces),
                 apart: scan.parts,
                 cost,
             },
@@ -216,7 +216,7 @@ impl Querier {
 
 /// A trace of a chunk.
 struct Row {
-    place: Place,
+    place: SortPosition,
     /// Never before its start.
     end: u64,
     number: u32,
@@ -291,7 +291,7 @@ impl Visitor for TimeIndex<'_> {
             let all = (0..).zip(ids).map(|(number, &trace)| {
                 let nanos = starts.bits_of(number);
                 Row {
-                    place: Place { nanos, trace },
+                    place: SortPosition { nanos, trace },
                     end: ends.bits_of(number).max(nanos),
                     number,
                     spans: chunk.shape().spans_of(number).len() as u32,
@@ -341,7 +341,7 @@ impl Visitor for Scan<'_> {
         chunk.load_trace_ids().await.map_err(VisitError::load)?;
         let (nanos, ids) = (chunk.cells(&key[0]), chunk.trace_ids().unwrap_or_default());
         let place = |trace: u32| {
-            Some(Place {
+            Some(SortPosition {
                 nanos: nanos?.bits_of(trace),
                 trace: *ids.get(trace as usize)?,
             })

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
 use vivace_engine::{Filter, FoundTags, Met, Part, tag_filters, tag_names, tag_values};
 use vivace_protocol::internal::{
-    Cost, Found, Partial, QueryJob, Source, TagsQuestion, TraceSet, WantedTags,
+    Cost, JobOutput, Partial, QueryJob, Source, TagsQuestion, TraceSet, WantedTags,
 };
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
@@ -146,7 +146,7 @@ impl<'j> Tags<'j> {
     pub fn answer(self) -> Answer {
         Answer {
             partial: Partial {
-                found: Found::Tags(self.found),
+                found: JobOutput::Tags(self.found),
                 apart: self.parts,
                 cost: Cost::default(),
             },

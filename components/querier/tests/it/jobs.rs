@@ -75,15 +75,15 @@ async fn answer(
     let mut series = plan.metrics().map(|plan| (plan, plan.no_partials()));
     for found in found {
         match (found, &mut series) {
-            (Found::Traces(all), _) => {
+            (JobOutput::Traces(all), _) => {
                 traces.extend(all.into_iter().map(|one| (one.trace_id, one)))
             }
-            (Found::Tags(all), _) => {
+            (JobOutput::Tags(all), _) => {
                 tags.names.extend(all.names);
                 tags.values.extend(all.values);
             }
-            (Found::Metrics(partials), Some((_, merged))) => merged.merge(partials),
-            (Found::Metrics(_), None) => return Err("nobody asked for series".into()),
+            (JobOutput::Metrics(partials), Some((_, merged))) => merged.merge(partials),
+            (JobOutput::Metrics(_), None) => return Err("nobody asked for series".into()),
         }
     }
     let series = series.map(|(plan, merged)| plan.finish(&merged).series);

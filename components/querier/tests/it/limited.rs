@@ -92,7 +92,7 @@ async fn search(
     };
     let partial = querier.run(&job, source).await?.partial;
     match partial.found {
-        Found::Traces(traces) => Ok((traces, partial.cost.inspected_spans)),
+        JobOutput::Traces(traces) => Ok((traces, partial.cost.inspected_spans)),
         _ => Err("a search found no traces".into()),
     }
 }

@@ -354,10 +354,10 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
     let mut series = plan.metrics().map(|plan| (plan, plan.no_partials()));
     for found in found {
         match (found, &mut series) {
-            (Found::Traces(more), _) => traces.extend(more),
-            (Found::Tags(more), _) => tags.values.extend(more.values),
-            (Found::Metrics(more), Some((_, merged))) => merged.merge(more),
-            (Found::Metrics(_), None) => return Err("nobody asked for series".into()),
+            (JobOutput::Traces(more), _) => traces.extend(more),
+            (JobOutput::Tags(more), _) => tags.values.extend(more.values),
+            (JobOutput::Metrics(more), Some((_, merged))) => merged.merge(more),
+            (JobOutput::Metrics(_), None) => return Err("nobody asked for series".into()),
         }
     }
     traces.sort_by_key(|trace| trace.trace_id);

@@ -29,9 +29,9 @@ pub fn block_error(error: &QuerierError) -> SourceError {
         };
     }
     match error {
-        QuerierError::Memory { .. } | QuerierError::Gather { .. } | QuerierError::Found { .. } => {
-            SourceError::Busy(text)
-        }
+        QuerierError::Memory { .. }
+        | QuerierError::Gather { .. }
+        | QuerierError::JobOutput { .. } => SourceError::Busy(text),
         QuerierError::Outdated { .. } => SourceError::Outdated(text),
         _ if error.is_retryable() => SourceError::Unavailable(text),
         _ => SourceError::Failed(text),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use vivace_engine::{Order, Place};
+use vivace_engine::{Order, SortPosition};
 use vivace_model::TraceId;
 
 use super::BadParameter;
@@ -16,9 +16,9 @@ pub struct Cursor {
     pub start: u64,
     pub end: u64,
     /// The last trace that was given out.
-    pub after: Place,
+    pub after: SortPosition,
     /// What was found of traces that are still to come may stand before the last one: it is looked for from here on.
-    pub from: Place,
+    pub from: SortPosition,
 }
 
 /// The order of a search; None where the text is none.
@@ -38,7 +38,7 @@ impl fmt::Display for Cursor {
         };
         let Self { start, end, .. } = self;
         write!(f, "{order}.{start}.{end}")?;
-        for Place { nanos, trace } in [self.after, self.from] {
+        for SortPosition { nanos, trace } in [self.after, self.from] {
             write!(f, ".{nanos}.{:x}", u128::from_be_bytes(trace.0))?;
         }
         Ok(())
@@ -54,7 +54,7 @@ impl FromStr for Cursor {
             let order = order(parts.next()?)?;
             let (start, end) = (number(parts.next()?)?, number(parts.next()?)?);
             let mut place = || {
-                Some(Place {
+                Some(SortPosition {
                     nanos: number(parts.next()?)?,
                     trace: id(parts.next()?)?,
                 })
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_cursor_comes_back_as_it_was_given_out() {
-        let place = |nanos, id: u8| Place {
+        let place = |nanos, id: u8| SortPosition {
             nanos,
             trace: TraceId([id; 16]),
         };

@@ -1,6 +1,6 @@
 //! Searches (http-api.md §6).
 
-use vivace_engine::{AnswerOptions, Order, Place};
+use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_protocol::internal::SearchQuestion;
 use vivace_traceql::{Body, MetricsExpr, Query, parse, validate};
 
@@ -47,7 +47,7 @@ pub struct SearchPlan {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// The last trace of the page before.
-    pub after: Option<Place>,
+    pub after: Option<SortPosition>,
 }
 
 impl RawSearch {

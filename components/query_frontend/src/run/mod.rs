@@ -14,5 +14,5 @@ pub use metrics::{MetricsRun, no_memory};
 pub use page::Page;
 pub use queue::{Queue, QueueFull};
 pub use runner::{Progress, Rules, Runner};
-pub use search::{Found, SearchRun};
+pub use search::{SearchRun, TenantTrace};
 pub use tags::{TagBounds, TagsRun};

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use vivace_engine::{AnswerOptions, Order, Place, TraceResult};
+use vivace_engine::{AnswerOptions, Order, SortPosition, TraceResult};
 use vivace_model::TraceId;
 
 use super::held::merge;
@@ -15,7 +15,7 @@ use crate::limits::{COMPLETE_AT_ONCE, PARTS_GROW, PARTS_MORE, PARTS_MOST};
 /// A trace that was evaluated whole.
 struct Whole {
     /// Of the part that it was found by.
-    found_at: Place,
+    found_at: SortPosition,
     tenants: Vec<usize>,
     result: TraceResult,
 }
@@ -25,28 +25,28 @@ pub struct Page {
     order: Order,
     limit: usize,
     /// The last trace of the page before.
-    after: Option<Place>,
+    after: Option<SortPosition>,
     /// No more than `limit`.
-    whole: BTreeMap<Place, Whole>,
+    whole: BTreeMap<SortPosition, Whole>,
     /// Of `whole`.
-    places: HashMap<TraceId, Place>,
+    places: HashMap<TraceId, SortPosition>,
     /// Parts that were found, by place and tenant.
-    parts: BTreeMap<(Place, usize), TraceResult>,
+    parts: BTreeMap<(SortPosition, usize), TraceResult>,
     /// Parts that a job gives, and that are kept.
     most_parts: usize,
     /// The parts that stand here or later are not all known.
-    known_until: Option<Place>,
+    known_until: Option<SortPosition>,
     /// Traces that came after those of the page were found by a part that stands here.
-    passed: Option<Place>,
+    passed: Option<SortPosition>,
 }
 
 /// The first of two places, where there is one.
-fn first(one: Option<Place>, other: Option<Place>) -> Option<Place> {
+fn first(one: Option<SortPosition>, other: Option<SortPosition>) -> Option<SortPosition> {
     one.into_iter().chain(other).min()
 }
 
 impl Page {
-    pub fn new(options: AnswerOptions, after: Option<Place>) -> Self {
+    pub fn new(options: AnswerOptions, after: Option<SortPosition>) -> Self {
         let limit = usize::try_from(options.limit).unwrap_or(usize::MAX);
         Self {
             order: options.order,
@@ -67,7 +67,7 @@ impl Page {
     }
 
     /// Where the next round of jobs has to begin; None: there is nothing left to ask for. What is known so far stays.
-    pub fn next_round(&mut self) -> Option<Place> {
+    pub fn next_round(&mut self) -> Option<SortPosition> {
         let from = self.known_until.take()?;
         let is_full = self.whole.len() >= self.limit;
         if is_full && self.last().is_some_and(|last| last < from) {
@@ -80,7 +80,7 @@ impl Page {
         Some(from)
     }
 
-    fn last(&self) -> Option<Place> {
+    fn last(&self) -> Option<SortPosition> {
         self.whole.last_key_value().map(|(place, _)| *place)
     }
 
@@ -113,7 +113,7 @@ impl Page {
     }
 
     /// Where the page ends if every part is a whole trace; None: it is not full.
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<SortPosition> {
         let mut whole = self.whole.keys().copied().peekable();
         let mut parts = self.parts.keys().map(|(place, _)| *place).peekable();
         let mut end = None;
@@ -137,9 +137,9 @@ impl Page {
     }
 
     /// Takes parts that would be on the page, by tenant, with their places.
-    pub fn take_parts(&mut self) -> Vec<(usize, Vec<(Place, TraceResult)>)> {
+    pub fn take_parts(&mut self) -> Vec<(usize, Vec<(SortPosition, TraceResult)>)> {
         let most = self.most_parts.min(COMPLETE_AT_ONCE);
-        let mut by_tenant: BTreeMap<usize, Vec<(Place, TraceResult)>> = BTreeMap::new();
+        let mut by_tenant: BTreeMap<usize, Vec<(SortPosition, TraceResult)>> = BTreeMap::new();
         let mut taken = HashSet::new();
         let mut end = self.end();
         while taken.len() < most
@@ -162,7 +162,7 @@ impl Page {
     pub fn put_whole(
         &mut self,
         tenant: usize,
-        found_at: &HashMap<TraceId, Place>,
+        found_at: &HashMap<TraceId, SortPosition>,
         whole: Vec<TraceResult>,
     ) {
         for result in whole {
@@ -172,7 +172,7 @@ impl Page {
         }
     }
 
-    fn put_one(&mut self, tenant: usize, found_at: Place, result: TraceResult) {
+    fn put_one(&mut self, tenant: usize, found_at: SortPosition, result: TraceResult) {
         let mut new = Whole {
             found_at,
             tenants: vec![tenant],
@@ -209,7 +209,7 @@ impl Page {
 
     /// The last trace of a full page, and where the next page begins to look for parts. None: there are no more traces. `is_left`: there
     /// are jobs that were not needed.
-    pub fn next_page(&self, is_left: bool) -> Option<(Place, Place)> {
+    pub fn next_page(&self, is_left: bool) -> Option<(SortPosition, SortPosition)> {
         let after = self.last()?;
         let is_more = is_left
             || !self.parts.is_empty()

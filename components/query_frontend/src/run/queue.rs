@@ -66,7 +66,7 @@ enum Asks {
 }
 
 /// A query's place in the queue.
-pub struct Place {
+pub struct QueueTicket {
     queue: Queue,
     query: u64,
 }
@@ -96,7 +96,7 @@ impl Queue {
     }
 
     /// A place for a query that has so many jobs waiting. A tenant's only query always gets one: its jobs wait in the query itself.
-    pub fn enter(&self, tenant: &str, jobs: usize) -> Result<Place, QueueFull> {
+    pub fn enter(&self, tenant: &str, jobs: usize) -> Result<QueueTicket, QueueFull> {
         self.admit(tenant)?;
         let mut state = self.0.state.borrow_mut();
         let state = &mut *state;
@@ -120,7 +120,7 @@ impl Queue {
                 asks: Asks::Nothing,
             },
         );
-        Ok(Place {
+        Ok(QueueTicket {
             queue: self.clone(),
             query,
         })
@@ -157,7 +157,7 @@ impl Queue {
     }
 }
 
-impl Place {
+impl QueueTicket {
     /// Asks for a permit. Whoever has asked must go on asking, or drop the place.
     pub fn poll_permit(&self, context: &mut Context<'_>) -> Poll<Permit> {
         let mut state = self.queue.0.state.borrow_mut();
@@ -239,7 +239,7 @@ impl State {
     }
 }
 
-impl Drop for Place {
+impl Drop for QueueTicket {
     fn drop(&mut self) {
         self.withdraw();
         self.outstanding(0);

@@ -13,7 +13,7 @@ use vivace_protocol::internal::{Cost, Gaps};
 use vivace_shards::time::{Sleep, sleep};
 use vivace_shards::trace::{self, Span};
 
-use super::queue::{Permit, Place, Queue};
+use super::queue::{Permit, Queue, QueueTicket};
 use crate::error::QueryError;
 use crate::jobs::{Job, Jobs, Start};
 use crate::limits::{
@@ -98,7 +98,7 @@ struct Done<T> {
 /// The jobs of a query over one or several tenants, newest data first.
 pub struct Runner<T> {
     rules: Rules,
-    place: Place,
+    place: QueueTicket,
     /// The next one is the last.
     waiting: Vec<Waiting<T>>,
     running: FuturesUnordered<LocalBoxFuture<'static, Done<T>>>,

@@ -30,7 +30,7 @@ pub struct SearchRun {
 }
 
 /// A trace of the answer, and the number of the first tenant that has it.
-pub type Found = (usize, TraceResult);
+pub type TenantTrace = (usize, TraceResult);
 
 impl SearchRun {
     pub fn new(
@@ -128,7 +128,7 @@ impl SearchRun {
     }
 
     /// Traces that will be in the answer and were not given out yet, or have changed since.
-    pub async fn news(&mut self) -> Result<Vec<Found>, QueryError> {
+    pub async fn news(&mut self) -> Result<Vec<TenantTrace>, QueryError> {
         let newest = self.runner.newest_left();
         self.complete(self.held.certain(newest)).await?;
         let mut ids = self.held.certain(newest);
@@ -142,12 +142,12 @@ impl SearchRun {
     }
 
     /// The whole answer, newest first.
-    pub fn answer(&self) -> Vec<Found> {
+    pub fn answer(&self) -> Vec<TenantTrace> {
         self.traces(&self.held.answer())
     }
 
-    fn traces(&self, ids: &[TraceId]) -> Vec<Found> {
-        let mut traces: Vec<Found> = ids.iter().filter_map(|id| self.held.get(id)).collect();
+    fn traces(&self, ids: &[TraceId]) -> Vec<TenantTrace> {
+        let mut traces: Vec<TenantTrace> = ids.iter().filter_map(|id| self.held.get(id)).collect();
         traces.sort_by_key(|(_, trace)| (std::cmp::Reverse(trace.start_unix_nano), trace.trace_id));
         traces
     }

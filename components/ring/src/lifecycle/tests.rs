@@ -136,7 +136,7 @@ fn clocks_some_seconds_apart() {
     beat(&mut ring, &me, MINUTE, 100);
     me.state = InstanceState::Leaving;
     let before = ring.clone();
-    assert_eq!(beat(&mut ring, &me, MINUTE, 93), Found::Itself);
+    assert_eq!(beat(&mut ring, &me, MINUTE, 93), HeartbeatOutcome::Itself);
     crate::desc::Desc::merge(&mut ring, &before);
     assert_eq!(ring.instances["a"].state, InstanceState::Leaving);
     assert!(ring.instances["a"].is_alive(90, MINUTE));
@@ -152,12 +152,15 @@ fn registered(ring: &RingDesc, address: &str, now: i64) -> Instance {
 fn the_same_name_at_a_new_address() {
     let mut ring = RingDesc::default();
     let old = registered(&ring, "a:1", 100);
-    assert_eq!(beat(&mut ring, &old, MINUTE, 100), Found::Nothing);
-    assert_eq!(beat(&mut ring, &old, MINUTE, 105), Found::Itself);
+    assert_eq!(
+        beat(&mut ring, &old, MINUTE, 100),
+        HeartbeatOutcome::Nothing
+    );
+    assert_eq!(beat(&mut ring, &old, MINUTE, 105), HeartbeatOutcome::Itself);
     let new = registered(&ring, "b:1", 107);
-    let moved = Found::Moved { from: "a:1".into() };
+    let moved = HeartbeatOutcome::Moved { from: "a:1".into() };
     assert_eq!(beat(&mut ring, &new, MINUTE, 107), moved);
-    assert_eq!(beat(&mut ring, &new, MINUTE, 110), Found::Itself);
+    assert_eq!(beat(&mut ring, &new, MINUTE, 110), HeartbeatOutcome::Itself);
 }
 
 /// The one that came last has the name as long as it lives.
@@ -168,11 +171,14 @@ fn two_processes_with_one_name() {
     beat(&mut ring, &first, MINUTE, 100);
     let second = registered(&ring, "a:1", 100);
     beat(&mut ring, &second, MINUTE, 100);
-    let taken = Found::Taken { by: "a:1".into() };
+    let taken = HeartbeatOutcome::Taken { by: "a:1".into() };
     assert_eq!(beat(&mut ring, &first, MINUTE, 105), taken);
     assert_eq!(ring.instances["a"].address, "a:1");
-    assert_eq!(beat(&mut ring, &second, MINUTE, 105), Found::Itself);
-    let moved = Found::Moved { from: "a:1".into() };
+    assert_eq!(
+        beat(&mut ring, &second, MINUTE, 105),
+        HeartbeatOutcome::Itself
+    );
+    let moved = HeartbeatOutcome::Moved { from: "a:1".into() };
     assert_eq!(beat(&mut ring, &first, MINUTE, 166), moved);
 }
 
@@ -185,7 +191,7 @@ fn who_is_lost_and_comes_back() {
     assert_eq!(forget_silent(&mut ring, MINUTE, 221), ["a"]);
     assert!(!remove(&mut ring, "a", 221));
     assert_eq!(forget_silent(&mut ring, MINUTE, 1000), [""; 0]);
-    assert_eq!(beat(&mut ring, &me, MINUTE, 221), Found::Nothing);
+    assert_eq!(beat(&mut ring, &me, MINUTE, 221), HeartbeatOutcome::Nothing);
     assert_eq!(ring.instances["a"].state, InstanceState::Active);
 }
 

@@ -10,7 +10,7 @@ use crate::desc::{Instance, RingDesc};
 use crate::error::Error;
 use crate::instances::Instances;
 use crate::keyed::Keyed;
-use crate::lifecycle::{self, Found};
+use crate::lifecycle::{self, HeartbeatOutcome};
 use crate::metrics;
 use crate::quiet::Quiet;
 use crate::store::Store;
@@ -104,7 +104,7 @@ impl Distributors {
             return Ok(());
         }
         let instance = &mut me.instance;
-        let mut found = Found::Itself;
+        let mut found = HeartbeatOutcome::Itself;
         let beat = self.ring.change(|ring| {
             let now = now();
             if instance.registered == 0 {
@@ -115,7 +115,7 @@ impl Distributors {
             Ok(Some(()))
         });
         beat.await?;
-        if let Found::Taken { by } = found {
+        if let HeartbeatOutcome::Taken { by } = found {
             self.trouble.tell(|kept| {
                 tracing::error!(
                     id = instance.id,

@@ -5,7 +5,7 @@ use vivace_shards::side;
 use super::Shared;
 use crate::desc::{Desc as _, Instance, PartitionRingDesc, RingDesc};
 use crate::error::Error;
-use crate::lifecycle::{self, Found};
+use crate::lifecycle::{self, HeartbeatOutcome};
 use crate::limits::{LEAVE, LIFECYCLE_TICK, PARTITION_WAIT};
 use crate::metrics;
 use crate::tokens;
@@ -48,10 +48,10 @@ impl Shared {
             id, address, state, ..
         } = &instance;
         match found {
-            Some(Found::Moved { from }) => {
+            Some(HeartbeatOutcome::Moved { from }) => {
                 tracing::info!(id, address, %state, "the live store joined the ring; its previous address was {from}");
             }
-            Some(Found::Taken { by }) => self.tell_taken(&instance, &by),
+            Some(HeartbeatOutcome::Taken { by }) => self.tell_taken(&instance, &by),
             _ => tracing::info!(id, address, %state, "the live store joined the ring"),
         }
         me.instance = Some(instance);
@@ -94,12 +94,12 @@ impl Shared {
             return Ok(());
         };
         let alive = self.heartbeat_timeout;
-        let (mut found, mut lost) = (Found::Itself, Vec::new());
+        let (mut found, mut lost) = (HeartbeatOutcome::Itself, Vec::new());
         let beat = self.instances.change(|ring| {
             let now = now();
             found = lifecycle::beat(ring, instance, alive, now);
             lost = lifecycle::forget_silent(ring, alive, now);
-            let is_written = !matches!(found, Found::Taken { .. }) || !lost.is_empty();
+            let is_written = !matches!(found, HeartbeatOutcome::Taken { .. }) || !lost.is_empty();
             Ok(is_written.then_some(()))
         });
         beat.await?;
@@ -112,20 +112,20 @@ impl Shared {
         }
         let Instance { id, address, .. } = instance;
         match found {
-            Found::Itself => {}
-            Found::Nothing => tracing::warn!(
+            HeartbeatOutcome::Itself => {}
+            HeartbeatOutcome::Nothing => tracing::warn!(
                 id,
                 address,
                 "the live store was removed from the ring; registered it again"
             ),
-            Found::Moved { from } => {
+            HeartbeatOutcome::Moved { from } => {
                 tracing::warn!(
                     id,
                     address,
                     "the live store reclaimed its id: {from} stopped sending heartbeats"
                 );
             }
-            Found::Taken { by } => self.tell_taken(instance, &by),
+            HeartbeatOutcome::Taken { by } => self.tell_taken(instance, &by),
         }
         Ok(())
     }

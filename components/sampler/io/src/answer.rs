@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use vivace_engine::AnswerOptions;
 use vivace_model::{SpanBatchBuilder, TraceId};
-use vivace_protocol::internal::{self, Caller, Found, QueryJob, SearchQuestion, Source, TraceSet};
+use vivace_protocol::internal::{
+    self, Caller, JobOutput, QueryJob, SearchQuestion, Source, TraceSet,
+};
 use vivace_sampler::{Decision, Pinning};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
@@ -206,7 +208,7 @@ async fn matching(
         && let Some(records) = recent.read_part(&mut left).await
     {
         let batches = records.into_iter().map(|record| record.batch).collect();
-        if let Found::Traces(traces) = context
+        if let JobOutput::Traces(traces) = context
             .deps
             .querier
             .run(&job, Source::Live(batches))

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use http::{Method, StatusCode};
 use vivace_model::TraceId;
-use vivace_policy_store::{PREFIX, Refusal};
+use vivace_policy_store::{PREFIX, PolicyApiError};
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
 use vivace_query_frontend_io::Samplers as _;
@@ -30,7 +30,7 @@ pub fn decision_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError>
             Err(refusal) => Response::from(refusal),
         };
         let route = Route::new(Methods::only(&[method]), &path, handler)?;
-        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
+        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
     };
     Ok([
         route(Method::GET, "", Question::Explain)?,
@@ -38,26 +38,31 @@ pub fn decision_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError>
     ])
 }
 
-async fn decision(client: &Client, request: RequestContext, ask: Ask) -> Result<String, Refusal> {
+async fn decision(
+    client: &Client,
+    request: RequestContext,
+    ask: Ask,
+) -> Result<String, PolicyApiError> {
     // The gate refuses readers with label policies: a decision tells of all spans.
     let caller = Caller::unrestricted(request.grant::<Grant>()?.tenant());
     let id = TraceId::from_hex(request.params.get("id").unwrap_or_default());
-    let id = id
-        .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, "bad_request", error.to_string()))?;
+    let id = id.map_err(|error| {
+        PolicyApiError::new(StatusCode::BAD_REQUEST, "bad_request", error.to_string())
+    })?;
     let unknown = || {
-        Refusal::not_found(
+        PolicyApiError::not_found(
             "no decision is known: the trace was not sampled, or is older than adaptive_traces.recent if dropped, or late.retention if kept",
         )
     };
     let redaction = client.shared.redactions.of(&caller.tenant);
-    let redaction = redaction.map_err(|error| Refusal::unavailable(error.to_string()))?;
+    let redaction = redaction.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;
     if !client.may_have(&caller.tenant) || redaction.is_some_and(|own| own.traces.contains(&id)) {
         return Err(unknown());
     }
     let mut decision = None;
     for (partition, response) in client.ask_about(&caller, id, ask).await {
         let failed = |error| {
-            Refusal::unavailable(format!(
+            PolicyApiError::unavailable(format!(
                 "failed to ask the sampler of partition {partition}: {error}"
             ))
         };
@@ -67,7 +72,7 @@ async fn decision(client: &Client, request: RequestContext, ask: Ask) -> Result<
                 "too many pins in partition {partition}: {PIN_QUEUE} may wait, and {TENANT_PINS} of a tenant are remembered within late.retention, fewer if the sampler's memory is short"
             );
             let status = StatusCode::TOO_MANY_REQUESTS;
-            return Err(Refusal::new(status, "too_many_pins", message));
+            return Err(PolicyApiError::new(status, "too_many_pins", message));
         }
         decision = decision.or(response.decision);
     }

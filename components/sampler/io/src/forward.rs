@@ -14,7 +14,7 @@ use crate::destination::Destination;
 use crate::limits::FORWARDS_AT_ONCE;
 use crate::recent::RecentStore;
 
-pub struct Forwarder<'f> {
+pub struct KeptSpanSender<'f> {
     pub recent: &'f RecentStore,
     pub destination: &'f Destination,
     pub redactions: &'f Redactions,
@@ -22,7 +22,7 @@ pub struct Forwarder<'f> {
     pub copier: &'f RefCell<Copier>,
 }
 
-impl Forwarder<'_> {
+impl KeptSpanSender<'_> {
     /// `records`: those of the step.
     pub async fn step(&self, step: &Step, records: Vec<Record>) {
         let mut of_tenants: BTreeMap<&str, Vec<&SpanBatch>> = BTreeMap::new();

@@ -16,7 +16,7 @@ use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
-use crate::forward::Forwarder;
+use crate::forward::KeptSpanSender;
 use crate::index::{Marks, Restored};
 use crate::limits::{
     BUSY_PAUSE, CLOSE_AFTER, COMMIT_INTERVAL, IDLE_CONFIRMATION, IDLE_PAUSE, LINGER,
@@ -244,8 +244,8 @@ impl<'s, L: Logs> Session<'s, L> {
         }
     }
 
-    fn forwarder(&self) -> Forwarder<'s> {
-        Forwarder {
+    fn forwarder(&self) -> KeptSpanSender<'s> {
+        KeptSpanSender {
             recent: &self.partition.recent,
             destination: &self.context.deps.destination,
             redactions: &self.context.shared.redactions,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
-use vivace_policy_store::{Refusal, timestamp};
+use vivace_policy_store::{PolicyApiError, timestamp};
 use vivace_query_frontend_io::Samplers as _;
 use vivace_sampler::limits::STATS_MINUTES;
 use vivace_sampler::{MinuteStats, Volume};
@@ -37,7 +37,7 @@ pub fn answer(partition: &Partition, tenant: &str, first: u64) -> Answer {
     }
 }
 
-fn minutes(query: &str) -> Result<u64, Refusal> {
+fn minutes(query: &str) -> Result<u64, PolicyApiError> {
     if query.is_empty() {
         return Ok(STATS_DEFAULT_MINUTES);
     }
@@ -60,7 +60,7 @@ fn to_json(stats: &MinuteStats) -> Value {
     json!({"input": volume(&stats.input), "kept": volume(&kept), "policies": policies})
 }
 
-pub async fn get(client: &Client, tenant: &str, query: &str) -> Result<Value, Refusal> {
+pub async fn get(client: &Client, tenant: &str, query: &str) -> Result<Value, PolicyApiError> {
     let last = unix_nanos() / NANOS / 60;
     let first = (last + 1).saturating_sub(minutes(query)?);
     let mut all = vec![MinuteStats::default(); (first..=last).count()];
@@ -69,7 +69,7 @@ pub async fn get(client: &Client, tenant: &str, query: &str) -> Result<Value, Re
         true => client.all_partitions().await,
         false => Ok(Default::default()),
     };
-    let partitions = partitions.map_err(|error| Refusal::unavailable(error.to_string()))?;
+    let partitions = partitions.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;
     let count = partitions.len();
     let ask = async |partition| {
         let response = client.ask(partition, tenant, Question::Stats(first), LOOKUP_TIMEOUT);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_distributor::{HttpReceiver, Intake};
-use vivace_gateway_proxy::Forwarder;
+use vivace_gateway_proxy::ReverseProxy;
 use vivace_protocol::access::Part;
 use vivace_shards::grpc::Server;
 use vivace_shards::http::Router;
@@ -27,7 +27,7 @@ const RESOLVE_STEP: Duration = Duration::from_millis(10);
 /// A shard's forwarder, with the settings for OTLP on the ports of the server: those of the first receivers.
 #[derive(Clone)]
 pub struct Forwarding {
-    pub forwarder: Forwarder,
+    pub forwarder: ReverseProxy,
     pub receiver: HttpReceiver,
     pub max_body_bytes: usize,
     pub max_message_bytes: usize,
@@ -54,7 +54,7 @@ impl Forwarding {
         }
         let keys = process.cluster()?.keys()?;
         Ok(Some(Self {
-            forwarder: Forwarder::new(&process.config, upstreams, keys, &receiver.traces_path),
+            forwarder: ReverseProxy::new(&process.config, upstreams, keys, &receiver.traces_path),
             receiver,
             max_body_bytes,
             max_message_bytes,
@@ -63,7 +63,7 @@ impl Forwarding {
 }
 
 /// Opens the receivers. The first shard resolves the names of the components.
-pub async fn start(shard: &Shard, forwarder: &Forwarder) -> Result<Role, BoxError> {
+pub async fn start(shard: &Shard, forwarder: &ReverseProxy) -> Result<Role, BoxError> {
     shard.set(MODULE, State::Starting);
     let process = &shard.process;
     let mut resolving = None;

@@ -11,7 +11,11 @@ fn open(meta: &vivace_block::BlockMeta, ranges: &Memory) -> OpenBlock {
     now(OpenBlock::open(meta, ranges)).unwrap()
 }
 
-fn find(block: &OpenBlock, ranges: &dyn Ranges, id: TraceId) -> Option<vivace_block_reader::Found> {
+fn find(
+    block: &OpenBlock,
+    ranges: &dyn Ranges,
+    id: TraceId,
+) -> Option<vivace_block_reader::FoundTrace> {
     now(block.find_trace(id, ranges, never)).unwrap()
 }
 

@@ -1,6 +1,6 @@
 //! `distributor` (configuration.md §5.1).
 
-use super::forwarders::Forwarder;
+use super::forwarders::ForwarderConfig;
 use super::ingest::{Kafka, SaslMechanism};
 use super::receivers::Receivers;
 use super::ring::Ring;
@@ -61,7 +61,7 @@ block! {
         #[effect(unused(why::ONE_PROCESS).monolithic())]
         override_ring_key: String = "distributor".into();
         /// OTLP endpoints that get a copy of the spans of the tenants that name them in the `forwarders` override.
-        forwarders: Vec<Forwarder>;
+        forwarders: Vec<ForwarderConfig>;
         log_received_spans: LogSpans;
         log_discarded_spans: LogSpans;
         metric_received_spans: MetricReceivedSpans;

@@ -47,7 +47,7 @@ block! {
 
 block! {
     /// One forwarder; tenants choose it by name.
-    pub struct Forwarder {
+    pub struct ForwarderConfig {
         /// Name by which the `forwarders` override selects it.
         name: String;
         /// Protocol of the endpoints.

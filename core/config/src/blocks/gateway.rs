@@ -218,7 +218,7 @@ block! {
 
 block! {
     /// Authentication, authorization, audit and routing.
-    pub struct Gateway {
+    pub struct GatewayConfig {
         /// Require credentials. Targets `all` and `gateway` check them; other components accept only requests that are signed with
         /// the cluster key.
         #[effect(own())]
@@ -260,7 +260,7 @@ block! {
     }
 }
 
-impl Gateway {
+impl GatewayConfig {
     pub fn accepts(&self, mode: AuthMode) -> bool {
         self.auth.modes.contains(&mode)
     }

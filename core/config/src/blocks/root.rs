@@ -5,7 +5,7 @@ use super::backend_work::{BackendScheduler, BackendWorker};
 use super::block_builder::BlockBuilder;
 use super::cache::Caches;
 use super::distributor::Distributor;
-use super::gateway::Gateway;
+use super::gateway::GatewayConfig;
 use super::generator::MetricsGenerator;
 use super::grpc_client::{PooledClient, SchedulerClient};
 use super::ingest::Ingest;
@@ -83,7 +83,7 @@ block! {
         #[effect(own())]
         explorer: Explorer;
         adaptive_traces: AdaptiveTraces;
-        gateway: Gateway;
+        gateway: GatewayConfig;
     }
 }
 

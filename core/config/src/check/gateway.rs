@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 
 use super::fatal::{Found, is_header_name};
-use crate::blocks::gateway::{AuditSink, AuthMode, Gateway, Oidc, StateBackend, parse_network};
+use crate::blocks::gateway::{
+    AuditSink, AuthMode, GatewayConfig, Oidc, StateBackend, parse_network,
+};
 use crate::blocks::root::Config;
 use crate::blocks::server::Server;
 use crate::types::Duration;
@@ -63,7 +65,7 @@ pub(super) fn gateway(config: &Config, found: &mut Found) {
     }
 }
 
-fn periods(gateway: &Gateway, found: &mut Found) {
+fn periods(gateway: &GatewayConfig, found: &mut Found) {
     let (tokens, poll) = (&gateway.tokens, gateway.store.poll_interval);
     for (key, period) in [
         ("store.poll_interval", poll),
@@ -98,7 +100,7 @@ fn periods(gateway: &Gateway, found: &mut Found) {
     );
 }
 
-fn modes(gateway: &Gateway, found: &mut Found) {
+fn modes(gateway: &GatewayConfig, found: &mut Found) {
     found.add_if(
         gateway.auth.modes.is_empty(),
         "gateway.auth.modes",
@@ -155,7 +157,7 @@ fn modes(gateway: &Gateway, found: &mut Found) {
 }
 
 /// Access policies and the audit log rely on the client's address, so not everybody may choose it.
-fn proxy_protocol(section: &str, server: &Server, gateway: &Gateway, found: &mut Found) {
+fn proxy_protocol(section: &str, server: &Server, gateway: &GatewayConfig, found: &mut Found) {
     let key = format!("{section}.proxy_protocol_trusted_networks");
     let networks = &server.proxy_protocol_trusted_networks;
     found.add_if(

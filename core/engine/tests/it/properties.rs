@@ -8,7 +8,9 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Level};
-use vivace_engine::{AnswerOptions, Dedicated, Order, Place, Plan, TraceResult, answer, find};
+use vivace_engine::{
+    AnswerOptions, Dedicated, Order, Plan, SortPosition, TraceResult, answer, find,
+};
 use vivace_model::TraceId;
 use vivace_pause::never;
 use vivace_traceql::Pipeline;
@@ -231,8 +233,8 @@ pub struct Asked {
     pub spans_per_set: u32,
     pub limit: u32,
     pub order: Order,
-    pub from: Option<Place>,
-    pub until: Option<Place>,
+    pub from: Option<SortPosition>,
+    pub until: Option<SortPosition>,
 }
 
 fn asked() -> impl Strategy<Value = Asked> {
@@ -244,7 +246,7 @@ fn asked() -> impl Strategy<Value = Asked> {
     let place = || prop::option::weighted(0.2, (0..9_u64, any::<bool>()));
     (window, 0..3_u32, 0..3_u32, order, place(), place()).prop_map(
         move |(window, spans_per_set, limit, order, from, until)| {
-            let place = |(nanos, is_last): (u64, bool)| Place {
+            let place = |(nanos, is_last): (u64, bool)| SortPosition {
                 nanos: match order {
                     Order::Slowest => nanos,
                     Order::Any | Order::Newest => second + nanos,

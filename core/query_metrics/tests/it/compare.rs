@@ -9,7 +9,7 @@ use vivace_query_metrics::{MetricsPlan, MetricsRequest};
 use vivace_traceql::{Expr, MetricsFunction, Static, Status};
 
 use crate::support::chunk::TestChunk;
-use crate::support::oracle::{Found, close, found, label_text};
+use crate::support::oracle::{SeriesValues, close, found, label_text};
 use crate::support::query::{SECOND, answer, job, job_over, leaf, plan, request, whole};
 use crate::support::{Row, pair, text};
 
@@ -23,7 +23,7 @@ fn compare(top: i64, start: u64, end: u64) -> MetricsFunction {
 }
 
 /// All counts by label text, without a limit of values.
-fn naive(rows: &[Row], request: &MetricsRequest, window: (u64, u64)) -> Found {
+fn naive(rows: &[Row], request: &MetricsRequest, window: (u64, u64)) -> SeriesValues {
     let mut counts: BTreeMap<String, BTreeMap<i64, f64>> = BTreeMap::new();
     for row in rows {
         if !row.selected || row.start <= request.start || row.start > request.end {
@@ -129,7 +129,7 @@ prop_compose! {
 }
 
 /// Names with blanks are quoted in labels.
-fn quoted(found: Found) -> Found {
+fn quoted(found: SeriesValues) -> SeriesValues {
     let quote = |labels: String| labels.replace("span.a b=", "span.\"a b\"=");
     found
         .into_iter()

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use vivace_backend_scheduler::{Refused, Status, grpc};
 use vivace_protocol::backend_work::{Assigned, Outcome};
-use vivace_shards::grpc::{Code, Server, Status as Refusal};
+use vivace_shards::grpc::{Code, Server, Status as Rejection};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender, oneshot};
 
 /// Questions that may wait.
@@ -28,7 +28,7 @@ pub enum Question {
     /// A call of `tempopb.BackendScheduler`.
     Call {
         request: grpc::Request,
-        reply: Reply<Result<Bytes, Refusal>>,
+        reply: Reply<Result<Bytes, Rejection>>,
     },
     /// For people.
     Status { reply: Reply<Status> },
@@ -73,7 +73,7 @@ pub fn add_methods(desk: &Arc<Desk>, server: Server) -> Server {
         let desk = Arc::clone(&desk);
         async move {
             let answer = desk.ask(|reply| Question::Call { request, reply });
-            let stopping = || Refusal::new(Code::Unavailable, "the server is stopping");
+            let stopping = || Rejection::new(Code::Unavailable, "the server is stopping");
             answer.await.ok_or_else(stopping)?
         }
         .boxed_local()

@@ -11,7 +11,7 @@ use vivace_block::BlockMeta;
 use vivace_engine::AnswerOptions;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    Caller, Cost, Found, QueryJob, Question, SearchQuestion, Source, TraceSet,
+    Caller, Cost, JobOutput, QueryJob, Question, SearchQuestion, Source, TraceSet,
 };
 use vivace_querier::Querier;
 use vivace_tenants::ShardLimits;
@@ -79,7 +79,7 @@ impl Search for BlockSearch {
                     parts,
                 };
                 let answer = self.querier.run(&job, source).await?;
-                if let Found::Traces(traces) = answer.partial.found {
+                if let JobOutput::Traces(traces) = answer.partial.found {
                     all.extend(traces.into_iter().map(|trace| trace.trace_id));
                 }
             }

@@ -13,7 +13,7 @@ use vivace_engine::{AnswerOptions, Dedicated};
 use vivace_live_store_io::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{
-    Caller, Cost, Found, QueryJob, Question, SearchQuestion, Source, TraceSet,
+    Caller, Cost, JobOutput, QueryJob, Question, SearchQuestion, Source, TraceSet,
 };
 use vivace_querier::{FoundMemory, Overlap, Querier, View};
 use vivace_shards::memory::Charge;
@@ -239,7 +239,7 @@ impl Opened {
         found: &mut Vec<TraceId>,
     ) -> Result<(), BoxError> {
         let answer = self.querier.run(job, source).await?;
-        if let Found::Traces(traces) = answer.partial.found {
+        if let JobOutput::Traces(traces) = answer.partial.found {
             found.extend(traces.into_iter().map(|trace| trace.trace_id));
         }
         Ok(())

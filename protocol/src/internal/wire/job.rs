@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rkyv::string::ArchivedString;
 use rkyv::{Archive, Serialize};
 use vivace_columns::Level;
-use vivace_engine::{AnswerOptions, Order, Place};
+use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_model::TraceId;
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::AccessFilter;
@@ -231,7 +231,7 @@ impl ArchivedQuestionForm {
                         true => Order::Slowest,
                         false => Order::Newest,
                     },
-                    from: from.first().map(|place| Place {
+                    from: from.first().map(|place| SortPosition {
                         nanos: place.0.to_native(),
                         trace: TraceId(place.1),
                     }),

@@ -14,7 +14,7 @@ use vivace_traceql::Static;
 use vivace_traceql::wire::{Damage, ValueForm};
 
 use super::job::level;
-use crate::internal::{Cost, Found, Partial};
+use crate::internal::{Cost, JobOutput, Partial};
 
 #[derive(Archive, Serialize)]
 pub(super) struct PartialForm {
@@ -72,11 +72,11 @@ impl From<&Partial> for PartialForm {
         let apart = partial.apart.iter();
         Self {
             found: match &partial.found {
-                Found::Traces(traces) => {
+                JobOutput::Traces(traces) => {
                     FoundForm::Traces(traces.iter().map(TraceForm::from).collect())
                 }
-                Found::Metrics(partials) => FoundForm::Metrics(partials.into()),
-                Found::Tags(tags) => FoundForm::Tags {
+                JobOutput::Metrics(partials) => FoundForm::Metrics(partials.into()),
+                JobOutput::Tags(tags) => FoundForm::Tags {
                     names: by_word(tags.names.iter().map(|(level, name)| (level.name(), name))),
                     values: by_word(tags.values.iter().map(|(kind, value)| (*kind, value))),
                 },
@@ -164,13 +164,13 @@ impl ArchivedPartialForm {
 }
 
 impl ArchivedFoundForm {
-    fn read(&self, plan: Option<&MetricsPlan>) -> Result<Found, Damage> {
+    fn read(&self, plan: Option<&MetricsPlan>) -> Result<JobOutput, Damage> {
         Ok(match (self, plan) {
-            (Self::Metrics(partials), Some(plan)) => Found::Metrics(plan.read(partials)?),
+            (Self::Metrics(partials), Some(plan)) => JobOutput::Metrics(plan.read(partials)?),
             (Self::Traces(traces), None) => {
                 let mut names = Names::default();
                 let traces = traces.iter().map(|trace| trace.read(&mut names));
-                Found::Traces(traces.collect::<Result<_, _>>()?)
+                JobOutput::Traces(traces.collect::<Result<_, _>>()?)
             }
             (Self::Tags { names, values }, None) => {
                 let mut tags = FoundTags::default();
@@ -186,7 +186,7 @@ impl ArchivedFoundForm {
                     tags.values
                         .extend(values.map(|value| (kind, value.as_str().into())));
                 }
-                Found::Tags(tags)
+                JobOutput::Tags(tags)
             }
             _ => return Err(Damage("response does not match the request type")),
         })

@@ -5,7 +5,7 @@ use std::time::Duration;
 use vivace_block::LogIds;
 use vivace_block::commit_names::Position;
 use vivace_follower::{Divergence, Partition, decode, records_lost};
-use vivace_live_store::{Place, Stored as _};
+use vivace_live_store::{BatchOrigin, Stored as _};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
@@ -254,7 +254,7 @@ impl Shard {
             querier: self.deps.querier.clone(),
             log_id: None,
         };
-        let place = Place {
+        let place = BatchOrigin {
             tenant: &header.tenant,
             partition: partition.number,
             known_from: 0,

@@ -16,7 +16,7 @@ use vivace_protocol::otlp::ScanError;
 /// Takes what a file has.
 pub trait Sink {
     /// An OTLP protobuf request.
-    fn request(&mut self, request: &[u8]) -> Result<(), Refusal>;
+    fn request(&mut self, request: &[u8]) -> Result<(), SinkError>;
 
     /// A record is invalid, but its end is known. With `Ok`, reading continues after it.
     fn invalid(&mut self, error: InputError) -> Result<(), InputError> {
@@ -29,7 +29,7 @@ pub trait Sink {
 
 /// Why a sink did not take a request.
 #[derive(Debug)]
-pub enum Refusal {
+pub enum SinkError {
     /// It goes to [`Sink::invalid`], with its position in the file.
     Invalid(ScanError),
     /// Reading ends with an error.

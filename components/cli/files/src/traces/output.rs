@@ -6,7 +6,7 @@ use vivace_formats::{Format, Options, Translator};
 use vivace_protocol::otlp::ScanError;
 
 use crate::traces::limits::RECORD_BYTES;
-use crate::traces::{InputError, Refusal, Sink};
+use crate::traces::{InputError, Sink, SinkError};
 
 pub struct Output<'s> {
     pub sink: &'s mut dyn Sink,
@@ -33,8 +33,8 @@ impl<'s> Output<'s> {
     ) -> Result<(), InputError> {
         match self.sink.request(request) {
             Ok(()) => Ok(()),
-            Err(Refusal::Invalid(error)) => self.invalid(locate(error)),
-            Err(Refusal::Stop) => Err(InputError("reading was stopped".to_owned())),
+            Err(SinkError::Invalid(error)) => self.invalid(locate(error)),
+            Err(SinkError::Stop) => Err(InputError("reading was stopped".to_owned())),
         }
     }
 

@@ -20,7 +20,7 @@ use vivace_tenants::ShardLimits;
 
 pub use self::filter::Filter;
 use self::metrics::Metrics;
-use self::queue::Forwarder;
+use self::queue::ForwarderQueue;
 pub use self::settings::{ForwarderError, ForwarderSettings};
 use crate::observers::limits::{DRAIN_TIMEOUT, LOG_LINES_PER_SECOND, QUEUED_BYTES, QUEUED_SHARE};
 
@@ -28,7 +28,7 @@ const DRAIN_STEP: Duration = Duration::from_millis(10);
 
 /// The forwarders of one shard.
 pub struct Forwarders {
-    all: Vec<Rc<Forwarder>>,
+    all: Vec<Rc<ForwarderQueue>>,
     limits: Rc<ShardLimits>,
     metrics: Metrics,
     log: RefCell<Throttle>,
@@ -39,7 +39,7 @@ impl Forwarders {
     pub fn new(settings: &[ForwarderSettings], limits: Rc<ShardLimits>) -> Self {
         // Equal parts, so that a forwarder that is down takes no room from the others.
         let room = QUEUED_BYTES.min(memory::limit() / QUEUED_SHARE) / settings.len().max(1) as u64;
-        let forwarder = |settings| Rc::new(Forwarder::new(settings, room));
+        let forwarder = |settings| Rc::new(ForwarderQueue::new(settings, room));
         Self {
             all: settings.iter().map(forwarder).collect(),
             limits,

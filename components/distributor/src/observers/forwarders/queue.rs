@@ -18,7 +18,7 @@ use super::metrics::{Metrics, QueueMetrics};
 use super::settings::ForwarderSettings;
 use crate::observers::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
 
-pub struct Forwarder {
+pub struct ForwarderQueue {
     pub name: String,
     endpoints: Vec<Client>,
     filter: Option<Arc<Filter>>,
@@ -39,7 +39,7 @@ struct Queue {
     metrics: QueueMetrics,
 }
 
-impl Forwarder {
+impl ForwarderQueue {
     pub fn new(settings: &ForwarderSettings, room: u64) -> Self {
         Self {
             name: settings.name.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use vivace_config::Config;
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardCompression, ForwardProtocol};
-use vivace_config::blocks::forwarders::{Forwarder, ForwarderTls};
+use vivace_config::blocks::forwarders::{ForwarderConfig, ForwarderTls};
 use vivace_config::types::secs;
 use vivace_otlp_client::Settings;
 
@@ -53,7 +53,7 @@ impl ForwarderSettings {
         (config.distributor.forwarders.iter()).filter_map(|forwarder| Self::new(forwarder).err())
     }
 
-    fn new(forwarder: &Forwarder) -> Result<Self, ForwarderError> {
+    fn new(forwarder: &ForwarderConfig) -> Result<Self, ForwarderError> {
         let error = |(why, is_missing_file)| ForwarderError {
             name: forwarder.name.clone(),
             why,

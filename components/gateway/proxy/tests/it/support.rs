@@ -8,13 +8,13 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use vivace_config::Config;
 use vivace_distributor::HttpReceiver;
-use vivace_gateway_proxy::{ClusterKeys, Forwarder, Upstreams, Verifier};
+use vivace_gateway_proxy::{ClusterKeys, ReverseProxy, Upstreams, Verifier};
 use vivace_protocol::access::{Endpoint, Grant, Need, Part, Tenants, table};
 use vivace_protocol::internal::Policy;
 use vivace_shards::grpc::{Call, Sender, Server};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::{
-    Asking, Check, Methods, Pass, Refusal, RequestContext, Router, ServerOptions, response, serve,
+    Asking, Check, Methods, Pass, Rejection, RequestContext, Router, ServerOptions, response, serve,
 };
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::shutdown::Signal;
@@ -58,7 +58,7 @@ impl Authority for Bearers {
         {
             Some(b"all") => {}
             Some(b"cart") => grant.callers[0].policy = Policy::only(cart()),
-            _ => return Check::Now(Err(Refusal::unauthenticated("missing", "no token"))),
+            _ => return Check::Now(Err(Rejection::unauthenticated("missing", "no token"))),
         }
         Check::Now(Ok(Pass::of(Rc::new(grant))))
     }
@@ -171,7 +171,7 @@ pub fn gateway(addresses: &str) -> Result<Running> {
         (addresses.into(), addresses.into());
     to.query_frontend = to.distributor.clone();
     let upstreams = Upstreams::new(&config)?;
-    let forwarder = Forwarder::new(&config, &upstreams, keys(&[NEW, OLD]), table::OTLP_HTTP);
+    let forwarder = ReverseProxy::new(&config, &upstreams, keys(&[NEW, OLD]), table::OTLP_HTTP);
     spawn(Class::Background, async move { upstreams.resolve().await }).detach();
     run("127.0.0.1:0", |_, _| {
         let router = Router::new(Rc::new(TableGate::new(Rc::new(Bearers), "")));

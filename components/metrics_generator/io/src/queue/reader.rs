@@ -21,7 +21,7 @@ pub struct Reader {
 
 /// What comes next.
 #[derive(Debug)]
-pub struct Found {
+pub struct NextEntry {
     /// None: everything was read.
     pub entry: Option<Entry>,
     /// Where it begins.
@@ -78,7 +78,7 @@ impl Reader {
     }
 
     /// Reads the next entry; blocks for as long as the disk takes. What cannot be read is passed over.
-    pub fn read(&mut self) -> io::Result<Found> {
+    pub fn read(&mut self) -> io::Result<NextEntry> {
         let mut damaged = false;
         let end = self.end();
         while self.next < end.next {
@@ -117,14 +117,14 @@ impl Reader {
             // A number that the next segment has too was never acknowledged here.
             if number >= self.next && number < limit {
                 self.next = number + 1;
-                return Ok(Found {
+                return Ok(NextEntry {
                     at: entry.begin(),
                     entry: Some(entry),
                     damaged,
                 });
             }
         }
-        Ok(Found {
+        Ok(NextEntry {
             entry: None,
             at: end,
             damaged,

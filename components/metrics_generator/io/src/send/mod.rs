@@ -24,7 +24,7 @@ use crate::quiet::Quiet;
 use crate::tenant::Tenant;
 use deliver::Outcome;
 use metadata::Metadata;
-pub use place::Place;
+pub use place::QueueCursor;
 use place::Step;
 pub use search::RefusalStreak;
 pub use series::Counts;
@@ -73,7 +73,7 @@ impl Sender {
     }
 
     /// Runs until `stop` says so or is gone. What is under way then is sent again by the next sender.
-    pub async fn run(mut self, mut place: Place, mut stop: watch::Receiver<()>) {
+    pub async fn run(mut self, mut place: QueueCursor, mut stop: watch::Receiver<()>) {
         let mut end = self.link.shared.end();
         let mut sent = None;
         loop {

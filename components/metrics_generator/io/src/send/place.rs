@@ -10,7 +10,7 @@ use crate::queue::{Entry, Position, PositionFile, Reader};
 
 /// Reads the queue and writes down how far it was sent. All of it may block.
 #[derive(Debug)]
-pub struct Place {
+pub struct QueueCursor {
     reader: Reader,
     file: PositionFile,
     position: Position,
@@ -33,7 +33,7 @@ pub struct Step {
     pub samples: (u64, u64),
 }
 
-impl Place {
+impl QueueCursor {
     /// The position is what the file has.
     pub fn new(reader: Reader, file: PositionFile, position: Position) -> Self {
         let durable = watch::Sender::new(position.next);

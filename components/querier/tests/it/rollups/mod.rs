@@ -72,7 +72,7 @@ impl Pair {
         for unit in querier.units(&job, &self.view, target, 1).await? {
             let partial = querier.run(&job, unit.source).await?.partial;
             read.push(partial.cost.inspected_spans);
-            let Found::Metrics(partials) = partial.found else {
+            let JobOutput::Metrics(partials) = partial.found else {
                 return Err("no series".into());
             };
             merged.merge(partials);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_protocol::internal::{
-    Cost, Found, Gaps, LiveData, Partial, QueryJob, Question, Source, TraceSet,
+    Cost, Gaps, JobOutput, LiveData, Partial, QueryJob, Question, Source, TraceSet,
 };
 use vivace_querier::{Answer, FoundMemory, Overlap, QueryPlan};
 use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
@@ -23,7 +23,7 @@ const HIDDEN_BYTES: usize = 32;
 const HIDDEN_PER_BREATH: usize = 4096;
 
 /// Takes what a query asked for out of a partial result.
-pub(super) type Take<T> = fn(Found) -> Option<T>;
+pub(super) type Take<T> = fn(JobOutput) -> Option<T>;
 
 /// A query over a view. Its jobs may each be called again when a try has failed.
 struct Cut<T> {
@@ -95,7 +95,7 @@ impl<T> Cut<T> {
     }
 }
 
-pub(super) fn taken<T>(found: Found, take: Take<T>) -> Result<T, SourceError> {
+pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, SourceError> {
     let other = || {
         SourceError::Failed("internal error: the response type does not match the request".into())
     };

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_engine::TraceResult;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Found, QueryJob, Question};
+use vivace_protocol::internal::{Caller, JobOutput, QueryJob, Question};
 use vivace_querier::{View, block_of_sort_key, with_sort_keys};
 use vivace_query_frontend::{Jobs, SearchSpec, SourceError};
 
@@ -22,9 +22,9 @@ use crate::errors::block_error;
 /// Jobs that run at once to complete the traces of one search.
 const COMPLETING_JOBS: usize = 8;
 
-pub(super) fn traces(found: Found) -> Option<Vec<TraceResult>> {
+pub(super) fn traces(found: JobOutput) -> Option<Vec<TraceResult>> {
     match found {
-        Found::Traces(traces) => Some(traces),
+        JobOutput::Traces(traces) => Some(traces),
         _ => None,
     }
 }

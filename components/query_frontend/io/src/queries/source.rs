@@ -10,7 +10,7 @@ use vivace_cache::{Caches, Role};
 use vivace_engine::{FoundTags, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    Caller, Found, MetricsQuestion, QueryJob, Question, Source, TagsQuestion, TraceSet,
+    Caller, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion, TraceSet,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Answer, Operation, Querier, QueryPlan, RequestMetrics, matching_spans};
@@ -171,7 +171,7 @@ impl Inner {
             return Ok(no_jobs());
         }
         let partials = |found| match found {
-            Found::Metrics(partials) => Some(partials),
+            JobOutput::Metrics(partials) => Some(partials),
             _ => None,
         };
         if let Some(samplers) = samplers {
@@ -197,7 +197,7 @@ impl Inner {
         let samplers = self.samplers_for(&caller.tenant, filter);
         let job = self.job(caller, Question::Tags(question));
         let tags = |found| match found {
-            Found::Tags(tags) => Some(tags),
+            JobOutput::Tags(tags) => Some(tags),
             _ => None,
         };
         if let Some(samplers) = samplers {

@@ -14,10 +14,10 @@ use vivace_shards::{BoxError, runtime, shutdown};
 use vivace_testkit::{Process, Tool, free_address, installed, servers};
 use vivace_traceql::AllowedAttribute;
 
-use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Span, Val, trace_id};
 
-const BLOCK: Place = Place::Block(Format::VParquet5, 1 << 30);
+const BLOCK: SpanLocation = SpanLocation::Block(Format::VParquet5, 1 << 30);
 
 /// In every text of a hidden span, apart from its name and service.
 const MARKER: &str = "secret";
@@ -60,7 +60,7 @@ fn span(trace: u64, id: u64, service: &'static str) -> Span {
     span
 }
 
-async fn store(place: Place) -> Store {
+async fn store(place: SpanLocation) -> Store {
     let spans = [
         span(1, 1, "web"),
         span(1, 2, "cart"),
@@ -74,7 +74,7 @@ async fn store(place: Place) -> Store {
 
 /// Runs a test over live data, and over a block.
 fn everywhere(test: impl AsyncFn(Server) + Copy + 'static) {
-    for place in [Place::Live, BLOCK] {
+    for place in [SpanLocation::Live, BLOCK] {
         simulate(1, move || async move {
             test(Server::start(store(place).await, 64 << 20, None).await?).await;
             Ok(())
@@ -212,7 +212,7 @@ fn an_error_does_not_tell_how_long_a_trace_is() {
 #[test]
 fn a_restricted_reader_is_not_told_that_a_trace_was_cut() {
     simulate(1, || async {
-        let mut store = store(Place::Live).await;
+        let mut store = store(SpanLocation::Live).await;
         store.gaps.add(Gap::Partition(0), Gaps::LIMITED);
         let server = Server::start(store, 0, None).await?;
         let all = server
@@ -230,7 +230,7 @@ fn each_tenant_of_a_request_has_its_own_policy() {
     simulate(1, || async {
         let mut store = store(BLOCK).await;
         store
-            .add("other", Place::Live, &[span(1, 4, "db")], None)
+            .add("other", SpanLocation::Live, &[span(1, 4, "db")], None)
             .await;
         let server = Server::start(store, 0, None).await?;
         let both = [cart(), Caller::unrestricted("other")];
@@ -262,7 +262,7 @@ fn stored_spans_are_not_handed_to_a_restricted_caller() {
 #[test]
 fn a_stream_counts_one_job() {
     simulate(1, || async {
-        let mut store = store(Place::Live).await;
+        let mut store = store(SpanLocation::Live).await;
         store.add("all", BLOCK, &[span(3, 1, "pay")], None).await;
         store.latency = Duration::from_secs(1);
         let server = Server::start(store, 0, None).await?;

@@ -13,7 +13,7 @@ use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{BoxError, Class, shutdown, spawn};
 
-use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{Span, batch, recent};
 
 /// It has the root of trace 1.
@@ -22,7 +22,7 @@ async fn start(endpoint: String) -> Result<Server, BoxError> {
     store
         .add(
             "all",
-            Place::Live,
+            SpanLocation::Live,
             &[recent(1, 1, 0, "cart", "local")],
             None,
         )
@@ -57,7 +57,7 @@ fn spans_of_another_installation_are_merged_and_masked() {
             recent(1, 3, 1, "pay", "secret"),
             recent(2, 1, 0, "pay", "secret"),
         ];
-        store.add("all", Place::Live, &spans, None).await;
+        store.add("all", SpanLocation::Live, &spans, None).await;
         let other = Server::start(store, 0, None).await?;
         // From here on it takes every request for one of this tenant.
         ask(&other, "/api/echo").await;

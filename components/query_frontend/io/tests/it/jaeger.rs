@@ -9,7 +9,7 @@ use vivace_shards::BoxError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::time::unix_nanos;
 
-use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Span, Val, recent};
 
 const ODD: &str = "a/b\" } || { true \\";
@@ -44,11 +44,11 @@ async fn store() -> Store {
         kind(2, recent(1, 2, 1, "cart", "checkout")),
     ];
     let mut store = Store::default();
-    store.add("all", Place::Live, &live, None).await;
+    store.add("all", SpanLocation::Live, &live, None).await;
     store
         .add(
             "all",
-            Place::Block(Format::VParquet5, 1 << 30),
+            SpanLocation::Block(Format::VParquet5, 1 << 30),
             &stored,
             None,
         )
@@ -56,7 +56,7 @@ async fn store() -> Store {
     store
         .add(
             "other",
-            Place::Live,
+            SpanLocation::Live,
             &[recent(4, 1, 0, "mail", "send")],
             None,
         )
@@ -149,7 +149,7 @@ fn spans_without_a_service_name_are_found_under_the_name_that_is_shown() {
             recent(2, 1, 0, "", "b"),
         ];
         let mut store = Store::default();
-        store.add("all", Place::Live, &spans, None).await;
+        store.add("all", SpanLocation::Live, &spans, None).await;
         let server = Server::start(store, 0, None).await?;
         for (target, expected) in [
             ("services", json!([NAME, "web"])),
@@ -231,7 +231,7 @@ fn a_search_returns_the_spans_of_a_trace_outside_its_range() {
         for (id, hours) in [(1, 9), (2, 5), (3, 0)] {
             let mut span = recent(1, id, id - 1, "batch", "step");
             span.start -= hours * 3600 * SECOND;
-            let place = Place::Block(Format::VParquet5, 1 << 30);
+            let place = SpanLocation::Block(Format::VParquet5, 1 << 30);
             store.add("all", place, &[span], None).await;
         }
         let server = Server::start(store, 0, None).await?;
@@ -505,7 +505,7 @@ fn grpc_splits_large_traces_and_refuses_unknown_conditions() {
         let large: Vec<_> = (1..=200)
             .map(|id| recent(5, id, 0, if id < 5 { "a" } else { "b" }, "step"))
             .collect();
-        store.add("all", Place::Live, &large, None).await;
+        store.add("all", SpanLocation::Live, &large, None).await;
         store.config.query_frontend.max_grpc_streaming_packet_size = 1000;
         let server = Server::start(store, 0, None).await?;
         let (chunks, end) = get_trace(&server, "5").await;

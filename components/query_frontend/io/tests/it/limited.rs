@@ -8,7 +8,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_testkit::{for_each_seed, seeds};
 
 use crate::draw::{self, PERIOD, chance, pick};
-use crate::server::{Place, Server, Store, restricted, simulate};
+use crate::server::{Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Val};
 
 /// One chunk, so that the order of jobs does not choose the results.
@@ -26,7 +26,10 @@ async fn world() -> Result<(), BoxError> {
         span.resource.retain(|one| one.0 != "k8s.namespace.name");
         span.resource.push(("k8s.namespace.name", namespace));
     }
-    let place = pick(&[Place::Live, Place::Block(Format::VParquet5, 1 << 30)]);
+    let place = pick(&[
+        SpanLocation::Live,
+        SpanLocation::Block(Format::VParquet5, 1 << 30),
+    ]);
     let mut store = Store::default();
     store.add("all", place, &spans, None).await;
     let server = Server::start(store, pick(&[0, 64 << 20]), None).await?;

@@ -15,7 +15,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_testkit::{for_each_seed, seeds};
 
 use crate::draw::{self, Condition, chance, pick};
-use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Span};
 
 const SEEDS: u64 = 50;
@@ -44,8 +44,14 @@ async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) -> b
     } else {
         1 << 30
     };
-    let block = Place::Block(format, row_group_bytes);
-    let kinds = [Place::Live, Place::Live, block, block, Place::Sampler];
+    let block = SpanLocation::Block(format, row_group_bytes);
+    let kinds = [
+        SpanLocation::Live,
+        SpanLocation::Live,
+        block,
+        block,
+        SpanLocation::Sampler,
+    ];
     let mut places: Vec<_> = (0..=below(4)).map(|_| (pick(&kinds), Vec::new())).collect();
     for span in spans {
         // Most spans of a trace lie together.

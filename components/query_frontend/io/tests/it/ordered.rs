@@ -12,7 +12,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_testkit::{for_each_seed, seeds};
 
 use crate::draw::{chance, pick};
-use crate::server::{Place, Server, Store, simulate};
+use crate::server::{Server, SpanLocation, Store, simulate};
 use crate::spans::{SECOND, Span, Val};
 
 const PERIOD: u64 = 40;
@@ -125,8 +125,8 @@ async fn world() -> Result<(), BoxError> {
     let mut store = Store::default();
     for spans in &places {
         let format = pick(&[Format::VParquet4, Format::VParquet5]);
-        let block = Place::Block(format, pick(&[3000, 1 << 30]));
-        let place = if chance(5) { Place::Live } else { block };
+        let block = SpanLocation::Block(format, pick(&[3000, 1 << 30]));
+        let place = if chance(5) { SpanLocation::Live } else { block };
         store.add("all", place, spans, None).await;
     }
     store.config.query_frontend.search.target_bytes_per_job = pick(&[20_000, 1 << 30]);
@@ -186,7 +186,10 @@ async fn large(first: u64) -> (Store, Vec<Vec<Span>>, u64) {
     let traces: Vec<_> = (1..=TRACES).map(draw).collect();
     let is_cut = |span: &Span| span.trace.is_multiple_of(100) && span.id == 4;
     let (cut, rest): (Vec<_>, Vec<_>) = traces.iter().flatten().cloned().partition(is_cut);
-    let (mut store, block) = (Store::default(), Place::Block(Format::VParquet5, 1 << 30));
+    let (mut store, block) = (
+        Store::default(),
+        SpanLocation::Block(Format::VParquet5, 1 << 30),
+    );
     let meta = store.add("all", block, &rest, None).await.unwrap();
     store.add("all", block, &cut, None).await;
     (store, traces, meta.size)

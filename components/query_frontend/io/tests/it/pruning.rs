@@ -4,7 +4,7 @@ use serde_json::Value;
 use vivace_protocol::internal::Caller;
 use vivace_shards::BoxError;
 
-use crate::server::{Answer, Place, Server, Store, restricted, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{Val, recent};
 
 /// A root with ten leaves, of two tables and two teams.
@@ -22,7 +22,7 @@ async fn start(
         spans.push(leaf);
     }
     let mut store = Store::default();
-    store.add("all", Place::Live, &spans, None).await;
+    store.add("all", SpanLocation::Live, &spans, None).await;
     let own = &mut store.config.query_frontend.trace_by_id;
     (
         own.span_pruning_enabled,

@@ -47,7 +47,7 @@ use crate::spans::{Span, batch};
 
 /// Where some spans are.
 #[derive(Clone, Copy, Debug)]
-pub enum Place {
+pub enum SpanLocation {
     Live,
     Sampler,
     /// With so many bytes in a row group.
@@ -135,14 +135,14 @@ impl Store {
     pub async fn add(
         &mut self,
         name: &str,
-        place: Place,
+        place: SpanLocation,
         spans: &[Span],
         like: Option<Arc<BlockMeta>>,
     ) -> Option<Arc<BlockMeta>> {
         let (tenant, batch) = (self.tenants.entry(name.into()).or_default(), batch(spans)?);
-        let Place::Block(format, row_group_bytes) = place else {
+        let SpanLocation::Block(format, row_group_bytes) = place else {
             match place {
-                Place::Live => tenant.live.push(batch),
+                SpanLocation::Live => tenant.live.push(batch),
                 _ => tenant.unsampled.push(batch),
             }
             return None;

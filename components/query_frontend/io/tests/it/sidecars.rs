@@ -18,7 +18,7 @@ use vivace_testkit::{for_each_seed, seeds};
 
 use crate::draw::{self, PERIOD, chance, pick};
 use crate::non_interference::{content, pages};
-use crate::server::{Answer, Place, Server, Store, simulate};
+use crate::server::{Answer, Server, SpanLocation, Store, simulate};
 use crate::sidecar_faults::{Fault, Objects};
 use crate::spans::{SECOND, Span};
 
@@ -108,9 +108,9 @@ fn tenants() -> Vec<(&'static str, Option<Fault>)> {
 
 async fn fill(store: &mut Store, traces: u64, first: u64) {
     let format = pick(&[Format::VParquet4, Format::VParquet5]);
-    let block = Place::Block(format, pick(&[traces * 300, 1 << 30]));
+    let block = SpanLocation::Block(format, pick(&[traces * 300, 1 << 30]));
     let mut places = vec![(block, Vec::<Span>::new())];
-    places.extend((0..below(3)).map(|_| (pick(&[Place::Live, block, block]), Vec::new())));
+    places.extend((0..below(3)).map(|_| (pick(&[SpanLocation::Live, block, block]), Vec::new())));
     for span in draw::spans(traces, first) {
         let at = if chance(4) { below(64) } else { span.trace };
         let count = places.len();
@@ -196,7 +196,7 @@ fn sidecars_change_no_answer() -> vivace_testkit::Result {
 /// A store with one block of random spans, and a request for the values of its service names.
 async fn one_block() -> (Store, Objects, String) {
     let (first, mut store) = (unix_nanos() / SECOND - 3600, Store::default());
-    let place = Place::Block(Format::VParquet5, 3000);
+    let place = SpanLocation::Block(Format::VParquet5, 3000);
     let meta = store.add("t", place, &draw::spans(30, first), None).await;
     let objects = Objects::of(&store, &meta.unwrap());
     let range = format!("start={first}&end={}", first + PERIOD);

@@ -11,7 +11,7 @@ use vivace_shards::BoxError;
 use vivace_shards::grpc::Code;
 use vivace_shards::time::Instant;
 
-use crate::server::{Place, Server, Store, simulate};
+use crate::server::{Server, SpanLocation, Store, simulate};
 use crate::spans::recent;
 
 const SEARCH: &str = "/api/search?q={ name = `root` }";
@@ -23,7 +23,7 @@ const TRACE: &str = "/api/v2/traces/1";
 /// Each read of the bucket takes 40 s.
 async fn start(configure: fn(&mut Config)) -> Result<Server, BoxError> {
     let mut store = Store::default();
-    let block = Place::Block(Format::VParquet5, 1 << 30);
+    let block = SpanLocation::Block(Format::VParquet5, 1 << 30);
     store
         .add("all", block, &[recent(1, 1, 0, "shop", "root")], None)
         .await;

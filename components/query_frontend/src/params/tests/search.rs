@@ -1,6 +1,6 @@
 //! Searches.
 
-use vivace_engine::{Order, Place};
+use vivace_engine::{Order, SortPosition};
 use vivace_model::TraceId;
 
 use super::*;
@@ -341,7 +341,7 @@ fn a_page_continues_in_the_range_of_the_first_one() {
     assert_eq!(plan.page, Some(Page { after: None }));
     assert_eq!(plan.spec.question.options.order, Order::Slowest);
     assert_eq!(search("q={}").unwrap().page, None);
-    let place = |nanos| Place {
+    let place = |nanos| SortPosition {
         nanos,
         trace: TraceId([1; 16]),
     };

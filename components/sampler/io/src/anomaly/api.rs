@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use vivace_model::TraceId;
-use vivace_policy_store::{PREFIX, Refusal, TEMPORARY_PREFIX, TemporaryPolicies};
+use vivace_policy_store::{PREFIX, PolicyApiError, TEMPORARY_PREFIX, TemporaryPolicies};
 use vivace_protocol::access::Grant;
 use vivace_query_frontend_io::Samplers as _;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
@@ -30,12 +30,12 @@ pub fn anomaly_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError> 
             Err(refusal) => Response::from(refusal),
         };
         let route = Route::new(Methods::only(&[method]), &path, handler)?;
-        Ok(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()))
+        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
     };
     Ok([route(Method::GET, "")?, route(Method::POST, "/{id}/close")?])
 }
 
-async fn serve(client: &Client, request: RequestContext) -> Result<Value, Refusal> {
+async fn serve(client: &Client, request: RequestContext) -> Result<Value, PolicyApiError> {
     // The gate refuses readers with label policies: an episode tells of all spans.
     let tenant = request.grant::<Grant>()?.tenant().to_owned();
     match request.params.get("id") {
@@ -45,9 +45,9 @@ async fn serve(client: &Client, request: RequestContext) -> Result<Value, Refusa
 }
 
 /// Any sampler has all episodes, and tells the others of a closed one within a minute.
-async fn listing(client: &Client, tenant: &str, ask: Ask) -> Result<Value, Refusal> {
+async fn listing(client: &Client, tenant: &str, ask: Ask) -> Result<Value, PolicyApiError> {
     let redaction = client.shared.redactions.of(tenant);
-    let redaction = redaction.map_err(|error| Refusal::unavailable(error.to_string()))?;
+    let redaction = redaction.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;
     let is_enabled = is_enabled(&client.shared, tenant);
     let text = match is_enabled && client.may_have(tenant) {
         true => ask_some(client, tenant, ask).await?,
@@ -72,10 +72,15 @@ async fn listing(client: &Client, tenant: &str, ask: Ask) -> Result<Value, Refus
     Ok(side::blocking(finish).await?)
 }
 
-async fn ask_some(client: &Client, tenant: &str, ask: Ask) -> Result<Option<String>, Refusal> {
+async fn ask_some(
+    client: &Client,
+    tenant: &str,
+    ask: Ask,
+) -> Result<Option<String>, PolicyApiError> {
     let partitions = client.all_partitions().await;
-    let partitions = partitions
-        .map_err(|error| Refusal::unavailable(format!("failed to find the samplers: {error}")))?;
+    let partitions = partitions.map_err(|error| {
+        PolicyApiError::unavailable(format!("failed to find the samplers: {error}"))
+    })?;
     let mut result = Ok(None);
     for partition in partitions.into_iter().take(ANOMALY_SOURCES) {
         match client
@@ -84,7 +89,7 @@ async fn ask_some(client: &Client, tenant: &str, ask: Ask) -> Result<Option<Stri
         {
             Ok(response) => return Ok(response.anomalies),
             Err(error) => {
-                result = Err(Refusal::unavailable(format!(
+                result = Err(PolicyApiError::unavailable(format!(
                     "failed to ask the sampler of partition {partition}: {error}"
                 )))
             }
@@ -98,8 +103,8 @@ fn episodes(mut listing: Value) -> impl Iterator<Item = Value> {
     episodes.into_iter().flatten()
 }
 
-async fn close(client: &Client, tenant: &str, id: &str) -> Result<Value, Refusal> {
-    let unknown = || Refusal::not_found("there is no anomaly episode with this ID");
+async fn close(client: &Client, tenant: &str, id: &str) -> Result<Value, PolicyApiError> {
+    let unknown = || PolicyApiError::not_found("there is no anomaly episode with this ID");
     let number = u64::from_str_radix(id, 16).map_err(|_| unknown())?;
     let (listing, id) = (
         listing(
@@ -141,7 +146,10 @@ fn policy(episode: &Value) -> Value {
 }
 
 impl TemporaryPolicies for Client {
-    fn list<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<Vec<Value>, Refusal>> {
+    fn list<'a>(
+        &'a self,
+        tenant: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Vec<Value>, PolicyApiError>> {
         async move {
             let episodes = episodes(listing(self, tenant, Ask::default()).await?);
             let open = episodes.filter(|episode| episode["state"] == "open");
@@ -154,7 +162,7 @@ impl TemporaryPolicies for Client {
         &'a self,
         tenant: &'a str,
         episode: &'a str,
-    ) -> LocalBoxFuture<'a, Result<(), Refusal>> {
+    ) -> LocalBoxFuture<'a, Result<(), PolicyApiError>> {
         close(self, tenant, episode)
             .map(|closed| closed.map(drop))
             .boxed_local()

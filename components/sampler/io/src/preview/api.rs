@@ -8,7 +8,8 @@ use futures_util::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use vivace_policy_store::{
-    Advice, Advisor, PREFIX, Proposal, Refusal, recommendation_routes, request_body, timestamp,
+    Advice, Advisor, PREFIX, PolicyApiError, Proposal, recommendation_routes, request_body,
+    timestamp,
 };
 use vivace_protocol::access::Grant;
 use vivace_query_frontend_io::Late;
@@ -46,13 +47,13 @@ pub fn preview_routes(
         };
         let path = format!("{prefix}{PREFIX}/{path}");
         let route = Route::new(Methods::only(&[method]), &path, handler)?;
-        routes.push(route.refuse(|refusal, _| Refusal::from(refusal.clone()).into()));
+        routes.push(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()));
     }
     Ok(routes)
 }
 
 /// The set, if the body has one, and how much traffic it is tried on. A set may stand beside the options instead of in `policy_set`.
-fn parse(mut body: Value) -> Result<(Option<Value>, Extent), Refusal> {
+fn parse(mut body: Value) -> Result<(Option<Value>, Extent), PolicyApiError> {
     let mut take = |key| (body.as_object_mut()?.remove(key)).filter(|value| !value.is_null());
     let lookback = take("lookback").map_or(Some(PREVIEW_LOOKBACK), |value| {
         let duration: vivace_config::types::Duration = value.as_str()?.parse().ok()?;
@@ -63,7 +64,7 @@ fn parse(mut body: Value) -> Result<(Option<Value>, Extent), Refusal> {
     let lookback = lookback.ok_or_else(|| {
         let most = PREVIEW_MAX_LOOKBACK.as_secs() / 60;
         let message = format!("expected a duration from 1s to {most}m");
-        Refusal::at("lookback", Code::OutOfRange, message)
+        PolicyApiError::at("lookback", Code::OutOfRange, message)
     })?;
     let max_traces = take("max_traces").map_or(Some(PREVIEW_TRACES), |value| {
         usize::try_from(value.as_u64()?).ok()
@@ -71,10 +72,10 @@ fn parse(mut body: Value) -> Result<(Option<Value>, Extent), Refusal> {
     let max_traces = max_traces.filter(|count| (1..=PREVIEW_MAX_TRACES).contains(count));
     let max_traces = max_traces.ok_or_else(|| {
         let message = format!("expected a whole number from 1 to {PREVIEW_MAX_TRACES}");
-        Refusal::at("max_traces", Code::OutOfRange, message)
+        PolicyApiError::at("max_traces", Code::OutOfRange, message)
     })?;
     if take("baseline").is_some_and(|baseline| baseline != "current") {
-        return Err(Refusal::at(
+        return Err(PolicyApiError::at(
             "baseline",
             Code::InvalidValue,
             "must be \"current\"",
@@ -85,11 +86,11 @@ fn parse(mut body: Value) -> Result<(Option<Value>, Extent), Refusal> {
     let set = match (set, other) {
         (Some(_), Some(key)) => {
             let message = "unknown field; expected policy_set, lookback or max_traces";
-            return Err(Refusal::at(key, Code::UnknownField, message));
+            return Err(PolicyApiError::at(key, Code::UnknownField, message));
         }
         (None, Some(_)) => Some(body),
         (Some(set), None) if !set.is_object() => {
-            return Err(Refusal::at(
+            return Err(PolicyApiError::at(
                 "policy_set",
                 Code::InvalidValue,
                 "expected an object",
@@ -111,7 +112,7 @@ impl Previews {
         &self,
         storage: &Storage,
         mut request: RequestContext,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, PolicyApiError> {
         // The gate refuses readers with label policies: these answers tell of all spans.
         let grant = request.grant::<Grant>()?;
         let tenant = grant.tenant();
@@ -149,7 +150,7 @@ impl Advisor for Previews {
         &'a self,
         tenant: &'a str,
         set: &'a PolicySet,
-    ) -> LocalBoxFuture<'a, Result<Advice, Refusal>> {
+    ) -> LocalBoxFuture<'a, Result<Advice, PolicyApiError>> {
         async move {
             let extent = Extent {
                 lookback: PREVIEW_LOOKBACK,

@@ -16,7 +16,7 @@ use http::StatusCode;
 use prometheus::IntCounterVec;
 use serde_json::Value;
 use vivace_model::{Partitions, SpanBatch};
-use vivace_policy_store::Refusal;
+use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::Gaps;
 use vivace_query_frontend_io::{Late, Samplers as _};
 use vivace_sampler::{Arrival, Preview, Report};
@@ -38,12 +38,12 @@ static PREVIEWS_TOTAL: LazyLock<IntCounterVec> = LazyLock::new(|| {
     )
 });
 
-pub fn bad_request(message: impl Into<String>) -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, "bad_request", message)
+pub fn bad_request(message: impl Into<String>) -> PolicyApiError {
+    PolicyApiError::new(StatusCode::BAD_REQUEST, "bad_request", message)
 }
 
-fn busy(over: OverBudget) -> Refusal {
-    Refusal::unavailable(format!(
+fn busy(over: OverBudget) -> PolicyApiError {
+    PolicyApiError::unavailable(format!(
         "not enough memory for the preview: {over}; retry, or lower max_traces"
     ))
 }
@@ -65,9 +65,9 @@ impl Missing {
     }
 
     /// Fails if none of so many partitions has answered.
-    pub fn refuse_if_all(&self, partitions: usize) -> Result<(), Refusal> {
+    pub fn refuse_if_all(&self, partitions: usize) -> Result<(), PolicyApiError> {
         match self.0.values().next() {
-            Some(first) if self.0.len() >= partitions => Err(Refusal::unavailable(format!(
+            Some(first) if self.0.len() >= partitions => Err(PolicyApiError::unavailable(format!(
                 "no sampler has answered; {first}"
             ))),
             _ => Ok(()),
@@ -92,7 +92,7 @@ impl Running {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn enter<'t>(&'t self, tenant: &'t str) -> Result<Turn<'t>, Refusal> {
+    fn enter<'t>(&'t self, tenant: &'t str) -> Result<Turn<'t>, PolicyApiError> {
         let mut all = self.tenants();
         if all.len() >= PREVIEWS
             || all.iter().filter(|one| *one == tenant).count() >= TENANT_PREVIEWS
@@ -101,7 +101,7 @@ impl Running {
                 "too many previews: a query frontend runs {PREVIEWS} at once, {TENANT_PREVIEWS} for one tenant; retry"
             );
             let status = StatusCode::TOO_MANY_REQUESTS;
-            return Err(Refusal::new(status, "too_many_previews", message));
+            return Err(PolicyApiError::new(status, "too_many_previews", message));
         }
         all.push(tenant.to_owned());
         Ok(Turn(self, tenant))
@@ -143,7 +143,11 @@ struct Run<'r> {
 }
 
 impl Run<'_> {
-    async fn take(&mut self, batches: &[SpanBatch], arrivals: Vec<Arrival>) -> Result<(), Refusal> {
+    async fn take(
+        &mut self,
+        batches: &[SpanBatch],
+        arrivals: Vec<Arrival>,
+    ) -> Result<(), PolicyApiError> {
         let bytes = self.preview.bytes() + arrivals.len() as u64 * Preview::TRACE_BYTES;
         self.charge.try_resize(bytes).map_err(busy)?;
         self.preview.add(batches, &arrivals, breathe).await;
@@ -166,7 +170,7 @@ impl Previews {
         tenant: &str,
         (draft, current): (&PolicySet, &PolicySet),
         extent: Extent,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<Outcome, PolicyApiError> {
         let _turn = self.client.shared.previews.enter(tenant)?;
         let is_sampled = self.client.has_policies(tenant);
         let source = if is_sampled { "recent" } else { "stored" };
@@ -176,7 +180,7 @@ impl Previews {
         let preview = Preview::new(draft, current, now.as_secs(), max_traces);
         let mut run = Run {
             tenant,
-            preview: preview.map_err(Refusal::invalid)?,
+            preview: preview.map_err(PolicyApiError::invalid)?,
             start: now.saturating_sub(extent.lookback).as_secs(),
             end: now.as_secs(),
             first: None,
@@ -203,7 +207,7 @@ impl Previews {
             })
         });
         let outcome = outcome.await.unwrap_or_else(|_| {
-            Err(Refusal::unavailable(format!(
+            Err(PolicyApiError::unavailable(format!(
                 "the preview took longer than {PREVIEW_TIMEOUT:?}; shorten lookback, or lower max_traces"
             )))
         });

@@ -2,7 +2,7 @@
 
 use futures_util::{StreamExt as _, stream};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_policy_store::Refusal;
+use vivace_policy_store::PolicyApiError;
 use vivace_query_frontend_io::RecentRange;
 use vivace_sampler::{Arrival, Sample};
 use vivace_shards::memory::{Kind, try_charge};
@@ -25,7 +25,7 @@ fn bytes_of(ranges: &[RecentRange]) -> u64 {
 }
 
 impl Run<'_> {
-    pub(super) async fn read_recent(&mut self, client: &Client) -> Result<(), Refusal> {
+    pub(super) async fn read_recent(&mut self, client: &Client) -> Result<(), PolicyApiError> {
         let mut ranges = self.list(client).await?;
         for _ in 0..SHORTENINGS {
             let share = PREVIEW_READ_BYTES as f64 / bytes_of(&ranges) as f64;
@@ -73,9 +73,10 @@ impl Run<'_> {
     }
 
     /// The ranges of the window, which begins no earlier than the recent store of any partition.
-    async fn list(&mut self, client: &Client) -> Result<Vec<RecentRange>, Refusal> {
+    async fn list(&mut self, client: &Client) -> Result<Vec<RecentRange>, PolicyApiError> {
         let partitions = client.all_partitions().await;
-        let partitions = partitions.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let partitions =
+            partitions.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;
         let (tenant, count, mut ranges) = (self.tenant, partitions.len(), Vec::new());
         let question = Question::Draw(Draw {
             since: self.start,
@@ -100,7 +101,7 @@ impl Run<'_> {
         Ok(ranges)
     }
 
-    async fn add(&mut self, partition: u32, drawn: Drawn) -> Result<(), Refusal> {
+    async fn add(&mut self, partition: u32, drawn: Drawn) -> Result<(), PolicyApiError> {
         let bytes: usize = drawn.batches.iter().map(|batch| batch.len()).sum();
         let _charge = try_charge(bytes as u64, Kind::Query).map_err(busy)?;
         let mut batches = Vec::new();

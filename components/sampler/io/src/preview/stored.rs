@@ -8,7 +8,7 @@ use foldhash::HashSet;
 use futures_util::{StreamExt as _, stream};
 use vivace_engine::AnswerOptions;
 use vivace_model::{Partitions, SpanBatchBuilder, TraceId};
-use vivace_policy_store::Refusal;
+use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps, SearchQuestion};
 use vivace_protocol::trace::Fragment;
 use vivace_query_frontend::{QuerySource as _, SearchSpec, SourceError, TraceSource as _};
@@ -32,8 +32,8 @@ const JOBS_AT_ONCE: usize = 2;
 /// By their rank in the sample: the lowest ones, each with the Unix second of its start.
 type Listed = BTreeMap<u64, (TraceId, u64)>;
 
-fn failed(error: SourceError) -> Refusal {
-    Refusal::unavailable(format!("failed to read the stored traces: {error}"))
+fn failed(error: SourceError) -> PolicyApiError {
+    PolicyApiError::unavailable(format!("failed to read the stored traces: {error}"))
 }
 
 impl Run<'_> {
@@ -41,7 +41,7 @@ impl Run<'_> {
         &mut self,
         source: &Late,
         partitions: Partitions,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PolicyApiError> {
         let caller = Caller::unrestricted(self.tenant);
         let (mut listed, mut count) = (Listed::new(), 0);
         let (mut until, mut reach) = (self.end + 1, STORED_FIRST_SECONDS);
@@ -163,13 +163,16 @@ async fn find(
 }
 
 /// Each span once: live data and blocks overlap.
-async fn append(builder: &mut SpanBatchBuilder, fragments: &[Fragment]) -> Result<(), Refusal> {
+async fn append(
+    builder: &mut SpanBatchBuilder,
+    fragments: &[Fragment],
+) -> Result<(), PolicyApiError> {
     let mut seen = HashSet::default();
     for fragment in fragments {
         let view = fragment.batch.view();
         let rows = (fragment.rows.clone()).filter(|row| seen.insert(view.identity(*row)));
         let appended = builder.append_row_ranges(&view, rows.map(|row| row..row + 1));
-        appended.map_err(|full| Refusal::unavailable(full.to_string()))?;
+        appended.map_err(|full| PolicyApiError::unavailable(full.to_string()))?;
         breathe().await;
     }
     Ok(())

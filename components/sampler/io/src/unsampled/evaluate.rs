@@ -7,7 +7,7 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use vivace_engine::Met;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Found, Partial, QueryJob, Question, Source, TraceSet};
+use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source, TraceSet};
 use vivace_querier::{Answer, Querier};
 use vivace_query_frontend::SourceError;
 use vivace_query_frontend_io::block_error;
@@ -42,7 +42,7 @@ impl<'j> Results<'j> {
 
     /// Whether a search without an order has reached its limit.
     pub fn has_enough(&self) -> bool {
-        let (Question::Search(search), Found::Traces(traces)) =
+        let (Question::Search(search), JobOutput::Traces(traces)) =
             (&self.job.question, &self.partial.found)
         else {
             return false;
@@ -90,7 +90,7 @@ impl<'j> Results<'j> {
     fn merge(&mut self, answer: Answer) -> Result<(), SourceError> {
         self.partial.cost.add(answer.partial.cost);
         let bytes = match (&mut self.partial.found, answer.partial.found) {
-            (Found::Traces(all), Found::Traces(more)) => {
+            (JobOutput::Traces(all), JobOutput::Traces(more)) => {
                 all.extend(more);
                 if let Question::Search(search) = &self.job.question
                     && search.options.limit > 0
@@ -100,11 +100,11 @@ impl<'j> Results<'j> {
                 }
                 all.iter().map(|trace| trace.memory_bytes()).sum()
             }
-            (Found::Metrics(all), Found::Metrics(more)) => {
+            (JobOutput::Metrics(all), JobOutput::Metrics(more)) => {
                 all.merge(more);
                 all.memory_bytes()
             }
-            (Found::Tags(all), Found::Tags(mut more)) => {
+            (JobOutput::Tags(all), JobOutput::Tags(mut more)) => {
                 all.names.append(&mut more.names);
                 all.values.append(&mut more.values);
                 all.bytes()

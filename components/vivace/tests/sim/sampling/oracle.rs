@@ -15,7 +15,7 @@ const LONGEST_STEP: Duration = Duration::from_secs(10);
 
 /// One span in storage.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Found {
+pub struct StoredSpan {
     pub copies: u32,
     /// Of the first copy.
     pub weight: f64,
@@ -24,7 +24,7 @@ pub struct Found {
 }
 
 /// By the number of the span.
-pub type Stored = BTreeMap<usize, Found>;
+pub type Stored = BTreeMap<usize, StoredSpan>;
 
 /// What is wrong now, and may be right later. What can't become right is an error instead.
 pub type Pending = Option<String>;
@@ -142,7 +142,7 @@ impl Fate<'_> {
     fn allows(
         &self,
         span: &Span,
-        found: &Found,
+        found: &StoredSpan,
         is_deduplicated: bool,
     ) -> std::result::Result<(), &'static str> {
         // What a sampler has forwarded without policies is among the earlier spans of a revised trace.

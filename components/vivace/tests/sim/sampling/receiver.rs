@@ -13,7 +13,7 @@ use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::{rand, shutdown};
 
 use super::books::{Books, REQUEST_SPANS, salted_hash, span_number};
-use super::oracle::{Found, Stored};
+use super::oracle::{Stored, StoredSpan};
 use crate::common::Result;
 
 pub const ADDRESS: &str = "127.0.0.1:5318";
@@ -83,7 +83,7 @@ impl Receiver {
                 "ot=RV,vivace=w:0" => 0.0,
                 other => panic!("span {number} has the tracestate {other:?}"),
             };
-            let first = Found {
+            let first = StoredSpan {
                 copies: 0,
                 weight,
                 is_bare: span.trace_state.is_empty(),

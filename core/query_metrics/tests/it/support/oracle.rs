@@ -8,11 +8,11 @@ use vivace_traceql::{Field, Intrinsic, Kind, MetricsFunction, Scope, Static, Sta
 use super::Row;
 
 /// Values by label text and timestamp in milliseconds.
-pub type Found = BTreeMap<String, BTreeMap<i64, f64>>;
+pub type SeriesValues = BTreeMap<String, BTreeMap<i64, f64>>;
 
 /// The same of an answer.
-pub fn found(series: &[Series]) -> Found {
-    let mut found = Found::new();
+pub fn found(series: &[Series]) -> SeriesValues {
+    let mut found = SeriesValues::new();
     for one in series {
         let labels = one
             .labels
@@ -40,8 +40,8 @@ pub fn label_text(value: &Static) -> String {
     }
 }
 
-pub fn close(one: &Found, other: &Found) -> Result<(), String> {
-    let labels = |found: &Found| found.keys().cloned().collect::<Vec<_>>();
+pub fn close(one: &SeriesValues, other: &SeriesValues) -> Result<(), String> {
+    let labels = |found: &SeriesValues| found.keys().cloned().collect::<Vec<_>>();
     if labels(one) != labels(other) {
         return Err(format!(
             "series {:#?}\nnot {:#?}",
@@ -141,7 +141,7 @@ pub fn run(
     by: &[Field],
     request: &MetricsRequest,
     extrapolates: bool,
-) -> Found {
+) -> SeriesValues {
     let asked = match function {
         MetricsFunction::MinOverTime(field)
         | MetricsFunction::MaxOverTime(field)
@@ -216,7 +216,7 @@ pub fn run(
         let group = groups.entry(labels).or_default();
         group.entry(stamp).or_default().push(part);
     }
-    let mut found = Found::new();
+    let mut found = SeriesValues::new();
     if groups.is_empty() && by.is_empty() && asked.is_none() {
         let name = format!("__name__=\"{}\"", name(function));
         groups.insert(vec![name], BTreeMap::new());

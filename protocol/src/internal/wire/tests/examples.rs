@@ -6,7 +6,8 @@ use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
 use vivace_engine::{
-    AnswerOptions, FoundTags, Met, Order, Part, Place, SpanResult, SpanSetResult, TraceResult,
+    AnswerOptions, FoundTags, Met, Order, Part, SortPosition, SpanResult, SpanSetResult,
+    TraceResult,
 };
 use vivace_model::{SpanBatch, SpanId, TraceId};
 use vivace_pause::never;
@@ -106,7 +107,7 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
             spans_per_set: 3,
             limit: 20,
             order: Order::Slowest,
-            from: Some(Place {
+            from: Some(SortPosition {
                 nanos: 7,
                 trace: id(2),
             }),
@@ -164,17 +165,17 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
             read_bytes: 4,
         },
     };
-    let metrics = |query| partial(Found::Metrics(counted(&plan_of(query), batch)));
+    let metrics = |query| partial(JobOutput::Metrics(counted(&plan_of(query), batch)));
     let tags = FoundTags {
         names: [(Level::Span, "a".into()), (Level::Event, "b".into())].into(),
         values: [("string", "x".into()), ("int", "5".into())].into(),
     };
     vec![
-        ("traces", None, partial(Found::Traces(vec![trace()]))),
+        ("traces", None, partial(JobOutput::Traces(vec![trace()]))),
         ("series", Some(SERIES), metrics(SERIES)),
         ("buckets", Some(BUCKETS), metrics(BUCKETS)),
         ("compared", Some(COMPARED), metrics(COMPARED)),
-        ("tags", None, partial(Found::Tags(tags))),
+        ("tags", None, partial(JobOutput::Tags(tags))),
     ]
 }
 

@@ -10,7 +10,7 @@ use vivace_query_metrics::{MetricsPlan, Outcome};
 
 use self::examples::{batch, jobs, partials, plan_of};
 use super::*;
-use crate::internal::Found;
+use crate::internal::JobOutput;
 
 /// A job that was taken apart and put together again.
 fn sent((job, source): &(QueryJob, Source)) -> (QueryJob, Source) {
@@ -63,7 +63,7 @@ fn messages_of_every_version_are_read() {
             let plan = query.map(plan_of);
             let read = decode_partial(&message, plan.as_ref()).unwrap();
             match (&read.found, &partial.found, plan) {
-                (Found::Metrics(read), Found::Metrics(partials), Some(plan)) => {
+                (JobOutput::Metrics(read), JobOutput::Metrics(partials), Some(plan)) => {
                     assert_same_series(&plan.finish(read), &plan.finish(partials), name);
                 }
                 _ => assert_eq!(encode_partial(&read), encode_partial(&partial), "{name}"),
@@ -135,7 +135,7 @@ fn damage_is_refused_or_harmless() {
             let Ok(read) = decode_partial(message, plan.as_ref()) else {
                 return;
             };
-            if let (Found::Metrics(partials), Some(plan)) = (&read.found, &plan) {
+            if let (JobOutput::Metrics(partials), Some(plan)) = (&read.found, &plan) {
                 let mut merged = plan.no_partials();
                 merged.merge(partials.clone());
                 plan.finish(&merged);

@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use vivace_columns::{Level, ServiceStats};
 use vivace_engine::{
-    AnswerOptions, FoundTags, Met, Order, Part, Place, SpanResult, SpanSetResult, TraceResult,
+    AnswerOptions, FoundTags, Met, Order, Part, SortPosition, SpanResult, SpanSetResult,
+    TraceResult,
 };
 use vivace_model::{SpanId, TraceId};
 use vivace_query_metrics::MetricsRequest;
@@ -52,7 +53,7 @@ fn question() -> impl Strategy<Value = Question> {
                         (_, 0) => Order::Newest,
                         _ => Order::Slowest,
                     },
-                    from: (flag && max_bytes % 2 == 0).then_some(Place {
+                    from: (flag && max_bytes % 2 == 0).then_some(SortPosition {
                         nanos: step,
                         trace: TraceId([7; 16]),
                     }),
@@ -189,7 +190,7 @@ proptest! {
         });
         let [inspected_bytes, inspected_spans, reads, read_bytes] = numbers;
         let mut partial = Partial {
-            found: Found::Traces(traces),
+            found: JobOutput::Traces(traces),
             apart: parts.collect(),
             cost: Cost { inspected_bytes, inspected_spans, reads, read_bytes },
         };
@@ -199,12 +200,12 @@ proptest! {
         let read = sent(&partial);
         prop_assert_eq!((&read.apart, read.cost), (&partial.apart, partial.cost));
         match (&read.found, &partial.found) {
-            (Found::Traces(read), Found::Traces(traces)) => prop_assert_eq!(read, traces),
+            (JobOutput::Traces(read), JobOutput::Traces(traces)) => prop_assert_eq!(read, traces),
             other => panic!("{other:?}"),
         }
-        partial.found = Found::Tags(tags);
+        partial.found = JobOutput::Tags(tags);
         match (sent(&partial).found, &partial.found) {
-            (Found::Tags(read), Found::Tags(tags)) => prop_assert_eq!(&read, tags),
+            (JobOutput::Tags(read), JobOutput::Tags(tags)) => prop_assert_eq!(&read, tags),
             other => panic!("{other:?}"),
         }
     }
@@ -259,7 +260,7 @@ fn cost_of_large_results() {
     let plan = plan_of("{} | rate() by(span.group)");
     let partials = counted(&plan, &crate::batches::batch(&trace).unwrap());
     let partial = Partial {
-        found: Found::Metrics(partials),
+        found: JobOutput::Metrics(partials),
         apart: Vec::new(),
         cost: Cost::default(),
     };
@@ -272,5 +273,5 @@ fn cost_of_large_results() {
         "{} bytes, {encoded:?} to encode, {decoded:?} to decode",
         message.len()
     );
-    assert!(matches!(read.found, Found::Metrics(_)));
+    assert!(matches!(read.found, JobOutput::Metrics(_)));
 }

@@ -2,7 +2,7 @@ use std::io::Write;
 
 use prost::Message;
 use serde_json::{Value, json};
-use vivace_cli_files::traces::{InputError, Refusal, Sink, read};
+use vivace_cli_files::traces::{InputError, Sink, SinkError, read};
 use vivace_protocol::tempopb::{self, ScopeSpans, Span};
 
 use crate::traces::samples::{self, NAMES};
@@ -29,8 +29,11 @@ struct Collected {
 }
 
 impl Sink for Collected {
-    fn request(&mut self, request: &[u8]) -> Result<(), Refusal> {
-        for group in Request::decode(request).map_err(|_| Refusal::Stop)?.groups {
+    fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
+        for group in Request::decode(request)
+            .map_err(|_| SinkError::Stop)?
+            .groups
+        {
             self.spans.extend(
                 group
                     .scopes
