@@ -1,0 +1,1 @@
+//! Messages between shards, and the types that they carry; see README.md.
