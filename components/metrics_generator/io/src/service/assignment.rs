@@ -7,28 +7,28 @@ use vivace_kafka::{Error, Member};
 
 /// Empty until this process has joined the group.
 #[derive(Default)]
-pub struct Assigned {
+pub struct GroupAssignment {
     member: OnceLock<Member>,
     partitions: Mutex<BTreeSet<u32>>,
 }
 
-impl Assigned {
-    pub fn join(&self, member: Member) {
+impl GroupAssignment {
+    pub(super) fn join(&self, member: Member) {
         // A process joins once.
         let _ = self.member.set(member);
     }
 
     /// This process in the group.
-    pub fn member(&self) -> Result<&Member, Error> {
+    pub(super) fn member(&self) -> Result<&Member, Error> {
         self.member.get().ok_or(Error::Closed)
     }
 
-    pub fn set(&self, partitions: BTreeSet<u32>) {
+    pub(super) fn set(&self, partitions: BTreeSet<u32>) {
         *self.lock() = partitions;
     }
 
     /// Those of one of several shards.
-    pub fn of_shard(&self, shard: usize, shards: usize) -> Vec<u32> {
+    pub(super) fn of_shard(&self, shard: usize, shards: usize) -> Vec<u32> {
         let all = self.lock();
         let own = all.iter().copied().skip(shard);
         own.step_by(shards.max(1)).collect()

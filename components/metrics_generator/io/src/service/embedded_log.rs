@@ -6,43 +6,53 @@ use bytes::Bytes;
 use vivace_follower::Cursor;
 use vivace_ingest_log::Handle;
 use vivace_ingest_log::limits::MAX_PARTITIONS;
-use vivace_live_store_io::Log;
 use vivace_metrics_generator::service::{self, Commit, GROUP};
-use vivace_sampler_io::Node;
 use vivace_shards::BoxError;
 
 /// The generator knows the adaptive log's partitions by numbers from this one on. They are stored in its checkpoints.
 const FIRST_ADAPTIVE: u32 = 100_000;
 const _: () = assert!(FIRST_ADAPTIVE > MAX_PARTITIONS);
 
-pub struct OwnLog(pub Log, pub Node);
+/// The logs of one shard of a single process.
+pub struct EmbeddedLog {
+    pub ingest: Handle,
+    /// The ID of the ingest log.
+    pub id: u64,
+    /// Returns the adaptive log, once its first spans have opened it.
+    pub adaptive: Box<dyn Fn() -> Option<Handle>>,
+    /// Tells the samplers whether the adaptive log has to keep records for the generator.
+    pub set_has_generator: Box<dyn Fn(bool)>,
+}
 
-impl OwnLog {
+impl EmbeddedLog {
     /// The log of a partition, and its number there.
     fn find(&self, partition: u32) -> Result<(Handle, u32), BoxError> {
         match partition.checked_sub(FIRST_ADAPTIVE) {
-            None => Ok((self.0.handle.clone(), partition)),
-            Some(number) => Ok((self.1.log().ok_or("the adaptive log is closed")?, number)),
+            None => Ok((self.ingest.clone(), partition)),
+            Some(number) => Ok((
+                (self.adaptive)().ok_or("the adaptive log is closed")?,
+                number,
+            )),
         }
     }
 }
 
 /// The records of a partition, of this log or of Kafka's.
-pub struct Records(pub Cursor);
+pub struct PartitionReader(pub Cursor);
 
-impl service::Log for OwnLog {
-    type Reader = Records;
+impl service::Log for EmbeddedLog {
+    type Reader = PartitionReader;
 
     fn id(&self) -> u64 {
-        self.0.id
+        self.id
     }
 
     fn partitions(&self) -> Vec<u32> {
-        [self.0.handle.owned(), self.added_partitions()].concat()
+        [self.ingest.owned(), self.added_partitions()].concat()
     }
 
     fn added_partitions(&self) -> Vec<u32> {
-        let owned = self.1.log().into_iter().flat_map(|log| log.owned());
+        let owned = (self.adaptive)().into_iter().flat_map(|log| log.owned());
         owned.map(|number| FIRST_ADAPTIVE + number).collect()
     }
 
@@ -54,9 +64,9 @@ impl service::Log for OwnLog {
         partitions.iter().map(end).collect()
     }
 
-    fn read(&self, partition: u32, from: u64) -> Result<Records, BoxError> {
+    fn read(&self, partition: u32, from: u64) -> Result<PartitionReader, BoxError> {
         let (log, number) = self.find(partition)?;
-        Ok(Records(Cursor::embedded(&log, number, from)?))
+        Ok(PartitionReader(Cursor::embedded(&log, number, from)?))
     }
 
     async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
@@ -74,7 +84,7 @@ impl service::Log for OwnLog {
     }
 
     async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
-        self.1.set_has_generator(true);
+        (self.set_has_generator)(true);
         for (&partition, commit) in commits {
             let (log, number) = self.find(partition)?;
             if log.committed(number, GROUP)? != Some(commit.offset) {
@@ -86,19 +96,19 @@ impl service::Log for OwnLog {
     }
 
     fn let_go(&self, partitions: &[u32]) {
-        self.1.set_has_generator(false);
+        (self.set_has_generator)(false);
         for partition in partitions
             .iter()
             .filter(|partition| **partition < FIRST_ADAPTIVE)
         {
-            if let Err(error) = self.0.handle.keep(*partition, u64::MAX) {
+            if let Err(error) = self.ingest.keep(*partition, u64::MAX) {
                 tracing::debug!(msg = "failed to release the metrics generator's hold on ingest log records", partition, %error);
             }
         }
     }
 }
 
-impl service::Reader for Records {
+impl service::Reader for PartitionReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         Ok(self.0.next().await?)
     }

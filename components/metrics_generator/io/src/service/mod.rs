@@ -1,8 +1,9 @@
-//! Makes metrics of the shard's partitions.
+//! Runs the metrics generator on a shard: connects it to the log that it reads and to the queues of remote write.
 
-mod log;
+mod assignment;
+mod embedded_log;
 mod sinks;
-mod topic;
+mod topic_log;
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -10,216 +11,239 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{Either, join, select};
+use futures_util::future::{Either, LocalBoxFuture, join, select};
+use vivace_boxed::boxed;
 use vivace_config::blocks::generator::MetricsGenerator;
-use vivace_kafka::Membership;
-use vivace_live_store_io::Log;
-use vivace_metrics_generator::service::{self, Common, GROUP, Overrides};
-use vivace_metrics_generator_io::Endpoints;
-use vivace_sampler_io::Node;
+use vivace_config::{Config, TenantLimits};
+use vivace_follower::Health;
+use vivace_kafka::{Kafka, Membership, Topic};
+use vivace_metrics_generator::service::{self, Common, GROUP, Overrides, Shared};
+use vivace_policy_store::Policies;
 use vivace_shards::shutdown::{self, Signal};
-use vivace_shards::{BoxError, Class, side, spawn};
+use vivace_shards::{BoxError, Class, Task, shard_id, side, spawn};
 use vivace_tenants::ShardLimits;
 
-use self::log::OwnLog;
+pub use self::assignment::GroupAssignment;
+pub use self::embedded_log::EmbeddedLog;
 use self::sinks::Queues;
-use self::topic::{Share, TopicLog};
-use super::{Role, STEP_MAX, Shard};
-use crate::cluster::{self, Assigned, Cluster};
-use crate::modules::State;
-use crate::process::Process;
-use crate::settings::span;
-use crate::target::Target;
+use self::topic_log::{PartitionSource, TopicLog};
+use crate::Endpoints;
 
-const MODULE: &str = "metrics-generator";
-
-/// The limits of tenants, as the generator asks for them.
-struct Limits(Rc<ShardLimits>, vivace_policy_store::Policies);
-
-impl Limits {
-    fn new(shard: &Shard) -> Self {
-        Self(Rc::clone(&shard.limits), shard.process.policies.clone())
-    }
+/// What the generator of a shard needs, whichever log it reads.
+pub struct GeneratorContext {
+    pub config: Arc<Config>,
+    /// The name of the machine.
+    pub host: String,
+    pub shared: Arc<Shared>,
+    pub limits: Rc<ShardLimits>,
+    pub policies: Policies,
+    /// Memory for the series of this shard.
+    pub memory_bytes: u64,
+    /// Resolves when all shards have started. Collection begins then.
+    pub all_started: LocalBoxFuture<'static, ()>,
 }
 
-impl Overrides for Limits {
-    fn of(&self, tenant: &str) -> Arc<vivace_config::TenantLimits> {
-        self.1.generator_limits(tenant, self.0.of(tenant))
-    }
-
-    fn any(&self) -> bool {
-        self.0
-            .any(|limits| !limits.limits.metrics_generator.processors.is_empty())
-    }
-}
-
-/// Counts the spans of the process's own ingest log, and those of its adaptive log before they are sampled.
-pub fn start(shard: &Shard, log: &Log, samplers: Node) -> Result<Role, BoxError> {
-    if !has_folder(shard) {
-        return Ok(Role::new(MODULE, async { Ok(()) }));
-    }
-    begin(shard, OwnLog(log.clone(), samplers), None)
-}
-
-/// Counts a sampler's partitions of the adaptive topic.
-pub async fn start_in_sampler(shard: &Shard, samplers: Node) -> Result<Role, BoxError> {
-    let (true, Some(topics)) = (has_folder(shard), &shard.process.sampling.topics) else {
-        return Ok(Role::new(MODULE, async { Ok(()) }));
-    };
-    let config = &shard.process.config;
-    let log = TopicLog {
-        kafka: topics.spans.clone(),
-        topic: Rc::new(Cell::new(
-            cluster::open(&topics.spans, &shard.health(MODULE)).await?,
-        )),
-        health: shard.health(MODULE),
-        share: Share::Sampler(
-            samplers,
-            format!("{}-{GROUP}", config.adaptive_traces.kafka.consumer_group),
-        ),
-        reach: span(config.metrics_generator.metrics_ingestion_time_range_slack),
-    };
-    begin(shard, log, None)
-}
-
-/// Counts the partitions of Kafka's topic that its consumer group gives this process.
-pub async fn start_alone(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> {
-    if !has_folder(shard) {
-        return Ok(Role::new(MODULE, async { Ok(()) }));
-    }
-    let topic = cluster.topic(&shard.health(MODULE)).await?;
-    let config = &shard.process.config.metrics_generator;
-    let assigned = Arc::clone(&cluster.assigned);
-    if shard.id == 0 {
-        let membership = Membership {
-            group: GROUP.to_owned(),
-            name: instance(shard),
-            leaves_at_once: config.leave_consumer_group_on_shutdown,
-        };
-        assigned.join(cluster.kafka()?.join(membership).await?);
-    }
-    let log = TopicLog {
-        kafka: cluster.kafka()?.clone(),
-        topic: Rc::new(Cell::new(topic)),
-        health: shard.health(MODULE),
-        share: Share::Member(Arc::clone(&assigned)),
-        reach: span(config.metrics_ingestion_time_range_slack),
-    };
-    begin(shard, log, Some(assigned))
-}
-
-/// Without a folder for samples nothing is counted.
-fn has_folder(shard: &Shard) -> bool {
-    let has_folder = !shard
-        .process
-        .config
-        .metrics_generator
-        .storage
-        .path
-        .is_empty();
-    if !has_folder {
-        if shard.id == 0 && Limits::new(shard).any() {
+impl GeneratorContext {
+    /// Whether there is a folder for samples. Without one nothing is counted, and the first shard warns if a tenant expects it.
+    pub fn check_enabled(&self) -> bool {
+        let has_folder = !self.config.metrics_generator.storage.path.is_empty();
+        if !has_folder && shard_id() == 0 && has_processors(&self.limits) {
             tracing::warn!(
                 msg = "the metrics generator is disabled although a tenant has processors configured: metrics_generator.storage.path is not set",
             );
         }
-        shard.set(MODULE, State::Running);
+        has_folder
     }
-    has_folder
+
+    /// The name of this process in labels, and in the consumer group.
+    fn instance(&self, in_sampler: bool) -> String {
+        let own = match &self.config.adaptive_traces.instance_id {
+            sampler if in_sampler && !sampler.is_empty() => sampler,
+            _ => &self.config.metrics_generator.instance_id,
+        };
+        if own.is_empty() { &self.host } else { own }.clone()
+    }
+
+    fn topic_log(&self, topic: InputTopic, source: PartitionSource) -> TopicLog {
+        let config = &self.config.metrics_generator;
+        TopicLog {
+            kafka: topic.kafka,
+            topic: Rc::new(Cell::new(topic.topic)),
+            health: topic.health,
+            source,
+            reach: config.metrics_ingestion_time_range_slack.as_std(),
+        }
+    }
 }
 
-/// The name of this process in labels, and in the consumer group.
-fn instance(shard: &Shard) -> String {
-    let config = &shard.process.config;
-    let own = match (shard.process.target, &config.adaptive_traces.instance_id) {
-        (Target::Sampler, sampler) if !sampler.is_empty() => sampler,
-        _ => &config.metrics_generator.instance_id,
-    };
-    match own.as_str() {
-        "" => shard.process.host.clone(),
-        own => own.to_owned(),
+/// The open Kafka topic whose spans are counted.
+pub struct InputTopic {
+    pub kafka: Kafka,
+    pub topic: Topic,
+    pub health: Health,
+}
+
+/// The limits of tenants, as the generator asks for them.
+struct TenantOverrides {
+    limits: Rc<ShardLimits>,
+    policies: Policies,
+}
+
+impl Overrides for TenantOverrides {
+    fn of(&self, tenant: &str) -> Arc<TenantLimits> {
+        (self.policies).generator_limits(tenant, self.limits.of(tenant))
+    }
+
+    fn any(&self) -> bool {
+        has_processors(&self.limits)
     }
 }
 
-fn common(shard: &Shard) -> Common {
-    Common {
-        config: shard.process.config.metrics_generator.clone(),
-        instance: instance(shard),
-    }
+fn has_processors(limits: &ShardLimits) -> bool {
+    limits.any(|limits| !limits.limits.metrics_generator.processors.is_empty())
 }
 
-/// Begins to count on a shard; the first one has samples made of what all have counted. `assigned`: partitions come and go.
-fn begin(
-    shard: &Shard,
-    log: impl service::Log,
-    assigned: Option<Arc<Assigned>>,
-) -> Result<Role, BoxError> {
-    let process = Arc::clone(&shard.process);
-    let limits = Rc::new(Limits::new(shard));
-    let (id, common, bytes) = (shard.id, common(shard), process.memory.generator);
-    let own = Arc::clone(&process);
-    let log_id = log.id();
-    let reading = spawn(Class::Background, async move {
-        service::read(&own.generator, id, log, common, limits, bytes).await;
-    });
-    let stop = Signal::new();
-    let mut collecting = None;
-    if shard.id == 0 {
-        let (collector, stop) = (Collector::new(shard, log_id)?, stop.clone());
-        collecting = Some(spawn(Class::Background, async move {
-            collector.process.started.all().await;
-            match assigned {
-                None => collector.run(stop).await,
-                Some(assigned) => collector.share(&assigned, &stop).await,
-            }
-        }));
+/// How the generator is deployed.
+enum Mode {
+    Embedded,
+    Sampler,
+    /// Partitions come and go.
+    ConsumerGroup(Arc<GroupAssignment>),
+}
+
+/// The generator of one shard. It counts until it is dropped.
+pub struct RunningGenerator {
+    _reading: Task<()>,
+    /// On the first shard.
+    collecting: Option<Task<()>>,
+    stop: Signal,
+}
+
+impl RunningGenerator {
+    /// Counts the spans of the process's own ingest log, and those of its adaptive log before they are sampled.
+    pub fn embedded(context: GeneratorContext, log: EmbeddedLog) -> Result<Self, BoxError> {
+        Self::start(context, log, Mode::Embedded)
     }
-    shard.set(MODULE, State::Running);
-    Ok(Role::new(MODULE, async move {
-        if let Some(collecting) = collecting {
-            stop.trigger("the process stops");
+
+    /// Counts a sampler's partitions of the adaptive topic. `partitions` returns those of this shard.
+    pub fn in_sampler(
+        context: GeneratorContext,
+        topic: InputTopic,
+        partitions: Box<dyn Fn() -> Vec<u32>>,
+    ) -> Result<Self, BoxError> {
+        let samplers = &context.config.adaptive_traces.kafka.consumer_group;
+        let source = PartitionSource::Sampler(partitions, format!("{samplers}-{GROUP}"));
+        let log = context.topic_log(topic, source);
+        Self::start(context, log, Mode::Sampler)
+    }
+
+    /// Counts the partitions of the ingest topic that its consumer group gives this process.
+    #[boxed]
+    pub async fn in_consumer_group(
+        context: GeneratorContext,
+        topic: InputTopic,
+        assigned: Arc<GroupAssignment>,
+    ) -> Result<Self, BoxError> {
+        if shard_id() == 0 {
+            let config = &context.config.metrics_generator;
+            let membership = Membership {
+                group: GROUP.to_owned(),
+                name: context.instance(false),
+                leaves_at_once: config.leave_consumer_group_on_shutdown,
+            };
+            assigned.join(topic.kafka.join(membership).await?);
+        }
+        let log = context.topic_log(topic, PartitionSource::Member(Arc::clone(&assigned)));
+        Self::start(context, log, Mode::ConsumerGroup(assigned))
+    }
+
+    /// Begins to count on this shard; the first one also makes samples of what all have counted.
+    fn start(
+        context: GeneratorContext,
+        log: impl service::Log,
+        mode: Mode,
+    ) -> Result<Self, BoxError> {
+        let in_sampler = matches!(mode, Mode::Sampler);
+        let (config, instance) = (
+            &context.config.metrics_generator,
+            context.instance(in_sampler),
+        );
+        let common = Common {
+            config: config.clone(),
+            instance: instance.clone(),
+        };
+        let overrides: Rc<dyn Overrides> = Rc::new(TenantOverrides {
+            limits: context.limits,
+            policies: context.policies,
+        });
+        let (log_id, bytes) = (log.id(), context.memory_bytes);
+        let (shared, own) = (Arc::clone(&context.shared), Rc::clone(&overrides));
+        let reading = spawn(Class::Background, async move {
+            service::read(&shared, shard_id(), log, common, own, bytes).await;
+        });
+        let stop = Signal::new();
+        let mut collecting = None;
+        if shard_id() == 0 {
+            let collection = Collection {
+                queues: Arc::new(queues(config, in_sampler)?),
+                config: config.clone(),
+                shared: context.shared,
+                overrides,
+                instance,
+                log: log_id,
+            };
+            let (all_started, stop) = (context.all_started, stop.clone());
+            collecting = Some(spawn(Class::Background, async move {
+                all_started.await;
+                match mode {
+                    Mode::Embedded | Mode::Sampler => collection.run(stop).await,
+                    Mode::ConsumerGroup(assigned) => {
+                        collection.run_in_group(&assigned, &stop).await
+                    }
+                }
+            }));
+        }
+        Ok(Self {
+            _reading: reading,
+            collecting,
+            stop,
+        })
+    }
+
+    /// Makes the last samples. They need what all shards counted, so no shard may drop its generator before the first has returned.
+    #[boxed]
+    pub async fn stop_collecting(&mut self) {
+        if let Some(collecting) = self.collecting.take() {
+            self.stop.trigger("the process stops");
             collecting.await;
         }
-        // The last samples need what all shards counted.
-        process.metrics_stopped.pass(STEP_MAX).await;
-        drop(reading);
-        Ok(())
-    }))
+    }
 }
 
 /// Has samples made of what all shards count.
-struct Collector {
-    process: Arc<Process>,
-    limits: Rc<Limits>,
+struct Collection {
+    shared: Arc<Shared>,
+    config: MetricsGenerator,
+    overrides: Rc<dyn Overrides>,
     instance: String,
     queues: Arc<Queues>,
     /// The log that offsets belong to.
     log: u64,
 }
 
-impl Collector {
-    fn new(shard: &Shard, log: u64) -> Result<Self, BoxError> {
-        Ok(Self {
-            process: Arc::clone(&shard.process),
-            limits: Rc::new(Limits::new(shard)),
-            instance: instance(shard),
-            queues: Arc::new(queues(&shard.process)?),
-            log,
-        })
-    }
-
+impl Collection {
     async fn run(&self, stop: Signal) {
         let sinks = (Arc::clone(&self.queues), self.log);
         let common = Common {
-            config: self.process.config.metrics_generator.clone(),
+            config: self.config.clone(),
             instance: self.instance.clone(),
         };
-        let limits = Rc::clone(&self.limits);
-        service::collect(&self.process.generator, sinks, common, limits, stop).await;
+        let overrides = Rc::clone(&self.overrides);
+        service::collect(&self.shared, sinks, common, overrides, stop).await;
     }
 
     /// The same for whatever partitions the group gives this process. Before some go to another one, what was counted of them is durable.
-    async fn share(&self, assigned: &Assigned, stop: &Signal) {
+    async fn run_in_group(&self, assigned: &GroupAssignment, stop: &Signal) {
         let Ok(member) = assigned.member() else {
             return;
         };
@@ -250,22 +274,21 @@ impl Collector {
 }
 
 /// Where samples go, or what is wrong with the configuration of it.
-pub fn endpoints(config: &MetricsGenerator) -> Result<Endpoints, String> {
+pub fn configured_endpoints(config: &MetricsGenerator) -> Result<Endpoints, String> {
     let storage = &config.storage;
     let age = Duration::from_millis(storage.wal.max_wal_time.unsigned_abs());
     let endpoints = Endpoints::new(&storage.remote_write, age);
     endpoints.map_err(|problem| format!("{}: {}", problem.path, problem.message))
 }
 
-fn queues(process: &Process) -> Result<Queues, BoxError> {
-    let config = &process.config.metrics_generator;
+fn queues(config: &MetricsGenerator, is_scratch: bool) -> Result<Queues, BoxError> {
     let storage = &config.storage;
     Ok(Queues {
         folder: storage.path.clone().into(),
         // Reads the certificates that are configured, once, before the shard takes requests.
-        endpoints: Arc::new(endpoints(config)?),
+        endpoints: Arc::new(configured_endpoints(config)?),
         add_org_id: storage.remote_write_add_org_id_header,
-        is_scratch: process.target == Target::Sampler,
+        is_scratch,
         runtime: side::handle()?,
     })
 }

@@ -9,10 +9,9 @@ use vivace_config::blocks::tenant_limits::{GeneratorLimits, HistogramKind};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_metrics_generator::service::{Opened, Sink, Sinks};
 use vivace_metrics_generator::{Sample, SampleKind, Value};
-use vivace_metrics_generator_io::{
-    self as remote_write, Endpoints, Samples, TenantSettings, Writer,
-};
 use vivace_shards::BoxError;
+
+use crate::{Endpoints, Samples, TenantSettings, Writer};
 
 /// The queues of all tenants, each in a folder of its name.
 pub struct Queues {
@@ -91,26 +90,23 @@ impl Sink for Queue {
 
     fn push(&mut self, sample: &Sample, trace_id_label: &str) {
         let kind = match sample.kind {
-            SampleKind::Counter => remote_write::Kind::Counter,
-            SampleKind::Gauge => remote_write::Kind::Gauge,
-            SampleKind::Histogram => remote_write::Kind::Histogram,
+            SampleKind::Counter => crate::Kind::Counter,
+            SampleKind::Gauge => crate::Kind::Gauge,
+            SampleKind::Histogram => crate::Kind::Histogram,
         };
         let (native, own) = match &sample.value {
             Value::Native(native) => (Some(&**native), &native.exemplars[..]),
             _ => (None, sample.exemplar.as_slice()),
         };
         let ids: Vec<String> = own.iter().map(|one| one.trace_id.to_string()).collect();
-        let exemplars = own
-            .iter()
-            .zip(&ids)
-            .map(|(one, id)| remote_write::Exemplar {
-                label: trace_id_label,
-                value_of_label: id,
-                value: one.seconds(),
-                at_ms: one.at_ms,
-            });
+        let exemplars = own.iter().zip(&ids).map(|(one, id)| crate::Exemplar {
+            label: trace_id_label,
+            value_of_label: id,
+            value: one.seconds(),
+            at_ms: one.at_ms,
+        });
         let exemplars: Vec<_> = exemplars.collect();
-        let native = native.map(|own| remote_write::NativeHistogram {
+        let native = native.map(|own| crate::NativeHistogram {
             schema: own.schema,
             zero_threshold: own.zero_threshold,
             zero_count: own.zero_count,
@@ -120,9 +116,9 @@ impl Sink for Queue {
             reset: own.reset,
         });
         let value = match (&sample.value, &native) {
-            (Value::Number(value), _) => remote_write::Value::Number(*value),
-            (_, Some(native)) => remote_write::Value::Native(native),
-            _ => remote_write::Value::Stale,
+            (Value::Number(value), _) => crate::Value::Number(*value),
+            (_, Some(native)) => crate::Value::Native(native),
+            _ => crate::Value::Stale,
         };
         let labels = sample.all_labels();
         self.samples

@@ -9,49 +9,50 @@ use std::time::Duration;
 use vivace_follower::{Checkpoints, Cursor, Follower, Health, Partition};
 use vivace_kafka::{Kafka, Topic};
 use vivace_metrics_generator::service::{self, Commit};
-use vivace_sampler_io::Node;
 use vivace_shards::time::unix_nanos;
 use vivace_shards::{BoxError, shard_count, shard_id};
 
-use super::MODULE;
-use super::log::Records;
-use crate::cluster::Assigned;
+use super::assignment::GroupAssignment;
+use super::embedded_log::PartitionReader;
+
+/// Names this consumer in the follower's logs and metrics.
+const CONSUMER: &str = "metrics-generator";
 
 /// Which partitions are read, and where their offsets are committed.
-pub enum Share {
-    Member(Arc<Assigned>),
-    /// With a consumer group that has no members.
-    Sampler(Node, String),
+pub enum PartitionSource {
+    Member(Arc<GroupAssignment>),
+    /// The partitions of the shard's samplers, with a consumer group that has no members.
+    Sampler(Box<dyn Fn() -> Vec<u32>>, String),
 }
 
 pub struct TopicLog {
     pub kafka: Kafka,
     /// It changes when the topic is recreated.
     pub topic: Rc<Cell<Topic>>,
-    pub share: Share,
+    pub source: PartitionSource,
     /// A partition of which nothing was ever counted is counted from so long ago on.
     pub reach: Duration,
     pub health: Health,
 }
 
 impl service::Log for TopicLog {
-    type Reader = Records;
+    type Reader = PartitionReader;
 
     fn id(&self) -> u64 {
         self.topic.get().id
     }
 
     fn partitions(&self) -> Vec<u32> {
-        match &self.share {
-            Share::Member(assigned) => assigned.of_shard(shard_id(), shard_count()),
-            Share::Sampler(samplers, _) => samplers.partitions(),
+        match &self.source {
+            PartitionSource::Member(assigned) => assigned.of_shard(shard_id(), shard_count()),
+            PartitionSource::Sampler(partitions, _) => partitions(),
         }
     }
 
     fn added_partitions(&self) -> Vec<u32> {
-        match &self.share {
-            Share::Member(_) => Vec::new(),
-            Share::Sampler(samplers, _) => samplers.partitions(),
+        match &self.source {
+            PartitionSource::Member(_) => Vec::new(),
+            PartitionSource::Sampler(partitions, _) => partitions(),
         }
     }
 
@@ -59,15 +60,15 @@ impl service::Log for TopicLog {
         Ok(self.kafka.ends_of_available(partitions).await?)
     }
 
-    fn read(&self, number: u32, from: u64) -> Result<Records, BoxError> {
+    fn read(&self, number: u32, from: u64) -> Result<PartitionReader, BoxError> {
         let partition = Partition {
             kafka: self.kafka.clone(),
             topic: self.topic.get(),
             number,
         };
         let (consumed, health) = (Checkpoints::default(), self.health.clone());
-        let follower = Follower::new(MODULE, partition, from, consumed, health);
-        Ok(Records(Cursor::kafka(
+        let follower = Follower::new(CONSUMER, partition, from, consumed, health);
+        Ok(PartitionReader(Cursor::kafka(
             follower,
             number,
             Rc::clone(&self.topic),
@@ -75,9 +76,9 @@ impl service::Log for TopicLog {
     }
 
     async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
-        let found = match &self.share {
-            Share::Member(assigned) => assigned.member()?.committed(partitions).await?,
-            Share::Sampler(_, group) => self.kafka.commits(group).await?,
+        let found = match &self.source {
+            PartitionSource::Member(assigned) => assigned.member()?.committed(partitions).await?,
+            PartitionSource::Sampler(_, group) => self.kafka.commits(group).await?,
         };
         let mut commits = BTreeMap::new();
         for &partition in partitions {
@@ -103,10 +104,12 @@ impl service::Log for TopicLog {
             (*partition, commit)
         };
         let commits: BTreeMap<_, _> = commits.iter().map(of_group).collect();
-        match &self.share {
-            Share::Member(assigned) => Ok(assigned.member()?.commit(&commits).await?),
-            Share::Sampler(..) if commits.is_empty() => Ok(()),
-            Share::Sampler(_, group) => Ok(self.kafka.commit_all(group, &commits).await?),
+        match &self.source {
+            PartitionSource::Member(assigned) => Ok(assigned.member()?.commit(&commits).await?),
+            PartitionSource::Sampler(..) if commits.is_empty() => Ok(()),
+            PartitionSource::Sampler(_, group) => {
+                Ok(self.kafka.commit_all(group, &commits).await?)
+            }
         }
     }
 
