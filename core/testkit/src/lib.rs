@@ -9,6 +9,8 @@ mod process;
 pub mod servers;
 mod skip;
 mod span;
+mod statistics;
+mod text;
 pub mod tls;
 mod wait;
 
@@ -17,6 +19,8 @@ pub use ports::{free_address, free_port, free_ports};
 pub use process::Process;
 pub use skip::{Tool, has_ipv6, installed, skip};
 pub use span::span_row;
+pub use statistics::assert_about;
+pub use text::{hex, metric_value, unhex};
 pub use wait::{PATIENCE, eventually};
 
 /// Any error of a test.
