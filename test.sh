@@ -159,16 +159,13 @@ export_servers() {
 }
 
 install_servers() {
-  ./components/vivace/tests/clients/install.sh "$VIVACE_TEST_CLIENTS"
-  ./components/vivace/tests/receivers/install.sh "$VIVACE_TEST_CLIENTS"
-  ./components/vivace/tests/jaeger_query/install.sh "$VIVACE_TEST_CLIENTS"
-  ./components/vivace/tests/mcp/install.sh "$VIVACE_TEST_CLIENTS"
-  ./core/block_writer/tests/python/install.sh "$target/pyarrow"
-  ./components/storage/tests/servers/install.sh "$VIVACE_TEST_STORES"
-  ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-  ./components/ring/tests/servers/install.sh "$VIVACE_TEST_ETCD"
-  ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
-  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+  ./core/testkit/install.sh clients "$VIVACE_TEST_CLIENTS"
+  ./core/testkit/install.sh pyarrow "$target/pyarrow"
+  ./core/testkit/install.sh stores "$VIVACE_TEST_STORES"
+  ./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
+  ./core/testkit/install.sh etcd "$VIVACE_TEST_ETCD"
+  ./core/testkit/install.sh caches "$VIVACE_TEST_CACHES"
+  ./core/testkit/install.sh prometheus "$VIVACE_TEST_PROMETHEUS"
   npm ci --prefix components/explorer/ui --no-fund --no-audit
 }
 
@@ -309,10 +306,10 @@ run_soak() {
 
   step "servers" 10
   install_go
-  ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-  ./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
-  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS" --with-module
-  ./core/sampling/tests/servers/install.sh "$VIVACE_TEST_COLLECTOR"
+  ./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
+  ./core/testkit/install.sh caches "$VIVACE_TEST_CACHES"
+  ./core/testkit/install.sh newer-prometheus "$VIVACE_TEST_PROMETHEUS"
+  ./core/testkit/install.sh collector "$VIVACE_TEST_COLLECTOR"
 
   step "glommio, newer Prometheus" 10
   nextest -p vivace-shards --features glommio --lib disk::

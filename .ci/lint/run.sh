@@ -15,7 +15,7 @@ sources() {
     sed 's|^\./||' | { grep -E "$1" || true; } | { grep -vxFf "$here/exempt.txt" || true; } | sort
 }
 
-install_python() { ./core/block_writer/tests/python/install.sh "$tools/python" "$here/requirements.txt"; }
+install_python() { ./core/testkit/install.sh python "$tools/python" "$here/requirements.txt"; }
 
 lint_python() {
   install_python

@@ -28,7 +28,7 @@ conda_program() {
 }
 
 conda_program helm kubernetes-helm=4.2
-./core/block_writer/tests/python/install.sh "$target/chart-tools/python" "$here/requirements.txt"
+./core/testkit/install.sh python "$target/chart-tools/python" "$here/requirements.txt"
 pytest=("$target/chart-tools/python/bin/python" -m pytest -q -p no:cacheprovider -o "pythonpath=$here/tests")
 [ "$mode" = soak ] || exec "${pytest[@]}" "$here/tests/quick" "$@"
 
@@ -38,9 +38,9 @@ command -v ip >/dev/null || { "${sudo[@]}" apt-get update -q && "${sudo[@]}" apt
 conda_program kube-apiserver kubernetes-server=1.34 kubernetes-client=1.34
 conda_program minio minio-server
 export VIVACE_TEST_KAFKA="$target/kafka" VIVACE_TEST_ETCD="$target/etcd" VIVACE_TEST_CACHES="$target/caches"
-./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-./components/ring/tests/servers/install.sh "$VIVACE_TEST_ETCD"
-./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
+./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
+./core/testkit/install.sh etcd "$VIVACE_TEST_ETCD"
+./core/testkit/install.sh caches "$VIVACE_TEST_CACHES"
 # Namespaces of its own: the ports are fixed, nothing reaches another host, and no process outlives the run.
 exec "${sudo[@]}" env PATH="$PATH:/usr/sbin" VIVACE_TEST_ISOLATED=1 unshare --net --mount --pid --fork --kill-child --mount-proc \
   "${pytest[@]}" "$here/tests/soak" "$@"

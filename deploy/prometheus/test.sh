@@ -11,8 +11,8 @@ mkdir -p "${CARGO_TARGET_DIR:-target}"
 target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
 
 export VIVACE_TEST_PROMETHEUS="${VIVACE_TEST_PROMETHEUS:-$target/prometheus}"
-./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
-./core/block_writer/tests/python/install.sh "$target/monitoring" deploy/prometheus/requirements.txt
+./core/testkit/install.sh prometheus "$VIVACE_TEST_PROMETHEUS"
+./core/testkit/install.sh python "$target/monitoring" deploy/prometheus/requirements.txt
 pytest=("$target/monitoring/bin/python" -B -m pytest -q -p no:cacheprovider "${@:2}")
 
 if [ "$mode" = quick ]; then
@@ -23,9 +23,9 @@ export VIVACE_BIN="${VIVACE_BIN:-$target/debug/vivace}"
 [ -x "$VIVACE_BIN" ] || { echo "test.sh: $VIVACE_BIN is missing: run cargo build, or set VIVACE_BIN" >&2; exit 1; }
 export VIVACE_TEST_KAFKA="${VIVACE_TEST_KAFKA:-$target/kafka}" VIVACE_TEST_STORES="${VIVACE_TEST_STORES:-$target/stores}"
 export VIVACE_TEST_CACHES="${VIVACE_TEST_CACHES:-$target/caches}"
-./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-./components/storage/tests/servers/install.sh "$VIVACE_TEST_STORES"
-./components/cache/tests/servers/install.sh "$VIVACE_TEST_CACHES"
+./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
+./core/testkit/install.sh stores "$VIVACE_TEST_STORES"
+./core/testkit/install.sh caches "$VIVACE_TEST_CACHES"
 command -v ip >/dev/null || { echo "test.sh: please install iproute2" >&2; exit 1; }
 
 # cluster.sh has fixed ports. With the PID namespace, all servers end when the tests do.

@@ -23,7 +23,7 @@ if [ "${#missing[@]}" != 0 ]; then
   "${sudo[@]}" apt-get update -qq
   "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null
 fi
-./core/block_writer/tests/python/install.sh "$target/packaging" "$here/requirements.txt"
+./core/testkit/install.sh python "$target/packaging" "$here/requirements.txt"
 # The tests have no network.
 cargo fetch --quiet --locked
 
@@ -43,8 +43,8 @@ selection=(-m "not soak")
 if [ "$mode" = soak ]; then
   selection=()
   export VIVACE_TEST_KAFKA="${VIVACE_TEST_KAFKA:-$target/kafka}" VIVACE_TEST_PROMETHEUS="${VIVACE_TEST_PROMETHEUS:-$target/prometheus}"
-  ./components/kafka/tests/servers/install.sh "$VIVACE_TEST_KAFKA"
-  ./components/metrics_generator/io/tests/servers/install.sh "$VIVACE_TEST_PROMETHEUS"
+  ./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
+  ./core/testkit/install.sh prometheus "$VIVACE_TEST_PROMETHEUS"
 fi
 
 # A network namespace, because the tests use the default ports. Their scratch space hides this machine's containers,

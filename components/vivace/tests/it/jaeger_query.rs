@@ -1,6 +1,6 @@
 //! Jaeger's own UI, and a gRPC client built from Jaeger's own descriptors, read a trace. `components/query_frontend/io` tests the details.
 //!
-//! `tests/jaeger_query/install.sh` puts Jaeger into the folder that `VIVACE_TEST_CLIENTS` names.
+//! `core/testkit/install.sh clients` puts Jaeger into the folder that `VIVACE_TEST_CLIENTS` names.
 
 use std::path::Path;
 use std::process::Command;
@@ -21,7 +21,7 @@ fn read_with(script: &str, port: fn(&Server) -> u16) -> Result {
     let jaeger = clients.join("jaeger-query/bin/jaeger-query");
     assert!(
         jaeger.exists(),
-        "run tests/jaeger_query/install.sh {}",
+        "run core/testkit/install.sh clients {}",
         clients.display()
     );
     let server = Server::start()?;

@@ -1,4 +1,4 @@
-//! `/api/mcp`, with the official SDK (`tests/mcp/install.sh`) and with requests that no SDK sends.
+//! `/api/mcp`, with the official SDK (`core/testkit/install.sh clients`) and with requests that no SDK sends.
 
 use std::path::Path;
 use std::process::Command;
@@ -94,7 +94,7 @@ fn the_official_sdk_uses_every_tool_and_resource() -> Result {
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mcp/client.py"))
         .args([&server.url("/api/mcp"), "unused", &json!(sent).to_string()])
         .output()
-        .map_err(|error| format!("the MCP SDK is missing; run tests/mcp/install.sh: {error}"))?;
+        .map_err(|error| format!("the MCP SDK is missing; run core/testkit/install.sh clients: {error}"))?;
     assert!(
         output.status.success(),
         "{}",

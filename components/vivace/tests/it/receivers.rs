@@ -1,4 +1,4 @@
-//! The Jaeger and Zipkin receivers of a real process, with the client libraries that `tests/receivers/install.sh` installs.
+//! The Jaeger and Zipkin receivers of a real process, with the client libraries that `core/testkit/install.sh clients` installs.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};

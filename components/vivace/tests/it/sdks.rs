@@ -1,6 +1,6 @@
 //! The OpenTelemetry SDKs of Python and Node, as their users install them, export spans; every span is there once.
 //!
-//! They stand in the folder that `VIVACE_TEST_CLIENTS` names (`tests/clients/install.sh` makes it).
+//! They stand in the folder that `VIVACE_TEST_CLIENTS` names (`core/testkit/install.sh clients` makes it).
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
