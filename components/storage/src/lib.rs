@@ -4,6 +4,7 @@ mod blocklist;
 mod blocks;
 mod conditional;
 mod credentials;
+mod document;
 mod error;
 mod info;
 pub mod limits;
@@ -19,6 +20,10 @@ mod upload;
 pub use blocklist::{Blocklist, CompactedBlock, TenantBlocks, Update};
 pub use blocks::BlockIds;
 pub use conditional::{Created, Fetched, Version};
+pub use document::{
+    ConflictRetry, DocumentPollError, DocumentUpdate, Modification, ModifyError, UpdateError,
+    VerifiedWrite, WriteAttempt,
+};
 pub use error::Error;
 pub use info::{ObjectInfo, Objects};
 pub use poller::{CommitSource, Duties, PollReport, Poller};

@@ -34,11 +34,11 @@ pub enum Created {
     Unfenced,
 }
 
-/// The result of [`Storage::get_if_changed`].
+/// The result of [`Storage::get_if_changed`] and [`Storage::poll_document`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub enum Fetched<T = Bytes> {
     Unchanged,
-    Changed(Bytes, Version),
+    Changed(T, Version),
     Absent,
 }
 

@@ -1,5 +1,6 @@
 //! The suite on the simulated store, and crashes and faults of it.
 
+mod documents;
 mod objects;
 mod polling;
 mod publishing;

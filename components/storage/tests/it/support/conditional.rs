@@ -4,23 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use vivace_storage::{Created, Error, Fetched, Storage, Version};
+use vivace_storage::{Created, Fetched, Storage, VerifiedWrite};
 
 use super::Result;
-
-/// Writes, and finds out what a lost answer has said.
-pub async fn write(
-    storage: &Storage,
-    key: &str,
-    bytes: Bytes,
-    version: Option<&Version>,
-) -> std::result::Result<Option<Version>, Error> {
-    if let Some(version) = storage.put_if(key, bytes.clone(), version).await? {
-        return Ok(Some(version));
-    }
-    let there = storage.get_versioned(key).await?;
-    Ok(there.and_then(|(there, version)| (there == bytes).then_some(version)))
-}
 
 /// Objects at the root, as commits are. `created`: what the store says of a new one.
 pub async fn root_objects(storage: &Storage, created: Created) -> Result {
@@ -105,8 +91,8 @@ pub async fn count(storage: &Storage, key: &str, writer: u32, words: u32) -> Res
             let (before, version) = there.unzip();
             let before = before.unwrap_or_default();
             let text = format!("{} {writer}.{n}", std::str::from_utf8(&before)?);
-            let written = write(storage, key, text.into(), version.as_ref()).await?;
-            if written.is_some() {
+            let written = storage.put_if_verified(key, text.into(), version.as_ref());
+            if matches!(written.await?, VerifiedWrite::Stored(_)) {
                 break;
             }
         }
