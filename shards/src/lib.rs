@@ -31,9 +31,11 @@ mod context;
 pub mod event;
 mod exec;
 mod stats;
+mod throttle;
 
 pub use context::{driver_name, shard_count, shard_id};
 pub use exec::{Class, Task, breathe, breathe_short, lull, spawn, yield_now};
+pub use throttle::SharedThrottle;
 
 /// The error a shard's `main` may return: anything that can say what went wrong.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::Shared;
+use vivace_limits::{Backoff, jitter};
 
 use crate::grpc::client::Client;
 use crate::http::client::{self as http_client, ClientOptions, Error};
@@ -130,13 +131,9 @@ async fn connect(
 
 /// How long after the beginning of an attempt the next one may begin. Half of it is random: those who have lost the same server should not come back in step.
 fn pause(unanswered: u32) -> Duration {
-    let Some(doublings) = unanswered.checked_sub(1) else {
+    if unanswered == 0 {
         return Duration::ZERO;
-    };
-    let longest = PEER_FIRST_PAUSE
-        .saturating_mul(1 << doublings.min(16))
-        .min(PEER_LONGEST_PAUSE);
-    let half = longest / 2;
-    let half_nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);
-    half + Duration::from_nanos(rand::below(half_nanos))
+    }
+    let backoff = Backoff::new(PEER_FIRST_PAUSE, PEER_LONGEST_PAUSE);
+    jitter(backoff.delay_after(unanswered), rand::below)
 }
