@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use vivace_shards::SharedThrottle;
 
 use crate::Role;
 use crate::backend::{Backend, Request};
 use crate::entry::Key;
 use crate::error::Failure;
 use crate::metrics::{Metrics, Outcome, Write};
-use crate::quiet::Quiet;
 
 pub struct Cache {
     pub backend: Backend,
     /// Longest value.
     pub value_bytes: usize,
     pub metrics: Arc<Metrics>,
-    pub damaged: Quiet,
+    pub damaged: SharedThrottle,
 }
 
 impl Cache {
@@ -32,7 +32,7 @@ impl Cache {
         };
         if outcome == Outcome::Damaged {
             let name = key.name();
-            self.damaged.tell(|kept| {
+            self.damaged.log(|kept| {
                 tracing::warn!(name, kept, "corrupt cache value; treating it as a miss")
             });
         }

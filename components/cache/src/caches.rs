@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use vivace_boxed::boxed;
 use vivace_config::blocks::cache as config;
+use vivace_shards::SharedThrottle;
 use vivace_shards::dns::Resolver;
 use vivace_shards::side;
 
@@ -15,7 +16,6 @@ use crate::entry::Key;
 use crate::error::Error;
 use crate::memcached::Memcached;
 use crate::metrics::{Metrics, Outcome, Write};
-use crate::quiet::Quiet;
 use crate::redis::Redis;
 use crate::settings::value_bytes;
 use crate::writer::Writer;
@@ -99,7 +99,7 @@ impl Caches {
                 backend,
                 value_bytes: max_item_size,
                 metrics: Arc::clone(&metrics),
-                damaged: Quiet::default(),
+                damaged: SharedThrottle::per_minute(1),
             });
             for role in &one.roles {
                 by_role[*role as usize] = Some(Arc::clone(&cache));

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
+use vivace_shards::SharedThrottle;
 
 use crate::breaker::Breaker;
 use crate::error::Failure;
-use crate::quiet::Quiet;
 
 #[derive(Debug)]
 pub struct Guard {
@@ -17,7 +17,7 @@ pub struct Guard {
     timeout: Duration,
     at_once: Semaphore,
     breaker: Breaker,
-    quiet: Quiet,
+    throttle: SharedThrottle,
 }
 
 impl Guard {
@@ -27,7 +27,7 @@ impl Guard {
             timeout,
             at_once: Semaphore::new(at_once),
             breaker,
-            quiet: Quiet::default(),
+            throttle: SharedThrottle::per_minute(1),
         }
     }
 
@@ -71,7 +71,7 @@ impl Guard {
     }
 
     fn tell(&self, error: &Failure, left_alone: bool) {
-        self.quiet.tell(|kept| {
+        self.throttle.log(|kept| {
             let server = &self.server;
             tracing::warn!(server, %error, left_alone, kept, "cache request failed; continuing without the cache");
         });

@@ -10,7 +10,6 @@ mod guard;
 pub mod limits;
 mod memcached;
 mod metrics;
-mod quiet;
 mod redis;
 mod settings;
 mod tls;

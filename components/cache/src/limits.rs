@@ -56,6 +56,3 @@ pub const REDIS_FAILURES: u32 = 10;
 
 /// For how long.
 pub const REDIS_REST: Duration = Duration::from_secs(3);
-
-/// Between two logs about a server.
-pub const LOG_PAUSE: Duration = Duration::from_secs(60);

@@ -1,6 +1,7 @@
 //! The ingest log on Apache Kafka: records of one topic, written, read and committed; see README.md.
 
 mod buffer;
+mod causes;
 mod cluster;
 mod error;
 mod inspection;
@@ -8,7 +9,6 @@ mod kafka;
 pub mod limits;
 mod member;
 mod metrics;
-mod quiet;
 mod reader;
 mod record;
 #[cfg(feature = "sim")]

@@ -1,8 +1,9 @@
 //! A ring in its store: changes to it, and what this process has seen of it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use vivace_limits::Backoff;
+use vivace_shards::SharedThrottle;
 use vivace_shards::rand;
 
 use crate::desc::Desc;
@@ -10,7 +11,6 @@ use crate::error::Error;
 use crate::limits::{
     CHANGE_PAUSE, CHANGE_TRIES, DELETED_KEPT, MAX_BACKOFF, OWN_CHANGE_SEEN, READ_PAUSE,
 };
-use crate::quiet::Quiet;
 use crate::store::{Store, Versioned};
 use crate::watched::Watched;
 use crate::world::{World, now};
@@ -21,7 +21,7 @@ pub struct Keyed<D> {
     world: World,
     /// The version that this process has seen last. None: it has seen nothing yet.
     seen: Watched<Option<u64>>,
-    trouble: Quiet,
+    trouble: SharedThrottle,
     of: std::marker::PhantomData<fn() -> D>,
 }
 
@@ -31,21 +31,20 @@ impl<D: Desc> Keyed<D> {
             store,
             world,
             seen: Watched::default(),
-            trouble: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
             of: std::marker::PhantomData,
         }
     }
 
     /// Waits until this process has seen what is in the store.
     pub async fn read(&self) {
-        let mut backoff = READ_PAUSE;
+        let mut backoff = Backoff::new(READ_PAUSE, MAX_BACKOFF);
         let version = loop {
             match self.store.get().await {
                 Ok(found) => break found.version,
                 // The log has it from whoever follows the value.
-                Err(_) => self.world.sleep(backoff).await,
+                Err(_) => self.world.sleep(backoff.next_delay()).await,
             }
-            backoff = (backoff * 2).min(MAX_BACKOFF);
         };
         self.seen.until(|seen| *seen >= Some(version)).await;
     }
@@ -85,7 +84,7 @@ impl<D: Desc> Keyed<D> {
     /// Shows each value, as long as the process runs.
     pub async fn follow(&self, mut show: impl FnMut(D) + Send) {
         let mut last = None;
-        let mut backoff: Option<Duration> = None;
+        let mut backoff = Backoff::new(READ_PAUSE, MAX_BACKOFF);
         loop {
             let read = match last {
                 None => self.store.get().await,
@@ -103,7 +102,8 @@ impl<D: Desc> Keyed<D> {
             });
             match shown {
                 Ok(is_new) => {
-                    if backoff.take().is_some() {
+                    if backoff.failures() > 0 {
+                        backoff.reset();
                         tracing::info!(
                             key = D::KEY,
                             "reading the ring succeeded after earlier failures"
@@ -114,16 +114,14 @@ impl<D: Desc> Keyed<D> {
                     }
                 }
                 Err(error) => {
-                    self.trouble.tell(|kept| {
+                    self.trouble.log(|kept| {
                         tracing::warn!(
                             key = D::KEY,
                             kept,
                             "failed to read the ring; retrying with backoff: {error}"
                         );
                     });
-                    let pause = backoff.map_or(READ_PAUSE, |last| MAX_BACKOFF.min(last * 2));
-                    backoff = Some(pause);
-                    self.world.sleep(pause).await;
+                    self.world.sleep(backoff.next_delay()).await;
                 }
             }
         }

@@ -11,7 +11,6 @@ pub mod limits;
 mod metrics;
 mod partition_ring;
 mod placement;
-mod quiet;
 mod rings;
 mod settings;
 mod shared;

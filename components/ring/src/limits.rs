@@ -29,9 +29,6 @@ pub const PARTITION_WAIT: Duration = Duration::from_secs(60);
 /// Between two looks at partitions that may change their state.
 pub const LIFECYCLE_TICK: Duration = Duration::from_secs(5);
 
-/// Between two logs about the same trouble.
-pub const LOG_PAUSE_SECONDS: u64 = 60;
-
 /// Between two reads of a store that tells of no change, and the first backoff after an error.
 pub const READ_PAUSE: Duration = Duration::from_secs(1);
 

@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use vivace_config::blocks::cache;
+use vivace_shards::SharedThrottle;
 use vivace_shards::dns::{Address, Resolver};
 
 use self::server::Server;
@@ -25,7 +26,6 @@ use crate::backend::Request;
 use crate::entry::Key;
 use crate::error::{Error, Failure};
 use crate::limits::{LOOKUP, LOOKUP_AGAIN, SERVERS};
-use crate::quiet::Quiet;
 use crate::settings::positive;
 
 pub struct Memcached {
@@ -137,7 +137,7 @@ async fn update(
 ) {
     let is_fixed = sources.iter().all(|source| static_server(source).is_some());
     let mut found = vec![Vec::new(); sources.len()];
-    let quiet = Quiet::default();
+    let throttle = SharedThrottle::per_minute(1);
     loop {
         let mut pause = interval;
         if !is_fixed {
@@ -145,7 +145,7 @@ async fn update(
             let looked_up =
                 looked_up.unwrap_or_else(|_| Err(format!("timed out after {LOOKUP:?}")));
             if let Err(error) = looked_up {
-                quiet.tell(|kept| {
+                throttle.log(|kept| {
                     tracing::warn!(error, kept, "failed to resolve memcached servers; retrying");
                 });
                 pause = interval.min(LOOKUP_AGAIN);

@@ -11,6 +11,7 @@ use rdkafka::client::Client;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, TopicPartitionList};
+use vivace_limits::Backoff;
 
 use super::consumers::number;
 use super::context::Context;
@@ -269,8 +270,9 @@ pub fn retry<T>(
     mut attempt: impl FnMut(Duration) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let until = Instant::now() + patience;
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
+        let pause = backoff.next_delay();
         let left = until.saturating_duration_since(Instant::now());
         match attempt(REQUEST_TIMEOUT.min(left.max(FIRST_PAUSE))) {
             Ok(answer) => return Ok(answer),
@@ -279,6 +281,5 @@ pub fn retry<T>(
             }
             Err(_) => thread::sleep(pause),
         }
-        pause = (2 * pause).min(LONGEST_PAUSE);
     }
 }

@@ -9,20 +9,21 @@ use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::Message;
 use rdkafka::producer::{DeliveryResult, ProducerContext};
+use vivace_shards::SharedThrottle;
 
 use super::failure::Failure;
 use super::oauth::Tokens;
 use super::producer::Waiting;
-use crate::limits::SOCKET_TIMEOUT;
+use crate::causes::Causes;
+use crate::limits::{LOG_PAUSE, LOGS, SOCKET_TIMEOUT};
 use crate::metrics;
-use crate::quiet::{Causes, Quiet};
 
 /// Of one client.
 pub struct Context {
     /// What it is for.
     client: &'static str,
     tokens: Option<Arc<Tokens>>,
-    quiet: Quiet,
+    throttle: SharedThrottle,
     logged: Causes,
     /// The newest trouble with the brokers. There is no news when it ends.
     trouble: Mutex<Option<(Instant, Failure)>>,
@@ -37,7 +38,7 @@ impl Context {
         Self {
             client,
             tokens,
-            quiet: Quiet::default(),
+            throttle: SharedThrottle::new(LOGS, LOG_PAUSE),
             logged: Causes::default(),
             trouble: Mutex::default(),
             disconnects: AtomicU64::new(0),
@@ -89,7 +90,7 @@ impl ClientContext for Context {
             .logged
             .is_new(format!("{code:?} {broker}"), Instant::now())
         {
-            self.quiet.tell(|suppressed| {
+            self.throttle.log(|suppressed| {
                 tracing::warn!(
                     client = self.client,
                     reason,

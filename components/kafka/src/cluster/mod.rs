@@ -36,6 +36,7 @@ use rdkafka::consumer::BaseConsumer;
 use rdkafka::error::KafkaResult;
 use tokio::sync::{OnceCell, Semaphore};
 use vivace_config::blocks::ingest::Kafka as Config;
+use vivace_shards::SharedThrottle;
 use vivace_shards::mailbox::oneshot;
 use vivace_shards::{side, time};
 
@@ -57,9 +58,8 @@ use settings::Settings;
 use topic::TopicInfo;
 
 use crate::error::Error;
-use crate::limits::REQUESTS;
+use crate::limits::{LOG_PAUSE, LOGS, REQUESTS};
 use crate::member::Commit;
-use crate::quiet::Quiet;
 use crate::record::{End, Topic};
 
 type Offsets = BTreeMap<u32, u64>;
@@ -74,7 +74,7 @@ pub struct Cluster {
     making: tokio::sync::Mutex<()>,
     /// Why the last producer that was replaced had given up.
     fatal: Mutex<Option<Failure>>,
-    write_logs: Quiet,
+    write_logs: SharedThrottle,
     /// A place for each request that blocks a thread.
     places: Arc<Semaphore>,
     ends: Arc<Ends<u64>>,
@@ -111,7 +111,7 @@ impl Cluster {
             producer: RwLock::default(),
             making: tokio::sync::Mutex::default(),
             fatal: Mutex::default(),
-            write_logs: Quiet::default(),
+            write_logs: SharedThrottle::new(LOGS, LOG_PAUSE),
             places: Arc::new(Semaphore::new(REQUESTS)),
             ends: Arc::default(),
             available_ends: Arc::default(),

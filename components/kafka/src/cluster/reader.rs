@@ -4,14 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use vivace_shards::SharedThrottle;
 use vivace_shards::time;
 
 use super::asker::Asker;
 use super::consumers::Delivery;
 use super::{Cluster, Error};
 use crate::error::ReadError;
-use crate::limits::{FIRST_PAUSE, LONGEST_PAUSE, TOPIC_CHECK, TOPIC_MISSING};
-use crate::quiet::Quiet;
+use crate::limits::{FIRST_PAUSE, LOG_PAUSE, LOGS, LONGEST_PAUSE, TOPIC_CHECK, TOPIC_MISSING};
 use crate::reader::Fetched;
 
 /// Reads one partition. Its state is whole at every await, so that [`ClusterReader::fetch`] may be dropped.
@@ -33,7 +33,7 @@ pub struct ClusterReader {
     /// Since when the brokers do not know the topic.
     missing_since: Option<Instant>,
     pause: Duration,
-    quiet: Quiet,
+    throttle: SharedThrottle,
 }
 
 impl ClusterReader {
@@ -52,7 +52,7 @@ impl ClusterReader {
             next_look: Instant::now() + TOPIC_CHECK,
             missing_since: None,
             pause: FIRST_PAUSE,
-            quiet: Quiet::default(),
+            throttle: SharedThrottle::new(LOGS, LOG_PAUSE),
         };
         // At once: a consumer that waits for records takes up another partition half a second later.
         reader.feed = Some(reader.begin()?);
@@ -192,7 +192,7 @@ impl ClusterReader {
 
     async fn wait(&mut self, why: &str) {
         let partition = self.partition;
-        self.quiet.tell(|kept| {
+        self.throttle.log(|kept| {
             tracing::warn!(
                 partition,
                 why,

@@ -196,7 +196,7 @@ impl Cluster {
             return ProduceError::Canceled;
         };
         let error = given_up(failure);
-        self.write_logs.tell(|suppressed| {
+        self.write_logs.log(|suppressed| {
             tracing::error!(topic = self.settings.topic, %error, suppressed, "the Kafka producer has failed; the next write starts another one");
         });
         error

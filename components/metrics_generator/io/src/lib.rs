@@ -6,7 +6,6 @@ pub mod limits;
 mod metrics;
 mod native;
 mod queue;
-mod quiet;
 mod samples;
 mod send;
 mod tenant;

@@ -23,13 +23,10 @@ pub const SEGMENT_BYTES: u64 = 4 << 20;
 /// Bytes of a tenant's queue; beyond them the oldest segments are dropped.
 pub const QUEUE_BYTES: u64 = 1 << 30;
 
-/// Between two logs about samples that were dropped or refused, for each tenant and endpoint.
-pub const LOG_PAUSE: Duration = Duration::from_secs(60);
-
 /// Requests of one tenant under way at once to one endpoint, whatever `queue_config.max_shards` says.
 pub const REQUESTS_AT_ONCE: usize = 8;
 
-/// Refused requests that are cut in halves in each [`LOG_PAUSE`], for each tenant and endpoint, to find the series they
+/// Refused requests that are cut in halves in each minute, for each tenant and endpoint, to find the series they
 /// were refused for. Others are dropped whole.
 pub const SPLITS: u32 = 200;
 
@@ -78,7 +75,7 @@ pub const POSITION_SYNC: Duration = Duration::from_secs(1);
 /// After an error of the disk a sender waits so long.
 pub const DISK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Refusals that are logged in each [`LOG_PAUSE`], for each tenant and endpoint; the others are counted.
+/// Refusals that are logged in each minute, for each tenant and endpoint; the others are counted.
 pub const REFUSALS_LOGGED: u32 = 10;
 
 /// Names of metrics whose types are remembered for an endpoint.

@@ -8,13 +8,13 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use vivace_boxed::boxed;
+use vivace_shards::SharedThrottle;
 
 use crate::endpoint::{Endpoint, Endpoints};
 use crate::error::Error;
 use crate::limits::{REFUSALS_LOGGED, SPLITS};
 use crate::metrics::{Metrics, newest};
 use crate::queue::{Opened, PositionFile, Queue, Reader, position_path};
-use crate::quiet::Quiet;
 use crate::samples::Samples;
 use crate::send::{Link, QueueCursor, RefusalStreak, Sender, Suspects, now_ms};
 use crate::tenant::{Tenant, TenantSettings};
@@ -69,8 +69,8 @@ impl Writer {
                 tenant_name: name.clone(),
                 tenant: tenant.subscribe(),
                 shared: Arc::clone(opened.queue.shared()),
-                refusals: Quiet::new(REFUSALS_LOGGED),
-                splits: Quiet::new(SPLITS),
+                refusals: SharedThrottle::per_minute(REFUSALS_LOGGED),
+                splits: SharedThrottle::per_minute(SPLITS),
                 suspects: Suspects::default(),
                 streak: RefusalStreak::default(),
             };

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
+use vivace_limits::Backoff;
 use vivace_shards::rand::below;
 
 use super::Gossip;
@@ -67,8 +68,10 @@ impl Gossip {
         let most = settings.max_join_backoff.as_std().max(least);
         let may_abort =
             settings.abort_if_cluster_join_fails || settings.abort_if_cluster_fast_join_fails;
-        let (mut tries, mut pause, mut logged) = (0_u32, least, None);
+        let mut backoff = Backoff::new(least, most);
+        let (mut tries, mut logged) = (0_u32, None);
         loop {
+            let pause = backoff.next_delay();
             let known: Vec<_> = members.borrow().iter().map(|one| one.address).collect();
             let tried = self.try_to_join(&self.seeds, &known).await;
             tries = tries.saturating_add(1);
@@ -97,7 +100,7 @@ impl Gossip {
                     false => tried.failures.join("; "),
                 };
                 if logged.as_ref() != Some(&why) {
-                    self.trouble.tell(|kept| {
+                    self.trouble.log(|kept| {
                         let seeds = settings.join_members.join(", ");
                         tracing::warn!(
                             kept,
@@ -108,7 +111,6 @@ impl Gossip {
                         logged = Some(why);
                     });
                 }
-                pause = (pause * 2).min(most);
                 continue;
             }
             logged = None;
@@ -127,9 +129,10 @@ impl Gossip {
                         return;
                     }
                     tracing::warn!("all other gossip members have left or are unreachable; rejoining");
-                    (tries, pause) = (0, least);
+                    tries = 0;
+                    backoff.reset();
                 }
-                () = sleep(pause), if !tried.failures.is_empty() => pause = (pause * 2).min(most),
+                () = sleep(pause), if !tried.failures.is_empty() => {}
             }
         }
     }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use vivace_config::blocks::memberlist::Memberlist;
+use vivace_shards::SharedThrottle;
 use vivace_shards::rand::below;
 use vivace_shards::time::unix_nanos;
 
@@ -25,7 +26,6 @@ use crate::desc::Desc;
 use crate::error::Error;
 use crate::limits::{CHANGES_WAITING, CLEANING, PACKETS_WAITING};
 use crate::metrics;
-use crate::quiet::Quiet;
 use crate::settings::Settings;
 use crate::store::Store;
 use crate::watched::Watched;
@@ -51,7 +51,7 @@ pub struct Gossip {
     members: watch::Receiver<Vec<Member>>,
     /// How the first attempts to join have ended.
     joined: watch::Sender<Option<Joined>>,
-    trouble: Quiet,
+    trouble: SharedThrottle,
 }
 
 /// The values of a member that does not talk to others yet. All keys are there before it does.
@@ -118,7 +118,7 @@ impl Silent {
             net: Arc::clone(&net),
             members: seen,
             joined: watch::Sender::new(None),
-            trouble: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
         });
         let node = Node::new(
             me,
@@ -206,7 +206,7 @@ impl Gossip {
         let is_told = self.joined.borrow().is_some();
         for pair in &values.pairs {
             if let Err(error) = self.values.merge(pair, is_told) {
-                self.trouble.tell(|kept| {
+                self.trouble.log(|kept| {
                     tracing::warn!(
                         kept,
                         key = pair.key,

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use vivace_config::blocks::memberlist::Memberlist;
 use vivace_config::blocks::tls::{SwitchedTls, TlsVersion};
+use vivace_shards::SharedThrottle;
 use vivace_shards::client_keys;
 use vivace_shards::net::{self, ListenOptions};
 use vivace_shards::tls::{self, KeyError, MinVersion, Pem, Protocol};
@@ -21,7 +22,6 @@ use super::label::Label;
 use super::message::{Exchange, Message, Refused};
 use crate::error::Error;
 use crate::limits::{CONNECTIONS, LABEL_BYTES};
-use crate::quiet::Quiet;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -37,7 +37,7 @@ pub struct Net {
     packet_dial: Duration,
     packet_write: Duration,
     stream: Duration,
-    strangers: Quiet,
+    strangers: SharedThrottle,
 }
 
 struct Tls {
@@ -64,7 +64,7 @@ impl Net {
             packet_dial: settings.packet_dial_timeout.as_std(),
             packet_write: settings.packet_write_timeout.as_std(),
             stream: settings.stream_timeout.as_std(),
-            strangers: Quiet::default(),
+            strangers: SharedThrottle::per_minute(1),
         })
     }
 
@@ -142,7 +142,7 @@ impl Net {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     // Too many open files, for example.
-                    self.strangers.tell(|kept| {
+                    self.strangers.log(|kept| {
                         tracing::warn!(
                             kept,
                             "failed to accept a gossip connection; retrying: {error}"
@@ -160,7 +160,7 @@ impl Net {
                     .await
                     .unwrap_or_else(|_| Err(late("timed out reading the message")));
                 if let Err(refused) = served {
-                    net.strangers.tell(|kept| {
+                    net.strangers.log(|kept| {
                         tracing::warn!(kept, "rejected a gossip message from {from}: {refused}");
                     });
                 }

@@ -15,6 +15,7 @@ use rand::rngs::SmallRng;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use vivace_config::blocks::memberlist::Memberlist;
+use vivace_shards::SharedThrottle;
 
 use super::message::{KeyValuePair, Member};
 use super::net::Net;
@@ -22,7 +23,6 @@ use super::values::Values;
 use crate::desc::Unreadable;
 use crate::limits::{PACKET_BYTES, SENDS_WAITING};
 use crate::metrics::GossipMetrics;
-use crate::quiet::Quiet;
 
 impl Identity for Member {
     type Addr = std::net::SocketAddr;
@@ -103,7 +103,7 @@ pub struct Node {
     config: Config,
     retransmit_factor: u32,
     metrics: GossipMetrics,
-    trouble: Quiet,
+    trouble: SharedThrottle,
 }
 
 impl Node {
@@ -136,7 +136,7 @@ impl Node {
             config,
             retransmit_factor: settings.retransmit_factor,
             metrics,
-            trouble: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
         }
     }
 
@@ -172,9 +172,8 @@ impl Node {
                 },
             };
             if let Err(error) = done {
-                self.trouble.tell(|kept| {
-                    tracing::warn!(kept, "gossip protocol error; continuing: {error}")
-                });
+                self.trouble
+                    .log(|kept| tracing::warn!(kept, "gossip protocol error; continuing: {error}"));
             }
             self.carry_out();
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
+use vivace_shards::SharedThrottle;
 
 use crate::desc::{Instance, RingDesc};
 use crate::error::Error;
@@ -12,7 +13,6 @@ use crate::instances::Instances;
 use crate::keyed::Keyed;
 use crate::lifecycle::{self, HeartbeatOutcome};
 use crate::metrics;
-use crate::quiet::Quiet;
 use crate::store::Store;
 use crate::watched::Watched;
 use crate::world::{World, now};
@@ -26,7 +26,7 @@ pub struct Distributors {
     timeout: Duration,
     all: Watched<Arc<Instances>>,
     healthy: AtomicU64,
-    trouble: Quiet,
+    trouble: SharedThrottle,
 }
 
 struct Me {
@@ -53,7 +53,7 @@ impl Distributors {
             timeout,
             all: Watched::default(),
             healthy: AtomicU64::new(0),
-            trouble: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
         }
     }
 
@@ -86,7 +86,7 @@ impl Distributors {
     pub async fn beats(&self) {
         loop {
             if let Err(error) = self.beat().await {
-                self.trouble.tell(|kept| {
+                self.trouble.log(|kept| {
                     tracing::warn!(
                         kept,
                         "failed to send the distributor's ring heartbeat; retrying: {error}"
@@ -116,7 +116,7 @@ impl Distributors {
         });
         beat.await?;
         if let HeartbeatOutcome::Taken { by } = found {
-            self.trouble.tell(|kept| {
+            self.trouble.log(|kept| {
                 tracing::error!(
                     id = instance.id,
                     kept,

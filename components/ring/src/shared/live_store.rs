@@ -59,7 +59,7 @@ impl Shared {
     }
 
     fn tell_taken(&self, me: &Instance, by: &str) {
-        self.taken.tell(|kept| {
+        self.taken.log(|kept| {
             tracing::error!(
                 id = me.id,
                 address = me.address,
@@ -78,7 +78,7 @@ impl Shared {
             self.world.sleep(self.heartbeat_period).await;
             metrics::instances(RingDesc::KEY, &self.live_stores(), now());
             if let Err(error) = self.beat().await {
-                self.trouble.tell(|kept| {
+                self.trouble.log(|kept| {
                     tracing::warn!(
                         kept,
                         "failed to send the live store's ring heartbeat; retrying: {error}"
@@ -183,7 +183,7 @@ impl Shared {
         loop {
             self.world.sleep(LIFECYCLE_TICK).await;
             if let Err(error) = self.tick().await {
-                self.trouble.tell(|kept| {
+                self.trouble.log(|kept| {
                     tracing::warn!(
                         kept,
                         "failed to reconcile partition states; retrying: {error}"

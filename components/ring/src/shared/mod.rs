@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
+use vivace_limits::Backoff;
+use vivace_shards::SharedThrottle;
 
 use crate::desc::{Desc as _, PartitionRingDesc, PartitionState, RingDesc};
 use crate::error::Error;
@@ -17,7 +19,6 @@ use crate::lifecycle::{self, Refused, Rules};
 use crate::limits::{MAX_BACKOFF, READ_PAUSE};
 use crate::metrics;
 use crate::partition_ring::PartitionRing;
-use crate::quiet::Quiet;
 use crate::settings::{Settings, Stores, heartbeat_period};
 use crate::watched::Watched;
 use crate::world::{World, now};
@@ -42,8 +43,8 @@ pub struct Shared {
     is_observer: bool,
     /// Held while this process changes what it is in the rings.
     me: Mutex<Me>,
-    trouble: Quiet,
-    taken: Quiet,
+    trouble: SharedThrottle,
+    taken: SharedThrottle,
 }
 
 impl Shared {
@@ -74,8 +75,8 @@ impl Shared {
             remove_owner: settings.remove_owner_on_shutdown,
             is_observer: settings.is_observer,
             me: Mutex::default(),
-            trouble: Quiet::default(),
-            taken: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
+            taken: SharedThrottle::per_minute(1),
             world: world.clone(),
         });
         let [one, two, three, four, five, six] = std::array::from_fn(|_| Arc::clone(&shared));
@@ -154,11 +155,11 @@ impl Shared {
         &self,
         operation: impl Fn() -> F,
     ) -> Result<(), Error> {
-        let (mut backoff, mut is_logged) = (READ_PAUSE, false);
+        let mut backoff = Backoff::new(READ_PAUSE, MAX_BACKOFF);
         loop {
             match operation().await {
                 Err(error @ (Error::Store { .. } | Error::Contended { .. })) => {
-                    if !std::mem::replace(&mut is_logged, true) {
+                    if backoff.failures() == 0 {
                         tracing::warn!(
                             "failed to register in the ring; retrying with backoff: {error}"
                         );
@@ -166,8 +167,7 @@ impl Shared {
                 }
                 outcome => return outcome,
             }
-            self.world.sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
+            self.world.sleep(backoff.next_delay()).await;
         }
     }
 

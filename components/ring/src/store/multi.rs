@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use vivace_shards::SharedThrottle;
 
 use super::{Store, Versioned};
 use crate::error::Error;
 use crate::limits::CHANGE_TRIES;
-use crate::quiet::Quiet;
 
 pub struct Multi {
     primary: Arc<dyn Store>,
     secondary: Arc<dyn Store>,
     mirror_timeout: Duration,
-    trouble: Quiet,
+    trouble: SharedThrottle,
 }
 
 impl Multi {
@@ -28,7 +28,7 @@ impl Multi {
             primary,
             secondary,
             mirror_timeout,
-            trouble: Quiet::default(),
+            trouble: SharedThrottle::per_minute(1),
         }
     }
 
@@ -61,7 +61,7 @@ impl Store for Multi {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("timed out after {:?}", self.mirror_timeout),
         };
-        self.trouble.tell(|kept| {
+        self.trouble.log(|kept| {
             tracing::warn!(
                 kept,
                 "failed to mirror a ring to the secondary store: {why}"

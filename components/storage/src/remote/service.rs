@@ -19,6 +19,7 @@ use object_store::client::{
 use reqwest::Url;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
+use vivace_limits::{Backoff, jitter};
 use vivace_shards::rand;
 
 use super::failure::{Failure, chain};
@@ -50,14 +51,8 @@ pub struct Patience {
 impl Patience {
     /// The pause after so many attempts: random, but never so short that a store in trouble hears from all at once.
     pub(super) fn pause(&self, attempts: u32) -> Duration {
-        let factor = 1_u32 << attempts.saturating_sub(1).min(16);
-        let most = self
-            .first_pause
-            .saturating_mul(factor)
-            .min(self.longest_pause);
-        let half = most / 2;
-        let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);
-        half + Duration::from_nanos(rand::below(nanos.saturating_add(1)))
+        let backoff = Backoff::new(self.first_pause, self.longest_pause);
+        jitter(backoff.delay_after(attempts), rand::below)
     }
 }
 

@@ -23,9 +23,9 @@ use reqwest::Url;
 use vivace_config::Problem;
 use vivace_config::blocks::remote_write::RemoteWrite;
 use vivace_config::yaml::Mark;
+use vivace_shards::SharedThrottle;
 
 use crate::limits::{CHUNK_SAMPLES, REQUESTS_AT_ONCE};
-use crate::quiet::Quiet;
 pub use auth::Auth;
 use client::Connection;
 pub use client::{Client, chain};
@@ -76,8 +76,8 @@ pub struct Endpoint {
     pub auth: Auth,
     pub client: Client,
     /// Logs that may come for all tenants at once: it takes nothing; samples never came to it.
-    pub trouble: Quiet,
-    pub losses: Quiet,
+    pub trouble: SharedThrottle,
+    pub losses: SharedThrottle,
 }
 
 /// All receivers of metrics, with what tenants share: connections and tokens.
@@ -177,8 +177,8 @@ impl Endpoint {
             auth: Auth::new(write, &connection)?,
             client: Client::new(&url, connection)?,
             url,
-            trouble: Quiet::new(1),
-            losses: Quiet::new(1),
+            trouble: SharedThrottle::per_minute(1),
+            losses: SharedThrottle::per_minute(1),
         })
     }
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
 use http::{HeaderValue, StatusCode};
 use tokio::time::Instant;
+use vivace_limits::{Backoff, jitter};
 
 use super::answer::{Answer, Written};
 use super::encode::encode;
@@ -50,7 +51,7 @@ impl Link {
             Err(why) => return Outcome::Refused(format!("cannot be compressed: {why}")),
         };
         let pace = &self.endpoint.pace;
-        let mut pause = pace.first_pause;
+        let mut backoff = Backoff::new(pace.first_pause, pace.longest_pause);
         loop {
             let late = if self.shared.is_past(entry, now_ms()) {
                 Some(Dropped::Queue)
@@ -78,7 +79,7 @@ impl Link {
                 Answer::Refused(why) => return Outcome::Refused(why),
                 Answer::Later { why, pause } => (why, pause),
             };
-            self.endpoint.trouble.tell(|kept| {
+            self.endpoint.trouble.log(|kept| {
                 tracing::warn!(
                     tenant = self.tenant_name,
                     endpoint = self.endpoint.name,
@@ -88,10 +89,8 @@ impl Link {
                     "failed to send samples to the remote write endpoint; retrying with backoff"
                 );
             });
-            // Others that failed at the same moment shall not all come back at the same moment.
-            let spread = pause.mul_f64(0.5 + 0.5 * fastrand::f64());
+            let spread = jitter(backoff.next_delay(), |n| fastrand::u64(..n));
             tokio::time::sleep(wanted.unwrap_or_default().max(spread)).await;
-            pause = (pause * 2).min(pace.longest_pause);
             self.metrics.repeated(counts.all());
         }
     }
@@ -117,7 +116,7 @@ impl Link {
 
     fn count_failed(&self, samples: usize, answer: &str, message: &str) {
         self.metrics.refused(samples);
-        self.refusals.tell(|kept| {
+        self.refusals.log(|kept| {
             tracing::warn!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,

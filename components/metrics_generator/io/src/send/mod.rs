@@ -15,12 +15,12 @@ use std::time::SystemTime;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
+use vivace_shards::SharedThrottle;
 
 use crate::endpoint::{Endpoint, Protocol};
 use crate::limits::DISK_PAUSE;
 use crate::metrics::{Dropped, Metrics};
 use crate::queue::{Entry, Header, Shared};
-use crate::quiet::Quiet;
 use crate::tenant::Tenant;
 use deliver::Outcome;
 use metadata::Metadata;
@@ -40,9 +40,9 @@ pub struct Link {
     pub tenant_name: String,
     pub tenant: watch::Receiver<Arc<Tenant>>,
     pub shared: Arc<Shared>,
-    pub refusals: Quiet,
+    pub refusals: SharedThrottle,
     /// Refused requests that may still be cut in halves.
-    pub splits: Quiet,
+    pub splits: SharedThrottle,
     pub suspects: Suspects,
     pub streak: RefusalStreak,
 }
@@ -108,7 +108,7 @@ impl Sender {
                     None
                 }
                 Err(error) => {
-                    self.link.endpoint.trouble.tell(|_| {
+                    self.link.endpoint.trouble.log(|_| {
                         let tenant = &self.link.tenant_name;
                         tracing::error!(tenant, %error, "failed to read the remote write queue; retrying");
                     });
@@ -202,7 +202,7 @@ impl Link {
     /// Tells of samples that are lost without a request.
     fn lose(&self, why: Dropped, samples: u64) {
         self.metrics.dropped(why, samples);
-        self.endpoint.losses.tell(|kept| {
+        self.endpoint.losses.log(|kept| {
             tracing::error!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,

@@ -34,7 +34,7 @@ impl Link {
     /// bisected until the bad series stand alone, and only those are lost. Otherwise the request is dropped.
     pub async fn search(&self, entry: &Header, series: &[Series<'_>], answer: String) {
         let probes = self.streak.probes().min(series.len());
-        if series.len() <= 1 || probes > 0 && self.splits.take().is_none() {
+        if series.len() <= 1 || probes > 0 && self.splits.pass().is_none() {
             return self.give_up(series, &answer);
         }
         let (mut untried, mut next, mut accepts) = (Vec::new(), 0, false);
@@ -75,7 +75,7 @@ impl Link {
             let Outcome::Refused(answer) = self.deliver(entry, part).await else {
                 continue;
             };
-            if part.len() <= 1 || self.splits.take().is_none() {
+            if part.len() <= 1 || self.splits.pass().is_none() {
                 self.give_up(part, &answer);
                 continue;
             }
@@ -94,7 +94,7 @@ impl Link {
     fn count_refused(&self, series: &[Series<'_>], answer: &str) {
         self.metrics.refused(Counts::of(series).all());
         let Some(first) = series.first() else { return };
-        self.refusals.tell(|kept| {
+        self.refusals.log(|kept| {
             tracing::warn!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,
