@@ -1,6 +1,6 @@
 //! Kafka for tests: nodes of a cluster on free loopback ports, gone with the test.
 //!
-//! It stands in the folder that `VIVACE_TEST_KAFKA` names (`tests/servers/install.sh` makes it).
+//! It stands in the folder that `VIVACE_TEST_KAFKA` names (`core/testkit/install.sh kafka` makes it).
 
 use std::fmt::Write as _;
 use std::fs::{self, File};

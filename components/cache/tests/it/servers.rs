@@ -1,6 +1,6 @@
 //! Real servers, each on a free port of its own and gone with the test.
 //!
-//! They stand in the folder that `VIVACE_TEST_CACHES` names (`tests/servers/install.sh` makes it).
+//! They stand in the folder that `VIVACE_TEST_CACHES` names (`core/testkit/install.sh caches` makes it).
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use vivace_limits::Backoff;
 use vivace_shards::SharedThrottle;
 use vivace_shards::time;
 
@@ -32,7 +33,7 @@ pub struct ClusterReader {
     next_look: Instant,
     /// Since when the brokers do not know the topic.
     missing_since: Option<Instant>,
-    pause: Duration,
+    backoff: Backoff,
     throttle: SharedThrottle,
 }
 
@@ -51,7 +52,7 @@ impl ClusterReader {
             topic: cluster.known().map(|topic| topic.key),
             next_look: Instant::now() + TOPIC_CHECK,
             missing_since: None,
-            pause: FIRST_PAUSE,
+            backoff: Backoff::new(FIRST_PAUSE, LONGEST_PAUSE),
             throttle: SharedThrottle::new(LOGS, LOG_PAUSE),
         };
         // At once: a consumer that waits for records takes up another partition half a second later.
@@ -86,7 +87,7 @@ impl ClusterReader {
     /// What is held, if any of it is new to the caller.
     fn take(&mut self) -> Option<Fetched> {
         let mut fetched = self.held.take()?;
-        self.pause = FIRST_PAUSE;
+        self.backoff.reset();
         // After a reader has begun anew there may be some that it had.
         fetched.records.retain(|record| record.offset >= self.next);
         fetched.interrupted |= std::mem::take(&mut self.interrupted);
@@ -200,8 +201,7 @@ impl ClusterReader {
                 "failed to consume from Kafka partition; retrying"
             );
         });
-        time::sleep(self.pause).await;
-        self.pause = (2 * self.pause).min(LONGEST_PAUSE);
+        time::sleep(self.backoff.next_delay()).await;
     }
 }
 

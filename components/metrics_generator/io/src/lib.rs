@@ -1,4 +1,4 @@
-//! Prometheus remote write with a durable queue for each tenant; see README.md.
+//! The I/O of the metrics generator: the logs that it reads, and Prometheus remote write with a durable queue for each tenant; see README.md.
 
 mod endpoint;
 mod error;
@@ -8,6 +8,7 @@ mod native;
 mod queue;
 mod samples;
 mod send;
+mod service;
 mod tenant;
 pub mod wire;
 mod writer;
@@ -16,5 +17,9 @@ pub use endpoint::Endpoints;
 pub use error::Error;
 pub use native::NativeHistogram;
 pub use samples::{Exemplar, Kind, Samples, Value};
+pub use service::{
+    EmbeddedLog, GeneratorContext, GroupAssignment, InputTopic, RunningGenerator,
+    configured_endpoints,
+};
 pub use tenant::TenantSettings;
 pub use writer::Writer;

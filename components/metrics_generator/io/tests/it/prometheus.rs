@@ -1,6 +1,6 @@
 //! Real servers, each on a free port of its own and gone with the test.
 //!
-//! They stand in the folder that `VIVACE_TEST_PROMETHEUS` names (`tests/servers/install.sh` makes it).
+//! They stand in the folder that `VIVACE_TEST_PROMETHEUS` names (`core/testkit/install.sh prometheus` makes it).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! Debian's etcd, on free ports, gone with the test. It stands in the folder that `VIVACE_TEST_ETCD` names
-//! (`tests/servers/install.sh` makes it).
+//! (`core/testkit/install.sh etcd` makes it).
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
