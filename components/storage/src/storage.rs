@@ -174,7 +174,7 @@ impl Storage {
             Backend::Remote(remote) => remote.write_interval(),
             Backend::Local(_) => Duration::ZERO,
             #[cfg(feature = "sim")]
-            Backend::Sim => Duration::ZERO,
+            Backend::Sim => sim::write_interval(),
         }
     }
 

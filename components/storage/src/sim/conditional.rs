@@ -52,6 +52,7 @@ pub(crate) async fn put_if(
             bytes: bytes.clone(),
             last_modified: now(),
         };
+        super::count_write(key, &bytes);
         let version = version(&object);
         objects.insert(key.to_owned(), object);
         Ok(Some(version))

@@ -45,6 +45,9 @@ pub struct SimStore {
     faults: Rc<RefCell<Faults>>,
     injected: Rc<RefCell<Vec<Fault>>>,
     quirks: Rc<Cell<Quirks>>,
+    write_interval: Rc<Cell<Duration>>,
+    writes: Rc<Cell<u64>>,
+    largest: Rc<RefCell<BTreeMap<String, usize>>>,
 }
 
 impl Durable for SimStore {
@@ -55,6 +58,18 @@ impl Durable for SimStore {
 /// The current simulated process's store; none on real shards and outside of shards.
 pub(crate) fn current() -> Option<Rc<SimStore>> {
     sim::durable(SimStore::new)
+}
+
+pub(crate) fn write_interval() -> Duration {
+    current().map_or(Duration::ZERO, |store| store.write_interval.get())
+}
+
+fn count_write(key: &str, bytes: &Bytes) {
+    let Some(store) = current() else { return };
+    store.writes.set(store.writes.get() + 1);
+    let mut largest = store.largest.borrow_mut();
+    let size = largest.entry(key.to_owned()).or_default();
+    *size = bytes.len().max(*size);
 }
 
 fn name() -> Arc<str> {
@@ -124,6 +139,21 @@ impl SimStore {
 
     pub fn quirks(&self) -> Quirks {
         self.quirks.get()
+    }
+
+    /// Sets what [`crate::Storage::write_interval`] returns. Faster writes are not throttled.
+    pub fn set_write_interval(&self, interval: Duration) {
+        self.write_interval.set(interval);
+    }
+
+    /// The number of writes that have taken effect, conditional or not.
+    pub fn writes(&self) -> u64 {
+        self.writes.get()
+    }
+
+    /// The size in bytes of the largest content that was written to an object.
+    pub fn largest(&self, key: &str) -> usize {
+        self.largest.borrow().get(key).copied().unwrap_or(0)
     }
 
     /// Fills the store up, or makes room.
@@ -233,6 +263,7 @@ fn info(object: &Object) -> ObjectInfo {
 
 pub(crate) async fn put(key: &str, bytes: Bytes) -> Result<(), Error> {
     let action = |objects: &mut BTreeMap<String, Object>| {
+        count_write(key, &bytes);
         let (bytes, last_modified) = (bytes.clone(), now());
         let object = Object {
             bytes,
