@@ -1,6 +1,6 @@
 //! Object stores started for a test, each on a free port of its own and gone with it.
 //!
-//! They stand in the folder that `VIVACE_TEST_STORES` names (`tests/servers/install.sh` makes it).
+//! They stand in the folder that `VIVACE_TEST_STORES` names (`core/testkit/install.sh stores` makes it).
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
