@@ -11,14 +11,14 @@ use vivace_query_frontend_io::Samplers as _;
 use vivace_sampler::limits::TENANT_PINS;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
 
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::PIN_QUEUE;
 use crate::message::Question;
 
 /// Makes the question about a trace ID.
 type Ask = fn(Vec<u8>) -> Question;
 
-pub fn decision_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError> {
+pub fn decision_routes(client: &Rc<SamplerClient>) -> Result<[Route; 2], TemplateError> {
     let prefix = client.shared.config.http_api_prefix.trim_end_matches('/');
     let route = |method: Method, suffix: &str, ask: Ask| {
         let (client, path) = (
@@ -39,7 +39,7 @@ pub fn decision_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError>
 }
 
 async fn decision(
-    client: &Client,
+    client: &SamplerClient,
     request: RequestContext,
     ask: Ask,
 ) -> Result<String, PolicyApiError> {

@@ -25,17 +25,17 @@ use crate::limits::{
     ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, PROBE_TIMEOUT, SEARCH_TIMEOUT,
 };
 use crate::message::{self, Message, Question, Request, Response, Search};
-use crate::shared::Shared;
+use crate::shared::SamplingState;
 
 /// One for each shard.
-pub struct Client {
-    pub(crate) shared: Arc<Shared>,
+pub struct SamplerClient {
+    pub(crate) shared: Arc<SamplingState>,
     /// None: the samplers are in this process, or nowhere.
     remote: Option<(Directory, Connections)>,
 }
 
-impl Client {
-    pub fn new(shared: Arc<Shared>, tls: Option<tls::Client>) -> Self {
+impl SamplerClient {
+    pub fn new(shared: Arc<SamplingState>, tls: Option<tls::Client>) -> Self {
         let group = &shared.config.adaptive_traces.kafka.consumer_group;
         let directory = shared
             .topics
@@ -225,7 +225,7 @@ fn fragments(response: Response) -> Result<Vec<Fragment>, BoxError> {
     response.batches.into_iter().map(fragment).collect()
 }
 
-impl Samplers for Client {
+impl Samplers for SamplerClient {
     fn may_have(&self, tenant: &str) -> bool {
         match self.remote {
             Some(_) => self.shared.policies.has_or_had(tenant),

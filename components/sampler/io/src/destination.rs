@@ -12,12 +12,12 @@ use vivace_shards::time::{sleep, unix_nanos};
 const WRITE: &str = "write kept spans to the ingest log";
 
 #[derive(Clone)]
-pub enum Destination {
+pub enum SpanDestination {
     Log(Rc<dyn PartitionSink>),
     Otlp(Exporter),
 }
 
-impl Destination {
+impl SpanDestination {
     /// How a tenant's traces are split. Waits until some partition is active. `from` is the sampler's partition, for the log.
     pub(crate) async fn partitions(&self, from: u32, tenant: &str) -> Partitions {
         match self {

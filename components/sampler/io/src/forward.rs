@@ -10,13 +10,13 @@ use vivace_redaction::Redactions;
 use vivace_sampler::{Copier, Part, Record, Rows, Sampled, Selection, Step};
 use vivace_shards::breathe;
 
-use crate::destination::Destination;
+use crate::destination::SpanDestination;
 use crate::limits::FORWARDS_AT_ONCE;
 use crate::recent::RecentStore;
 
 pub struct KeptSpanSender<'f> {
     pub recent: &'f RecentStore,
-    pub destination: &'f Destination,
+    pub destination: &'f SpanDestination,
     pub redactions: &'f Redactions,
     /// One for the shard.
     pub copier: &'f RefCell<Copier>,

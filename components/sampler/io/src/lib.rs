@@ -1,4 +1,4 @@
-//! Adaptive sampling between the logs: the sampler gateway, the sampler's I/O, and the way to samplers; see README.md.
+//! The sampler's I/O: its logs, forwarding, and the client with which other components ask samplers; see README.md.
 
 mod anomaly;
 mod answer;
@@ -8,8 +8,8 @@ mod counts;
 mod destination;
 mod directory;
 mod embedded;
+mod embedded_sink;
 mod forward;
-mod gateway;
 mod index;
 mod joins;
 mod limits;
@@ -26,11 +26,11 @@ mod unsampled;
 
 pub use anomaly::{AnomalyService, anomaly_routes};
 pub use api::decision_routes;
-pub use client::Client;
-pub use destination::Destination;
-pub use gateway::Gateway;
+pub use client::SamplerClient;
+pub use destination::SpanDestination;
+pub use embedded_sink::EmbeddedSink;
 pub use message::VERSION as MESSAGE_VERSION;
-pub use node::{Deps, Node};
+pub use node::{SamplerResources, ShardSamplers};
 pub use preview::preview_routes;
-pub use shared::Shared;
-pub use topic::{Member, Topics, ordinal};
+pub use shared::SamplingState;
+pub use topic::{ClusterSampler, SamplingTopics, ordinal};

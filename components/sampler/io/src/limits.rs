@@ -25,10 +25,6 @@ pub const COPY_GROUP_RECORDS: usize = 4096;
 /// A gap of at most this many offsets is filled with empty records in a copy, and read over by a reader.
 pub const SMALL_GAP: u64 = 64;
 
-/// A record of the adaptive topic, unless one span is larger. A step takes whole records, and with this size its decision record fits
-/// Kafka's default `max.message.bytes`.
-pub const TOPIC_RECORD_BYTES: u64 = 2 << 20;
-
 /// Segments of the embedded adaptive log, a local copy, and the embedded decision log. Each has two for every partition.
 pub const ADAPTIVE_SEGMENT_BYTES: u64 = 32 << 20;
 pub const COPY_SEGMENT_BYTES: u64 = 16 << 20;

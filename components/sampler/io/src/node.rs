@@ -21,18 +21,18 @@ use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, Task, rand, shard_id, spawn};
 use vivace_tenants::ShardLimits;
 
-use crate::destination::Destination;
+use crate::destination::SpanDestination;
 use crate::embedded::EmbeddedLogs;
 use crate::limits::{RANGES_AT_ONCE, STOP_PATIENCE};
 use crate::message::Message;
 use crate::session::Partition;
-use crate::shared::Shared;
+use crate::shared::SamplingState;
 use crate::{answer, topic};
 
 /// What a shard's samplers need.
-pub struct Deps {
-    pub shared: Arc<Shared>,
-    pub destination: Destination,
+pub struct SamplerResources {
+    pub shared: Arc<SamplingState>,
+    pub destination: SpanDestination,
     pub limits: Rc<ShardLimits>,
     /// The settings and the counters of the live store, which the recent store is one of.
     pub store: vivace_live_store::Config,
@@ -44,8 +44,8 @@ pub struct Deps {
 }
 
 pub(crate) struct Context {
-    pub shared: Arc<Shared>,
-    pub deps: Deps,
+    pub shared: Arc<SamplingState>,
+    pub deps: SamplerResources,
     pub copier: RefCell<Copier>,
     /// Those that this shard samples, and of them those that are restored.
     pub assigned: RefCell<BTreeSet<u32>>,
@@ -83,15 +83,15 @@ impl Context {
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct Node {
+pub struct ShardSamplers {
     context: Rc<Context>,
     /// None: the logs are Kafka's.
     embedded: Option<Rc<EmbeddedLogs>>,
     tasks: Rc<Cell<Vec<Task<()>>>>,
 }
 
-impl Node {
-    fn new(deps: Deps, embedded: Option<EmbeddedLogs>) -> Self {
+impl ShardSamplers {
+    fn new(deps: SamplerResources, embedded: Option<EmbeddedLogs>) -> Self {
         Self {
             context: Rc::new(Context {
                 shared: Arc::clone(&deps.shared),
@@ -111,7 +111,11 @@ impl Node {
     /// In a single process. The logs are opened and replayed now if they exist or the configuration has policies; else by the first
     /// spans for them. `partitions`: of the ingest log. `block_bytes`: the disk space that the blocks of this process may need.
     #[boxed]
-    pub async fn embedded(deps: Deps, partitions: u32, block_bytes: u64) -> Result<Self, BoxError> {
+    pub async fn embedded(
+        deps: SamplerResources,
+        partitions: u32,
+        block_bytes: u64,
+    ) -> Result<Self, BoxError> {
         let logs = EmbeddedLogs::new(&deps.shared.config, partitions, block_bytes);
         let node = Self::new(deps, Some(logs));
         if let Some(logs) = &node.embedded
@@ -124,8 +128,8 @@ impl Node {
 
     /// In a cluster. `health` makes one for each partition.
     pub fn in_cluster(
-        deps: Deps,
-        member: topic::Member,
+        deps: SamplerResources,
+        member: topic::ClusterSampler,
         health: impl Fn() -> Health + 'static,
     ) -> Result<Self, BoxError> {
         let node = Self::new(deps, None);

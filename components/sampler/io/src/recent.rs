@@ -19,7 +19,7 @@ use vivace_shards::time::{Instant, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
 use crate::limits::{FRESH_BYTES, SMALL_GAP};
-use crate::node::Deps;
+use crate::node::SamplerResources;
 use crate::unsampled::Zones;
 
 /// The consumer group whose commit holds back the retention of a local log.
@@ -134,7 +134,7 @@ impl RecordSource for Replay {
 impl RecentStore {
     /// Indexes the records that the log has from `floor` on, and those that come. Beyond `max_index_bytes` no more are admitted.
     pub async fn open(
-        deps: &Deps,
+        deps: &SamplerResources,
         log: Handle,
         partition: u32,
         floor: u64,

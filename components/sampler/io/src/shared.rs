@@ -23,16 +23,16 @@ use vivace_storage::Storage;
 use crate::counts::{self, Counts};
 use crate::limits::{DISCOVERY_PAUSE, MAILBOX, NEIGHBOUR_READERS};
 use crate::message::{self, Message, Request, Response};
-use crate::topic::Topics;
+use crate::topic::SamplingTopics;
 
-pub struct Shared {
+pub struct SamplingState {
     pub(crate) config: Arc<Config>,
     pub(crate) policies: Policies,
     pub(crate) redactions: Arc<Redactions>,
     pub(crate) learning: Learning,
     pub(crate) anomalies: crate::anomaly::Flags,
     /// None: the logs are embedded.
-    pub topics: Option<Topics>,
+    pub topics: Option<SamplingTopics>,
     forward: Option<vivace_otlp_client::Settings>,
     pub(crate) adaptive_log: vivace_ingest_log::Shared,
     pub(crate) decision_log: vivace_ingest_log::Shared,
@@ -48,12 +48,12 @@ pub struct Shared {
     receivers: Mutex<Vec<Option<Receiver<Message>>>>,
 }
 
-impl Shared {
+impl SamplingState {
     /// `forwards`: this process is a sampler or a sampler gateway, so the certificates of `forward` are read.
     pub fn new(
         config: Arc<Config>,
         (policies, redactions): (Policies, Arc<Redactions>),
-        topics: Option<Topics>,
+        topics: Option<SamplingTopics>,
         forwards: bool,
         shards: usize,
         anomaly_bytes: u64,
@@ -110,8 +110,16 @@ impl Shared {
         self.has_samplers.store(true, Relaxed);
     }
 
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    pub fn policies(&self) -> &Policies {
+        &self.policies
+    }
+
     /// Of the embedded adaptive log, if it is open.
-    pub(crate) fn embedded_partitions(&self) -> Option<u32> {
+    pub fn embedded_partitions(&self) -> Option<u32> {
         Some(self.partitions.load(Acquire)).filter(|count| *count > 0)
     }
 

@@ -10,7 +10,7 @@ use vivace_sampler::limits::STATS_MINUTES;
 use vivace_sampler::{MinuteStats, Volume};
 use vivace_shards::time::unix_nanos;
 
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::{ASKS_AT_ONCE, LOOKUP_TIMEOUT, STATS_DEFAULT_MINUTES};
 use crate::message::Question;
 use crate::preview::{Missing, bad_request};
@@ -60,7 +60,11 @@ fn to_json(stats: &MinuteStats) -> Value {
     json!({"input": volume(&stats.input), "kept": volume(&kept), "policies": policies})
 }
 
-pub async fn get(client: &Client, tenant: &str, query: &str) -> Result<Value, PolicyApiError> {
+pub async fn get(
+    client: &SamplerClient,
+    tenant: &str,
+    query: &str,
+) -> Result<Value, PolicyApiError> {
     let last = unix_nanos() / NANOS / 60;
     let first = (last + 1).saturating_sub(minutes(query)?);
     let mut all = vec![MinuteStats::default(); (first..=last).count()];

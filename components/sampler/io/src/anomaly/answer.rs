@@ -9,7 +9,7 @@ use vivace_shards::{BoxError, side};
 use super::{is_enabled, unix_seconds};
 use crate::limits::{BUSY_PAUSE, RESTORE_PATIENCE};
 use crate::message::Response;
-use crate::shared::Shared;
+use crate::shared::SamplingState;
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Ask {
@@ -19,7 +19,7 @@ pub struct Ask {
 }
 
 /// The episodes are those of all partitions.
-pub async fn answer(shared: &Shared, tenant: &str, ask: Ask) -> Result<Response, BoxError> {
+pub async fn answer(shared: &SamplingState, tenant: &str, ask: Ask) -> Result<Response, BoxError> {
     if !is_enabled(shared, tenant) {
         return Ok(Response::default());
     }

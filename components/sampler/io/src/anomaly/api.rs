@@ -14,11 +14,11 @@ use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateErro
 use vivace_shards::side;
 
 use super::{Ask, is_enabled};
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::{ANOMALY_SOURCES, LOOKUP_TIMEOUT};
 use crate::message::Question;
 
-pub fn anomaly_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError> {
+pub fn anomaly_routes(client: &Rc<SamplerClient>) -> Result<[Route; 2], TemplateError> {
     let prefix = client.shared.config.http_api_prefix.trim_end_matches('/');
     let route = |method: Method, suffix: &str| {
         let (client, path) = (
@@ -35,7 +35,7 @@ pub fn anomaly_routes(client: &Rc<Client>) -> Result<[Route; 2], TemplateError> 
     Ok([route(Method::GET, "")?, route(Method::POST, "/{id}/close")?])
 }
 
-async fn serve(client: &Client, request: RequestContext) -> Result<Value, PolicyApiError> {
+async fn serve(client: &SamplerClient, request: RequestContext) -> Result<Value, PolicyApiError> {
     // The gate refuses readers with label policies: an episode tells of all spans.
     let tenant = request.grant::<Grant>()?.tenant().to_owned();
     match request.params.get("id") {
@@ -45,7 +45,7 @@ async fn serve(client: &Client, request: RequestContext) -> Result<Value, Policy
 }
 
 /// Any sampler has all episodes, and tells the others of a closed one within a minute.
-async fn listing(client: &Client, tenant: &str, ask: Ask) -> Result<Value, PolicyApiError> {
+async fn listing(client: &SamplerClient, tenant: &str, ask: Ask) -> Result<Value, PolicyApiError> {
     let redaction = client.shared.redactions.of(tenant);
     let redaction = redaction.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;
     let is_enabled = is_enabled(&client.shared, tenant);
@@ -73,7 +73,7 @@ async fn listing(client: &Client, tenant: &str, ask: Ask) -> Result<Value, Polic
 }
 
 async fn ask_some(
-    client: &Client,
+    client: &SamplerClient,
     tenant: &str,
     ask: Ask,
 ) -> Result<Option<String>, PolicyApiError> {
@@ -103,7 +103,7 @@ fn episodes(mut listing: Value) -> impl Iterator<Item = Value> {
     episodes.into_iter().flatten()
 }
 
-async fn close(client: &Client, tenant: &str, id: &str) -> Result<Value, PolicyApiError> {
+async fn close(client: &SamplerClient, tenant: &str, id: &str) -> Result<Value, PolicyApiError> {
     let unknown = || PolicyApiError::not_found("there is no anomaly episode with this ID");
     let number = u64::from_str_radix(id, 16).map_err(|_| unknown())?;
     let (listing, id) = (
@@ -145,7 +145,7 @@ fn policy(episode: &Value) -> Value {
     })
 }
 
-impl TemporaryPolicies for Client {
+impl TemporaryPolicies for SamplerClient {
     fn list<'a>(
         &'a self,
         tenant: &'a str,

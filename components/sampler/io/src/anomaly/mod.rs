@@ -16,7 +16,7 @@ pub(crate) use answer::{Ask, answer};
 pub use api::anomaly_routes;
 pub use service::AnomalyService;
 
-use crate::shared::Shared;
+use crate::shared::SamplingState;
 
 /// What the service and the shards that answer requests tell each other.
 #[derive(Default)]
@@ -41,7 +41,7 @@ fn unix_seconds() -> u64 {
     unix_nanos() / 1_000_000_000
 }
 
-fn is_enabled(shared: &Shared, tenant: &str) -> bool {
+fn is_enabled(shared: &SamplingState, tenant: &str) -> bool {
     let active = shared.policies.of(tenant);
     active.is_some_and(|active| vivace_policy_store::detects_anomalies(&active.set, unix_seconds()))
 }

@@ -22,7 +22,7 @@ use crate::limits::{
     ANOMALY_RETRY, ANOMALY_TICK, ASKS_AT_ONCE, IDLE_DETECTOR, REDACTION_MEMORY, SAVE_INTERVAL,
     STOP_PATIENCE, SWEEP_INTERVAL,
 };
-use crate::shared::Shared;
+use crate::shared::SamplingState;
 
 /// Times are Unix seconds.
 struct Tenant {
@@ -38,7 +38,7 @@ struct Tenant {
 
 /// One for each process that has samplers.
 pub struct AnomalyService {
-    shared: Arc<Shared>,
+    shared: Arc<SamplingState>,
     storage: Storage,
     /// Of this sampler in its cluster.
     ordinal: Option<u32>,
@@ -49,7 +49,7 @@ pub struct AnomalyService {
 
 impl AnomalyService {
     /// `ordinal` is None in a single process.
-    pub fn new(shared: Arc<Shared>, storage: Storage, ordinal: Option<u32>) -> Self {
+    pub fn new(shared: Arc<SamplingState>, storage: Storage, ordinal: Option<u32>) -> Self {
         Self {
             shared,
             storage,

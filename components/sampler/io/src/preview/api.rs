@@ -21,7 +21,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_storage::Storage;
 
 use super::{Extent, Previews, bad_request};
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::{
     ADVICE_TRACES, PREVIEW_LOOKBACK, PREVIEW_MAX_LOOKBACK, PREVIEW_MAX_TRACES, PREVIEW_TRACES,
 };
@@ -29,7 +29,7 @@ use crate::stats;
 
 /// Of a shard of a query frontend: previews, stats and recommendations.
 pub fn preview_routes(
-    client: &Rc<Client>,
+    client: &Rc<SamplerClient>,
     stored: &Late,
     storage: &Storage,
 ) -> Result<Vec<Route>, TemplateError> {

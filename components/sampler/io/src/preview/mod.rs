@@ -27,7 +27,7 @@ use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::{timeout, unix_nanos};
 
 pub use self::api::preview_routes;
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::{PREVIEW_TIMEOUT, PREVIEWS, PREVIEWS_PER_BUDGET, TENANT_PREVIEWS};
 
 static PREVIEWS_TOTAL: LazyLock<IntCounterVec> = LazyLock::new(|| {
@@ -119,7 +119,7 @@ impl Drop for Turn<'_> {
 
 /// The sources of traffic, on one shard.
 struct Previews {
-    client: Rc<Client>,
+    client: Rc<SamplerClient>,
     stored: Late,
 }
 

@@ -10,7 +10,7 @@ use vivace_shards::{BoxError, breathe};
 
 use super::message::{Draw, Drawn};
 use super::{Run, busy};
-use crate::client::Client;
+use crate::client::SamplerClient;
 use crate::limits::{
     ASKS_AT_ONCE, DRAWS_AT_ONCE, LOOKUP_TIMEOUT, PREVIEW_COPIED_BYTES, PREVIEW_READ_BYTES,
     RANGE_TIMEOUT,
@@ -25,7 +25,10 @@ fn bytes_of(ranges: &[RecentRange]) -> u64 {
 }
 
 impl Run<'_> {
-    pub(super) async fn read_recent(&mut self, client: &Client) -> Result<(), PolicyApiError> {
+    pub(super) async fn read_recent(
+        &mut self,
+        client: &SamplerClient,
+    ) -> Result<(), PolicyApiError> {
         let mut ranges = self.list(client).await?;
         for _ in 0..SHORTENINGS {
             let share = PREVIEW_READ_BYTES as f64 / bytes_of(&ranges) as f64;
@@ -73,7 +76,7 @@ impl Run<'_> {
     }
 
     /// The ranges of the window, which begins no earlier than the recent store of any partition.
-    async fn list(&mut self, client: &Client) -> Result<Vec<RecentRange>, PolicyApiError> {
+    async fn list(&mut self, client: &SamplerClient) -> Result<Vec<RecentRange>, PolicyApiError> {
         let partitions = client.all_partitions().await;
         let partitions =
             partitions.map_err(|error| PolicyApiError::unavailable(error.to_string()))?;

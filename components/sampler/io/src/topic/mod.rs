@@ -21,12 +21,12 @@ use crate::node::Context;
 
 /// Clients of the two topics. They connect when they are used first.
 #[derive(Clone)]
-pub struct Topics {
+pub struct SamplingTopics {
     pub spans: Kafka,
     pub(crate) decisions: Kafka,
 }
 
-impl Topics {
+impl SamplingTopics {
     /// `creates`: missing topics are created, if `ingest.kafka` allows it.
     pub fn new(config: &Config, creates: bool) -> Result<Self, BoxError> {
         let own = &config.adaptive_traces;
@@ -46,7 +46,7 @@ impl Topics {
 
 /// This process as a sampler of a cluster.
 #[derive(Clone)]
-pub struct Member {
+pub struct ClusterSampler {
     pub ordinal: u32,
     /// Host and port of its gRPC server.
     pub address: String,
@@ -82,7 +82,7 @@ pub fn ordinal(config: &Config, host: &str) -> Result<u32, BoxError> {
 /// are left over from a higher setting, or gateways have a higher one already. The other follows their neighbours.
 pub(crate) fn start(
     context: &Rc<Context>,
-    member: Member,
+    member: ClusterSampler,
     health: impl Fn() -> Health + 'static,
 ) -> Result<Vec<Task<()>>, BoxError> {
     let topics = context

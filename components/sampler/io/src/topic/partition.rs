@@ -21,7 +21,7 @@ use vivace_shards::time::{Instant, sleep, timeout};
 use super::backup::{Backup, position_of};
 use super::copy::{Copying, Folder};
 use super::decisions::Decisions;
-use super::{Member, Topics};
+use super::{ClusterSampler, SamplingTopics};
 use crate::counts::{Counts, neighbours};
 use crate::directory::Heartbeat;
 use crate::index::Restored;
@@ -50,8 +50,8 @@ impl std::error::Error for Blocked {}
 /// Samples a partition until the process stops.
 pub async fn run(
     context: Rc<Context>,
-    topics: Topics,
-    member: Member,
+    topics: SamplingTopics,
+    member: ClusterSampler,
     number: u32,
     health: Health,
 ) {
@@ -96,8 +96,8 @@ pub async fn run(
 
 struct Own<'c> {
     context: &'c Context,
-    topics: Topics,
-    member: Member,
+    topics: SamplingTopics,
+    member: ClusterSampler,
     number: u32,
     health: Health,
     folder: Folder,

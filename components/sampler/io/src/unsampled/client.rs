@@ -9,11 +9,11 @@ use vivace_query_frontend::SourceError;
 use vivace_query_frontend_io::{FromSamplers, RecentRange};
 
 use super::message::{RangeJob, Window};
-use crate::client::{Client, add_gap};
+use crate::client::{SamplerClient, add_gap};
 use crate::limits::{ASKS_AT_ONCE, LOOKUP_TIMEOUT, RANGE_TIMEOUT};
 use crate::message::Question;
 
-impl Client {
+impl SamplerClient {
     pub(crate) async fn list_ranges(
         &self,
         tenant: &str,

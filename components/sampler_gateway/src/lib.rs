@@ -1,0 +1,9 @@
+//! The sampler gateway: routes each request to the adaptive log or past it; see README.md.
+
+mod gateway;
+mod head;
+mod limits;
+mod proxy;
+mod topic;
+
+pub use gateway::SamplerGateway;

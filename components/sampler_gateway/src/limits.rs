@@ -1,0 +1,5 @@
+//! Every maximum of this crate that is not configured.
+
+/// A record of the adaptive topic, unless one span is larger. A step takes whole records, and with this size its decision record fits
+/// Kafka's default `max.message.bytes`.
+pub const TOPIC_RECORD_BYTES: u64 = 2 << 20;
