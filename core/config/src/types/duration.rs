@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use vivace_traceql::text::{DurationError, go_duration, parse_go_duration};
+
 use super::PromDuration;
 use crate::field::{Field, Reader, Secrets};
 use crate::yaml::{Node, Style, Value, scalar};
@@ -10,17 +12,6 @@ use crate::yaml::{Node, Style, Value, scalar};
 /// A signed duration in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Duration(i64);
-
-const NANOS_PER: [(&str, i64); 8] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-];
 
 /// Whoever writes fewer nanoseconds means a longer unit.
 const LEAST_MEANT: u64 = 1_000_000;
@@ -95,126 +86,17 @@ impl Duration {
     }
 }
 
-/// Why a text is no duration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DurationError {
-    #[error("not a duration such as 30s, 5m0s or 1h30m")]
-    Malformed,
-    #[error("a duration needs a unit: ns, us, ms, s, m or h")]
-    NoUnit,
-    #[error("exceeds the maximum duration, about 292 years")]
-    TooLong,
-}
-
 impl FromStr for Duration {
     type Err = DurationError;
 
     fn from_str(text: &str) -> Result<Self, DurationError> {
-        let (negative, mut rest) = match text.as_bytes().first() {
-            Some(b'-') => (true, &text[1..]),
-            Some(b'+') => (false, &text[1..]),
-            Some(_) => (false, text),
-            None => return Err(DurationError::Malformed),
-        };
-        if rest == "0" {
-            return Ok(Duration::ZERO);
-        }
-        if rest.is_empty() {
-            return Err(DurationError::Malformed);
-        }
-        let mut total: i128 = 0;
-        while !rest.is_empty() {
-            let number_end = rest
-                .find(|c: char| !c.is_ascii_digit() && c != '.')
-                .unwrap_or(rest.len());
-            let (number, after) = rest.split_at(number_end);
-            let unit_end = after
-                .find(|c: char| c.is_ascii_digit() || c == '.')
-                .unwrap_or(after.len());
-            let (unit, after) = after.split_at(unit_end);
-            if number.is_empty() {
-                return Err(DurationError::Malformed);
-            }
-            if unit.is_empty() {
-                return Err(DurationError::NoUnit);
-            }
-            let (_, nanos) = NANOS_PER
-                .iter()
-                .find(|(name, _)| *name == unit)
-                .ok_or(DurationError::Malformed)?;
-            total += part(number, i128::from(*nanos))?;
-            if total > 1 << 63 {
-                return Err(DurationError::TooLong);
-            }
-            rest = after;
-        }
-        let total = if negative { -total } else { total };
-        i64::try_from(total)
-            .map(Duration)
-            .map_err(|_| DurationError::TooLong)
+        parse_go_duration(text).map(Duration)
     }
-}
-
-/// `number` × `unit` in nanoseconds; fractions are cut, as Go does.
-fn part(number: &str, unit: i128) -> Result<i128, DurationError> {
-    const DIGITS: usize = 18;
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
-        return Err(DurationError::Malformed);
-    }
-    let whole = whole.trim_start_matches('0');
-    if whole.len() > DIGITS + 1 {
-        return Err(DurationError::TooLong);
-    }
-    let whole: i128 = if whole.is_empty() {
-        0
-    } else {
-        whole.parse().map_err(|_| DurationError::Malformed)?
-    };
-    let fraction = &fraction[..fraction.len().min(DIGITS)];
-    let scale = 10i128.pow(fraction.len() as u32);
-    let fraction: i128 = if fraction.is_empty() {
-        0
-    } else {
-        fraction.parse().map_err(|_| DurationError::Malformed)?
-    };
-    Ok(whole * unit + fraction * unit / scale)
 }
 
 impl fmt::Display for Duration {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nanos = self.0.unsigned_abs();
-        if nanos == 0 {
-            return out.write_str("0s");
-        }
-        if self.0 < 0 {
-            out.write_str("-")?;
-        }
-        let decimal = |out: &mut fmt::Formatter<'_>, value: u64, unit: u64, name: &str| {
-            let (whole, fraction) = (value / unit, value % unit);
-            write!(out, "{whole}")?;
-            if fraction > 0 {
-                let width = unit.ilog10() as usize;
-                let digits = format!("{fraction:0width$}");
-                write!(out, ".{}", digits.trim_end_matches('0'))?;
-            }
-            out.write_str(name)
-        };
-        match nanos {
-            ..1_000 => write!(out, "{nanos}ns"),
-            1_000..1_000_000 => decimal(out, nanos, 1_000, "µs"),
-            1_000_000..1_000_000_000 => decimal(out, nanos, 1_000_000, "ms"),
-            _ => {
-                let minutes = nanos / 60_000_000_000;
-                if minutes >= 60 {
-                    write!(out, "{}h", minutes / 60)?;
-                }
-                if minutes > 0 {
-                    write!(out, "{}m", minutes % 60)?;
-                }
-                decimal(out, nanos % 60_000_000_000, 1_000_000_000, "s")
-            }
-        }
+        out.write_str(&go_duration(self.0))
     }
 }
 

@@ -313,31 +313,9 @@ pub(crate) fn suggestion(word: &str, known: &[&str]) -> String {
 
 /// A duration as Go writes it, such as `1h30m` or `1.5s`, and not negative.
 pub(crate) fn go_duration(text: &str) -> Option<Duration> {
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if rest == "0" {
-        return Some(Duration::ZERO);
+    if text.starts_with('-') {
+        return None;
     }
-    let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut total = 0u64;
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c))?);
-        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
-        let unit: u64 = match unit {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => 1_000_000_000,
-            "m" => 60_000_000_000,
-            "h" => 3_600_000_000_000,
-            _ => return None,
-        };
-        let nanos = (number.parse::<f64>().ok()? * unit as f64).round();
-        total = total.checked_add(nanos as u64)?;
-        rest = after;
-        if rest.is_empty() {
-            return i64::try_from(total)
-                .is_ok()
-                .then(|| Duration::from_nanos(total));
-        }
-    }
+    let nanos = vivace_traceql::text::parse_go_duration(text).ok()?;
+    Some(Duration::from_nanos(nanos.unsigned_abs()))
 }

@@ -1,9 +1,8 @@
 //! Numbers and durations (traceql.md §1.5, §1.6). Nothing here reads more than the literal.
 
 use super::token::Token;
+use crate::text::parse_go_duration;
 
-const NANOSECOND: u64 = 1;
-const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;
 const MINUTE: u64 = 60 * SECOND;
@@ -21,17 +20,6 @@ const COARSE_UNITS: [(&str, u64); 7] = [
     ("ms", MILLISECOND),
 ];
 
-/// Units of durations of decimal numbers, in any order.
-const FINE_UNITS: [(&str, u64); 7] = [
-    ("ns", NANOSECOND),
-    ("us", MICROSECOND),
-    ("µs", MICROSECOND),
-    ("ms", MILLISECOND),
-    ("s", SECOND),
-    ("m", MINUTE),
-    ("h", HOUR),
-];
-
 /// Reads the number or duration that `text` starts with: the token and its bytes, or the bytes at fault and why.
 pub fn read(text: &str) -> Result<(Token<'static>, usize), (usize, String)> {
     let number = scan(text)?;
@@ -46,7 +34,7 @@ pub fn read(text: &str) -> Result<(Token<'static>, usize), (usize, String)> {
     let length = number.length + run;
     if run > 0 {
         let candidate = &text[..length];
-        return match coarse_duration(candidate).or_else(|| fine_duration(candidate)) {
+        return match coarse_duration(candidate).or_else(|| parse_go_duration(candidate).ok()) {
             Some(nanoseconds) => Ok((Token::Duration(nanoseconds), length)),
             None => Err((
                 length,
@@ -229,48 +217,6 @@ fn coarse_duration(text: &str) -> Option<i64> {
         rest = after;
     }
     Some(total)
-}
-
-/// `1.5s.5ms`: decimal numbers, any order, repeats.
-fn fine_duration(text: &str) -> Option<i64> {
-    let mut rest = text;
-    let mut total: u64 = 0;
-    while !rest.is_empty() {
-        let (whole, after) = split_digits(rest);
-        let (fraction, after) = match after.strip_prefix('.') {
-            Some(after) => split_digits(after),
-            None => ("", after),
-        };
-        if whole.is_empty() && fraction.is_empty() {
-            return None;
-        }
-        let (name, after) = split_unit(after);
-        let (_, unit) = FINE_UNITS.iter().find(|(known, _)| *known == name)?;
-        let number: u64 = if whole.is_empty() {
-            0
-        } else {
-            whole.parse().ok()?
-        };
-        let mut part = number.checked_mul(*unit)?;
-        part = part.checked_add(fraction_of(fraction, *unit))?;
-        total = total.checked_add(part)?;
-        if total > i64::MAX as u64 {
-            return None;
-        }
-        rest = after;
-    }
-    i64::try_from(total).ok()
-}
-
-/// Digits behind a point, in units; cut to nanoseconds.
-fn fraction_of(digits: &str, unit: u64) -> u64 {
-    // 18 digits fit an integer, and the largest unit has 13.
-    let digits = digits.get(..18).unwrap_or(digits);
-    let Ok(number) = digits.parse::<u64>() else {
-        return 0;
-    };
-    let scale = 10f64.powi(digits.len() as i32);
-    (number as f64 * (unit as f64 / scale)) as u64
 }
 
 fn split_digits(text: &str) -> (&str, &str) {

@@ -4,6 +4,7 @@
 //! attribute key, and an unscoped key that starts with a digit. Of thresholds of metrics a whole float reads as an integer and a
 //! duration as seconds.
 
+mod duration;
 mod expr;
 mod field;
 mod go;
@@ -11,4 +12,5 @@ mod metrics;
 mod spanset;
 mod statics;
 
+pub use duration::{DurationError, parse_go_duration};
 pub use go::{duration as go_duration, float as go_float};
