@@ -43,11 +43,6 @@ impl Keep {
             false => traces_of(chunk.shape(), spans),
         });
     }
-
-    /// From now on terms may narrow it.
-    pub fn allow_narrowing(&mut self) {
-        self.may_narrow = true;
-    }
 }
 
 /// From the first trace with any of the spans to the last.

@@ -140,14 +140,3 @@ pub fn arithmetic(op: Arithmetic, left: &Static, right: &Static) -> Option<Stati
 pub fn swapped_int_power(left: i64, right: i64) -> i64 {
     as_float(right).powf(as_float(left)) as i64
 }
-
-/// `base ^ exponent` of integers, read the sane way: an integer where it is exact, else a double.
-pub fn int_power(base: i64, exponent: i64) -> Static {
-    u32::try_from(exponent)
-        .ok()
-        .and_then(|exponent| base.checked_pow(exponent))
-        .map_or_else(
-            || Static::Float(as_float(base).powf(as_float(exponent))),
-            Static::Int,
-        )
-}

@@ -209,35 +209,11 @@ mod tests {
 
     #[test]
     fn every_field_arrives() {
-        let intrinsics = [
-            Intrinsic::Duration,
-            Intrinsic::Name,
-            Intrinsic::Status,
-            Intrinsic::StatusMessage,
-            Intrinsic::Kind,
-            Intrinsic::SpanId,
-            Intrinsic::ParentId,
-            Intrinsic::ChildCount,
-            Intrinsic::Parent,
-            Intrinsic::TraceId,
-            Intrinsic::TraceDuration,
-            Intrinsic::TraceRootName,
-            Intrinsic::TraceRootService,
-            Intrinsic::EventName,
-            Intrinsic::EventTimeSinceStart,
-            Intrinsic::LinkTraceId,
-            Intrinsic::LinkSpanId,
-            Intrinsic::InstrumentationName,
-            Intrinsic::InstrumentationVersion,
-            Intrinsic::NestedSetLeft,
-            Intrinsic::NestedSetRight,
-            Intrinsic::NestedSetParent,
-        ];
         let attributes = [
             Field::attribute(Scope::Unscoped, ""),
             Field::attribute(Scope::Instrumentation, "a \"b\""),
         ];
-        for field in intrinsics
+        for field in Intrinsic::ALL
             .map(Field::Intrinsic)
             .into_iter()
             .chain(attributes)

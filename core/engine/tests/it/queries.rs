@@ -16,29 +16,11 @@ const PATTERNS: [&str; 9] = [
 ];
 
 /// All of them that queries may read.
-const INTRINSICS: [Intrinsic; 21] = [
-    Intrinsic::Duration,
-    Intrinsic::Name,
-    Intrinsic::Status,
-    Intrinsic::StatusMessage,
-    Intrinsic::Kind,
-    Intrinsic::SpanId,
-    Intrinsic::ParentId,
-    Intrinsic::ChildCount,
-    Intrinsic::TraceId,
-    Intrinsic::TraceDuration,
-    Intrinsic::TraceRootName,
-    Intrinsic::TraceRootService,
-    Intrinsic::EventName,
-    Intrinsic::EventTimeSinceStart,
-    Intrinsic::LinkTraceId,
-    Intrinsic::LinkSpanId,
-    Intrinsic::InstrumentationName,
-    Intrinsic::InstrumentationVersion,
-    Intrinsic::NestedSetLeft,
-    Intrinsic::NestedSetRight,
-    Intrinsic::NestedSetParent,
-];
+fn intrinsic() -> BoxedStrategy<Intrinsic> {
+    let mut readable = Intrinsic::ALL.to_vec();
+    readable.retain(|one| *one != Intrinsic::Parent);
+    prop::sample::select(readable).boxed()
+}
 
 fn one_of<T: Clone + std::fmt::Debug + 'static>(all: &'static [T]) -> BoxedStrategy<T> {
     prop::sample::select(all).boxed()
@@ -84,7 +66,7 @@ pub fn attribute() -> BoxedStrategy<Field> {
 pub fn field() -> BoxedStrategy<Field> {
     prop_oneof![
         3 => attribute(),
-        2 => one_of(&INTRINSICS).prop_map(Field::Intrinsic),
+        2 => intrinsic().prop_map(Field::Intrinsic),
     ]
     .boxed()
 }

@@ -51,6 +51,34 @@ pub enum Intrinsic {
     NestedSetParent,
 }
 
+impl Intrinsic {
+    /// In the order of their declaration.
+    pub const ALL: [Self; 22] = [
+        Self::Duration,
+        Self::Name,
+        Self::Status,
+        Self::StatusMessage,
+        Self::Kind,
+        Self::SpanId,
+        Self::ParentId,
+        Self::ChildCount,
+        Self::Parent,
+        Self::TraceId,
+        Self::TraceDuration,
+        Self::TraceRootName,
+        Self::TraceRootService,
+        Self::EventName,
+        Self::EventTimeSinceStart,
+        Self::LinkTraceId,
+        Self::LinkSpanId,
+        Self::InstrumentationName,
+        Self::InstrumentationVersion,
+        Self::NestedSetLeft,
+        Self::NestedSetRight,
+        Self::NestedSetParent,
+    ];
+}
+
 /// A reference to a value of a span.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Field {

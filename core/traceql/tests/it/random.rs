@@ -11,31 +11,7 @@ use vivace_traceql::{
 use crate::support::corpus;
 
 fn intrinsic() -> impl Strategy<Value = Intrinsic> {
-    use Intrinsic::*;
-    prop::sample::select(vec![
-        Duration,
-        Name,
-        Status,
-        StatusMessage,
-        Kind,
-        SpanId,
-        ParentId,
-        ChildCount,
-        Parent,
-        TraceId,
-        TraceDuration,
-        TraceRootName,
-        TraceRootService,
-        EventName,
-        EventTimeSinceStart,
-        LinkTraceId,
-        LinkSpanId,
-        InstrumentationName,
-        InstrumentationVersion,
-        NestedSetLeft,
-        NestedSetRight,
-        NestedSetParent,
-    ])
+    prop::sample::select(Intrinsic::ALL.to_vec())
 }
 
 fn field() -> impl Strategy<Value = Field> {
