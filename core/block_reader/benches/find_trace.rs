@@ -4,13 +4,13 @@
 mod support;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use support::{Keeping, Memory, conformance, load, now, written};
+use support::{Keeping, Memory, conformance, load, written};
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 fn blocks() -> Vec<(String, vivace_block::BlockMeta, bytes::Bytes)> {
     let mut out = Vec::new();
@@ -32,7 +32,7 @@ fn blocks() -> Vec<(String, vivace_block::BlockMeta, bytes::Bytes)> {
 fn ids(block: &OpenBlock, file: &Memory) -> Vec<(TraceId, usize)> {
     let mut traces = block.traces(file);
     let mut ids = Vec::new();
-    while let Some(batch) = now(traces.next(never)).unwrap() {
+    while let Some(batch) = block_on(traces.next(never)).unwrap() {
         let view = batch.view();
         ids.push((view.trace_run(0).0, view.span_count()));
     }
@@ -50,9 +50,9 @@ fn find(criterion: &mut Criterion) {
     for (name, meta, data) in blocks() {
         let file = Memory::new(data);
         criterion.bench_function(&format!("{name}: open"), |bencher| {
-            bencher.iter(|| now(OpenBlock::open(&meta, &file)).unwrap());
+            bencher.iter(|| block_on(OpenBlock::open(&meta, &file)).unwrap());
         });
-        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
         let ids = ids(&block, &file);
         let largest = ids.iter().max_by_key(|(_, spans)| *spans).unwrap().0;
         let mut next = 0;
@@ -61,7 +61,7 @@ fn find(criterion: &mut Criterion) {
             |bencher| {
                 bencher.iter(|| {
                     next = (next + 997) % ids.len();
-                    now(block.find_trace(ids[next].0, &file, never))
+                    block_on(block.find_trace(ids[next].0, &file, never))
                         .unwrap()
                         .unwrap()
                 });
@@ -71,14 +71,14 @@ fn find(criterion: &mut Criterion) {
         criterion.bench_function(&format!("{name}: find a trace, pages kept"), |bencher| {
             bencher.iter(|| {
                 next = (next + 997) % ids.len();
-                now(block.find_trace(ids[next].0, &keeping, never))
+                block_on(block.find_trace(ids[next].0, &keeping, never))
                     .unwrap()
                     .unwrap()
             });
         });
         criterion.bench_function(&format!("{name}: find the largest trace"), |bencher| {
             bencher.iter(|| {
-                now(block.find_trace(largest, &file, never))
+                block_on(block.find_trace(largest, &file, never))
                     .unwrap()
                     .unwrap()
             });
@@ -87,7 +87,7 @@ fn find(criterion: &mut Criterion) {
             bencher.iter(|| {
                 let mut traces = block.traces(&file);
                 let mut spans = 0;
-                while let Some(batch) = now(traces.next(never)).unwrap() {
+                while let Some(batch) = block_on(traces.next(never)).unwrap() {
                     spans += batch.view().span_count();
                 }
                 spans
@@ -96,7 +96,9 @@ fn find(criterion: &mut Criterion) {
         let some = || ids.iter().step_by(ids.len() / 1_000);
         let (began, rounds) = (cpu_nanos(), some().count());
         for (id, _) in some() {
-            now(block.find_trace(*id, &file, never)).unwrap().unwrap();
+            block_on(block.find_trace(*id, &file, never))
+                .unwrap()
+                .unwrap();
         }
         println!(
             "{name}: {} ns of CPU a trace",

@@ -31,3 +31,13 @@ pub trait Ranges {
         try_join_all(ranges.iter().map(|range| self.read(range.clone()))).await
     }
 }
+
+/// A file in memory.
+#[async_trait(?Send)]
+impl Ranges for Bytes {
+    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        let len = self.len();
+        let at = |offset: u64| usize::try_from(offset).unwrap_or(len).min(len);
+        Ok(self.slice(at(range.start)..at(range.end).max(at(range.start))))
+    }
+}

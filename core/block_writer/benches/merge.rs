@@ -20,13 +20,14 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use support::{Memory, load, now, written};
+use support::{Memory, load, written};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::compactor::{Input, Merged, merge};
 use vivace_block_writer::{Built, Options, Sink};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
+use vivace_pause::block_on;
 
 /// Counts what is written.
 #[derive(Default)]
@@ -142,7 +143,7 @@ fn merged(blocks: &[(&BlockMeta, &OpenBlock, &dyn Ranges)], sink: &mut Counted) 
         GAPS.with(Gaps::pause);
         vivace_pause::never()
     };
-    now(merge(&inputs, &options, &without, sink, pause)).unwrap()
+    block_on(merge(&inputs, &options, &without, sink, pause)).unwrap()
 }
 
 fn cpu() {
@@ -150,7 +151,8 @@ fn cpu() {
     let files = made.iter().map(|(_, data)| Memory::new(data.clone()));
     let files: Vec<_> = files.collect();
     let opened = made.iter().zip(&files);
-    let opened = opened.map(|((built, _), file)| now(OpenBlock::open(&built.meta, file)).unwrap());
+    let opened =
+        opened.map(|((built, _), file)| block_on(OpenBlock::open(&built.meta, file)).unwrap());
     let opened: Vec<_> = opened.collect();
     let inputs = made.iter().zip(&opened).zip(&files);
     let inputs: Vec<_> = inputs
@@ -212,7 +214,7 @@ fn merge_files(folder: &Path) {
         files.push((meta, OnDisk(file)));
     }
     let opened = files.iter();
-    let opened = opened.map(|(meta, file)| now(OpenBlock::open(meta, file)).unwrap());
+    let opened = opened.map(|(meta, file)| block_on(OpenBlock::open(meta, file)).unwrap());
     let opened: Vec<_> = opened.collect();
     let inputs = files.iter().zip(&opened);
     let inputs: Vec<_> = inputs

@@ -7,18 +7,15 @@
 //! writes version 5 once, to count instructions: `valgrind --tool=callgrind --toggle-collect='*::write_counted'`.
 //! `level=N` is that of zstd. With `VIVACE_BENCH_FILE` the blocks' `data.parquet` go to that path and the format's name.
 
-use std::io;
-
-use async_trait::async_trait;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use uuid::Uuid;
 use vivace_bench::data::varied::{CHUNK_SPANS, Window, chunk};
 use vivace_bench::data::{Generator, Shape};
 use vivace_block::Format;
-use vivace_block_writer::{Built, Options, Sink, write_block};
+use vivace_block_writer::{Built, Options, write_block};
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 
 const SPANS: usize = 250_000;
@@ -30,17 +27,6 @@ const SEED: u64 = 7;
 const ROUNDS: usize = 5;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
-
-#[derive(Default)]
-struct File(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
 
 fn scan(request: &[u8], partitions: u32) -> Result<Vec<SpanBatch>> {
     let options = ScanOptions {
@@ -91,25 +77,15 @@ fn varied(partitions: u32) -> Result<Vec<SpanBatch>> {
     Ok(batches)
 }
 
-fn finish<T>(work: impl Future<Output = T>) -> T {
-    let mut work = std::pin::pin!(work);
-    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    loop {
-        if let std::task::Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
 /// Never inlined, so that a profiler can count what happens in it alone.
 #[inline(never)]
 fn write_counted(batches: &[SpanBatch], format: Format) -> Result<(Built, Vec<u8>)> {
     let mut options = Options::new(format, "single-tenant", Uuid::nil());
     let level = std::env::args().find_map(|one| one.strip_prefix("level=")?.parse().ok());
     options.zstd_level = level.unwrap_or(options.zstd_level);
-    let mut file = File::default();
-    let built = finish(write_block(batches, &options, &mut file, never))?;
-    Ok((built, file.0))
+    let mut file = BytesMut::new();
+    let built = block_on(write_block(batches, &options, &mut file, never))?;
+    Ok((built, file.into()))
 }
 
 /// CPU time of this process, so that others do not count.

@@ -3,7 +3,7 @@
 use std::io;
 
 use async_trait::async_trait;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, Format};
@@ -53,6 +53,15 @@ impl Options {
 pub trait Sink {
     /// Takes the next bytes of the file: some pages, or the footer.
     async fn append(&mut self, bytes: Bytes) -> io::Result<()>;
+}
+
+/// A file in memory.
+#[async_trait(?Send)]
+impl Sink for BytesMut {
+    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
+        self.extend_from_slice(&bytes);
+        Ok(())
+    }
 }
 
 /// The other objects of the block, to be stored after `data.parquet`: blooms, then index, then meta.

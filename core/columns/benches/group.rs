@@ -7,7 +7,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use vivace_block::Format;
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk, Level};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
 
 #[path = "../tests/it/group/support.rs"]
@@ -15,7 +15,7 @@ use vivace_traceql::Intrinsic;
 mod support;
 
 use support::random::Random;
-use support::{Block, now, written};
+use support::{Block, written};
 
 const TRACES: u64 = 10_000;
 const SPANS_PER_TRACE: u64 = 20;
@@ -97,7 +97,7 @@ fn batch() -> SpanBatch {
 fn open(block: &Block) -> GroupChunk<'_> {
     let rows = 0..block.open.row_groups()[0].rows;
     let pause = never;
-    now(GroupChunk::open(
+    block_on(GroupChunk::open(
         block.open.clone(),
         0,
         rows,
@@ -123,7 +123,7 @@ fn print_nanos(block: &Block, name: &str, columns: &[Column]) {
         let began = cpu_nanos();
         for _ in 0..rounds {
             let mut chunk = open(block);
-            now(chunk.load(columns, None)).unwrap();
+            block_on(chunk.load(columns, None)).unwrap();
             black_box(chunk);
         }
         (cpu_nanos() - began) as f64 / (rounds * spans) as f64
@@ -183,7 +183,7 @@ fn load(criterion: &mut Criterion) {
                 |bencher| {
                     bencher.iter(|| {
                         let mut chunk = open(block);
-                        now(chunk.load(columns, None)).unwrap();
+                        block_on(chunk.load(columns, None)).unwrap();
                         black_box(chunk)
                     });
                 },
@@ -192,7 +192,7 @@ fn load(criterion: &mut Criterion) {
         criterion.bench_function(&format!("{}: table of spans", block.name), |bencher| {
             bencher.iter(|| {
                 let mut chunk = open(block);
-                now(chunk.load_table(Level::Span, None)).unwrap();
+                block_on(chunk.load_table(Level::Span, None)).unwrap();
                 black_box(chunk)
             });
         });

@@ -2,13 +2,13 @@
 
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use crate::support::canonical::{answer, answer_of, spans};
-use crate::support::{Memory, conformance, now};
+use crate::support::{Memory, conformance};
 
 fn open(meta: &vivace_block::BlockMeta, ranges: &Memory) -> OpenBlock {
-    now(OpenBlock::open(meta, ranges)).unwrap()
+    block_on(OpenBlock::open(meta, ranges)).unwrap()
 }
 
 fn find(
@@ -16,7 +16,7 @@ fn find(
     ranges: &dyn Ranges,
     id: TraceId,
 ) -> Option<vivace_block_reader::FoundTrace> {
-    now(block.find_trace(id, ranges, never)).unwrap()
+    block_on(block.find_trace(id, ranges, never)).unwrap()
 }
 
 const FORMATS: [&str; 2] = ["vParquet4", "vParquet5"];

@@ -11,11 +11,11 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_block_writer::Options;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_testkit::fuzz_iterations;
 
 use crate::support::random::Random;
-use crate::support::{self, Memory, conformance, now, rewrite, written};
+use crate::support::{self, Memory, conformance, rewrite, written};
 
 struct Sample {
     name: String,
@@ -27,10 +27,10 @@ struct Sample {
 impl Sample {
     fn new(name: &str, meta: BlockMeta, data: Bytes) -> Self {
         let file = Memory::new(data.clone());
-        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
         let mut all = block.traces(&file);
         let mut traces = Vec::new();
-        while let Some(batch) = now(all.next(never)).unwrap() {
+        while let Some(batch) = block_on(all.next(never)).unwrap() {
             traces.push((batch.view().trace_run(0).0, batch));
         }
         Self {
@@ -46,7 +46,7 @@ impl Sample {
         let (id, expected) = &self.traces[pick as usize % self.traces.len()];
         let file = Memory::new(data);
         let began = Instant::now();
-        let found = now(async {
+        let found = block_on(async {
             let block = OpenBlock::open(meta, &file).await?;
             assert!(block.memory_bytes() < 64 << 20);
             let mut found = block.find_trace(*id, &file, never).await?;
@@ -89,7 +89,7 @@ fn samples() -> Vec<Sample> {
     for format in ["vParquet4", "vParquet5"] {
         let (meta, data) = conformance::block(format);
         let file = Memory::new(data.clone());
-        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
         let columns = rewrite::columns(&block, &file);
         let properties = WriterProperties::builder().set_data_page_size_limit(20_000);
         let (other, again) = rewrite::write(&meta, &data, &columns, properties.build(), 2);
@@ -151,7 +151,7 @@ fn changed_page_headers() {
     for sample in samples() {
         let mut random = Random(5);
         let file = Memory::new(sample.data.clone());
-        let block = now(OpenBlock::open(&sample.meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&sample.meta, &file)).unwrap();
         let group = &block.row_groups()[0];
         for number in 0..fuzz_iterations(100) {
             let chunk = &group.chunks[number as usize % group.chunks.len()];
@@ -173,7 +173,7 @@ fn bytes_under_a_checksum_never_make_another_trace() {
     for sample in samples().iter().filter(|sample| sample.name.len() == 9) {
         let mut random = Random(9);
         let file = Memory::new(sample.data.clone());
-        let block = now(OpenBlock::open(&sample.meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&sample.meta, &file)).unwrap();
         let group = &block.row_groups()[0];
         let (mut wrong, mut right) = (0, 0);
         for number in 0..fuzz_iterations(60) {
@@ -236,7 +236,7 @@ fn metas_of_other_blocks() {
             let columns = meta.dedicated_columns.iter().take(most);
             meta.dedicated_columns = columns.cloned().collect();
             let file = Memory::new(sample.data.clone());
-            match now(OpenBlock::open(&meta, &file)) {
+            match block_on(OpenBlock::open(&meta, &file)) {
                 // All slots are there in version 4.
                 Ok(_) => assert_eq!((format, &*sample.meta.format), ("vParquet4", "vParquet4")),
                 Err(error) => assert!(!error.is_retryable(), "{error}"),

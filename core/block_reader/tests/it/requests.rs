@@ -6,9 +6,9 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
-use crate::support::{Keeping, Memory, conformance, load, now, written};
+use crate::support::{Keeping, Memory, conformance, load, written};
 
 /// What a cold look-up took, the bloom filter left out.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,11 +38,11 @@ fn most(meta: &BlockMeta, data: &Bytes, ids: &[TraceId]) -> Cost {
     let step = (ids.len() / 23).max(1);
     for id in ids.iter().step_by(step).chain(ids.last()) {
         let file = Memory::new(data.clone());
-        let block = now(OpenBlock::open(meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(meta, &file)).unwrap();
         let opened = (file.requests.get(), file.bytes_read.get());
         assert_eq!(block.opening_cost(), (opened.1, opened.0));
         let steps = file.steps.get();
-        let found = now(block.find_trace(*id, &file, never)).unwrap();
+        let found = block_on(block.find_trace(*id, &file, never)).unwrap();
         let found = found.unwrap();
         assert_eq!(found.batch.view().trace_run(0).0, *id);
         assert_eq!(found.requests, file.requests.get() - opened.0);
@@ -126,11 +126,15 @@ fn kept_pages_give_every_trace_without_a_request() {
         conformance::block("vParquet5"),
     ] {
         let file = Memory::new(data);
-        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
         let (keeping, mut all) = (Keeping::new(&file), block.traces(&file));
-        while let Some(expected) = now(all.next(never)).unwrap() {
+        while let Some(expected) = block_on(all.next(never)).unwrap() {
             let id = expected.view().trace_run(0).0;
-            let find = || now(block.find_trace(id, &keeping, never)).unwrap().unwrap();
+            let find = || {
+                block_on(block.find_trace(id, &keeping, never))
+                    .unwrap()
+                    .unwrap()
+            };
             let (first, second) = (find(), find());
             assert_eq!(first.batch.as_bytes(), expected.as_bytes(), "{id}");
             assert_eq!(second.batch.as_bytes(), expected.as_bytes(), "{id}");

@@ -11,14 +11,14 @@ use vivace_block_reader::OpenBlock;
 use vivace_block_reader::limits::REQUEST_BYTES;
 use vivace_block_writer::Options;
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
-use crate::support::{Keeping, Memory, conformance, load, now, rewrite, written};
+use crate::support::{Keeping, Memory, conformance, load, rewrite, written};
 
 fn all(block: &OpenBlock, file: &Memory) -> Vec<SpanBatch> {
     let mut traces = block.traces(file);
     let mut out = Vec::new();
-    while let Some(batch) = now(traces.next(never)).unwrap() {
+    while let Some(batch) = block_on(traces.next(never)).unwrap() {
         out.push(batch);
     }
     out
@@ -74,7 +74,7 @@ fn variants(block: &OpenBlock, version: WriterVersion) -> Vec<WriterPropertiesBu
 fn every_encoding_page_version_and_page_size() {
     let (meta, data) = conformance::block("vParquet5");
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(&meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
     let expected = all(&block, &file);
     assert_eq!(expected.len() as u64, meta.total_objects);
     let columns = rewrite::columns(&block, &file);
@@ -84,7 +84,7 @@ fn every_encoding_page_version_and_page_size() {
             let properties = properties.build();
             let (meta, data) = rewrite::write(&meta, &data, &columns, properties, 3);
             let file = Memory::new(data);
-            let block = now(OpenBlock::open(&meta, &file)).expect(&name);
+            let block = block_on(OpenBlock::open(&meta, &file)).expect(&name);
             assert_eq!(block.row_groups().len(), 3);
             let read = all(&block, &file);
             assert!(same(&expected, &read), "{name}");
@@ -93,14 +93,14 @@ fn every_encoding_page_version_and_page_size() {
                 let id = batch.view().trace_run(0).0;
                 // Its pages are read, then marked, then used as they are.
                 for _ in 0..3 {
-                    let kept = now(block.find_trace(id, &keeping, never)).expect(&name);
+                    let kept = block_on(block.find_trace(id, &keeping, never)).expect(&name);
                     assert_eq!(
                         kept.unwrap().batch.as_bytes(),
                         batch.as_bytes(),
                         "{name} {id}"
                     );
                 }
-                let found = now(block.find_trace(id, &file, never)).expect(&name);
+                let found = block_on(block.find_trace(id, &file, never)).expect(&name);
                 assert_eq!(
                     found.unwrap().batch.as_bytes(),
                     batch.as_bytes(),
@@ -121,7 +121,7 @@ fn parts_of_a_large_row_group() {
     let options = Options::new(Format::VParquet5, "tenant", Uuid::nil());
     let (built, data) = written::write(&[load::batch(7, 150_000)], &options);
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(&built.meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(&built.meta, &file)).unwrap();
     let expected = all(&block, &file);
     let columns = rewrite::columns(&block, &file);
     for statistics in [EnabledStatistics::Page, EnabledStatistics::Chunk] {
@@ -133,7 +133,7 @@ fn parts_of_a_large_row_group() {
         let properties = encode(&block, properties, |_| Encoding::PLAIN).build();
         let (meta, data) = rewrite::write(&built.meta, &data, &columns, properties, 1);
         let file = Memory::new(data);
-        let block = now(OpenBlock::open(&meta, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
         let whole = block.row_groups()[0].range();
         let whole = whole.end - whole.start;
         assert!(whole > 8 * REQUEST_BYTES, "{whole}");
@@ -141,7 +141,9 @@ fn parts_of_a_large_row_group() {
             let id = batch.view().trace_run(0).0;
             file.requests.set(0);
             let steps = file.steps.get();
-            let found = now(block.find_trace(id, &file, never)).unwrap().unwrap();
+            let found = block_on(block.find_trace(id, &file, never))
+                .unwrap()
+                .unwrap();
             assert_eq!(found.batch.as_bytes(), batch.as_bytes(), "{id}");
             assert_eq!(found.requests, file.requests.get());
             let expected = match statistics {

@@ -7,11 +7,11 @@ use vivace_block::{Format, index::RowGroupIndex};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use crate::support::canonical::{answer_of, spans};
 use crate::support::random::Random;
-use crate::support::{Memory, now, written};
+use crate::support::{Memory, written};
 
 /// One trace of a batch as a batch of its own.
 fn only(batch: &SpanBatch, id: TraceId) -> SpanBatch {
@@ -35,19 +35,21 @@ fn check(format: Format, seed: u64, traces: u64, row_group_bytes: u64) {
     options.row_group_bytes = row_group_bytes;
     let (built, data) = written::write(std::slice::from_ref(&batch), &options);
     let file = Memory::new(data);
-    let mut block = now(OpenBlock::open(&built.meta, &file)).unwrap();
+    let mut block = block_on(OpenBlock::open(&built.meta, &file)).unwrap();
     block.use_index(RowGroupIndex::parse(&built.index).unwrap().last_ids());
     let mut all = block.traces(&file);
     for (id, _) in batch.view().trace_runs() {
         let expected = spans(&answer_of(&only(&batch, id)));
-        let found = now(block.find_trace(id, &file, never)).unwrap().unwrap();
+        let found = block_on(block.find_trace(id, &file, never))
+            .unwrap()
+            .unwrap();
         assert_eq!(expected, spans(&answer_of(&found.batch)), "{format} {id}");
-        let next = now(all.next(never)).unwrap().unwrap();
+        let next = block_on(all.next(never)).unwrap().unwrap();
         assert_eq!(next.as_bytes(), found.batch.as_bytes(), "{format} {id}");
     }
-    assert!(now(all.next(never)).unwrap().is_none());
+    assert!(block_on(all.next(never)).unwrap().is_none());
     assert!(
-        now(block.find_trace(TraceId([7; 16]), &file, never))
+        block_on(block.find_trace(TraceId([7; 16]), &file, never))
             .unwrap()
             .is_none()
     );

@@ -16,11 +16,11 @@ use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
 use vivace_block::{BlockMeta, ZERO_TIME};
 use vivace_block_reader::OpenBlock;
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_protocol::tempopb::otlp;
 
+use crate::support::Memory;
 use crate::support::canonical::answer_of;
-use crate::support::{Memory, now};
 
 fn list(name: &str, members: &str) -> String {
     format!(
@@ -338,8 +338,8 @@ fn everything_that_version_3_keeps() {
     let data = file(&[first, record()]);
     let meta = meta(&data);
     let ranges = Memory::new(data);
-    let block = now(OpenBlock::open(&meta, &ranges)).unwrap();
-    let find = |id| now(block.find_trace(id, &ranges, never)).unwrap();
+    let block = block_on(OpenBlock::open(&meta, &ranges)).unwrap();
+    let find = |id| block_on(block.find_trace(id, &ranges, never)).unwrap();
     assert!(find(TraceId([0; 16])).is_none(), "a row without spans");
     let id: [u8; 16] = std::array::from_fn(|index| index as u8 + 1);
     let answer = answer_of(&find(TraceId(id)).unwrap().batch);

@@ -1,9 +1,6 @@
 //! Writing a block: allocations for leaves, pages and row groups, none for a span.
 
-use std::future::Future;
 use std::io;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -11,20 +8,9 @@ use uuid::Uuid;
 use vivace_allocations::{batch, measure};
 use vivace_block::Format;
 use vivace_block_writer::{Options, Sink, write_block};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 const SPANS_PER_TRACE: u64 = 10;
-
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
 
 /// Takes everything and keeps nothing.
 struct Nowhere;
@@ -39,7 +25,8 @@ impl Sink for Nowhere {
 fn allocations(format: Format, traces: u64) -> u64 {
     let batches = [batch(traces, SPANS_PER_TRACE)];
     let options = Options::new(format, "tenant", Uuid::from_u128(7));
-    let (built, measured) = measure(|| now(write_block(&batches, &options, &mut Nowhere, never)));
+    let (built, measured) =
+        measure(|| block_on(write_block(&batches, &options, &mut Nowhere, never)));
     let built = built.unwrap();
     assert_eq!(built.meta.total_objects, traces);
     assert_eq!(built.meta.total_records, 1);

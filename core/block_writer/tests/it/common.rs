@@ -10,7 +10,7 @@ use vivace_block::Format;
 use vivace_block::dedicated::{ColumnOption, DedicatedColumn, Kind, Scope, default_columns};
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_test_data::conformance as recorded;
 
@@ -39,17 +39,6 @@ impl Sink for File {
     }
 }
 
-/// Runs a future that waits for nothing.
-pub fn finish<T>(work: impl Future<Output = T>) -> T {
-    let mut work = std::pin::pin!(work);
-    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    loop {
-        if let std::task::Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
 pub fn options(format: Format) -> Options {
     Options::new(format, "single-tenant", Uuid::from_u128(7))
 }
@@ -71,7 +60,7 @@ pub fn many_columns() -> Vec<DedicatedColumn> {
 
 pub fn write(batches: &[SpanBatch], options: &Options) -> (Built, Bytes) {
     let mut file = File::default();
-    let built = finish(write_block(batches, options, &mut file, never));
+    let built = block_on(write_block(batches, options, &mut file, never));
     (built.unwrap(), Bytes::from(file.bytes))
 }
 

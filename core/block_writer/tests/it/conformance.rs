@@ -4,10 +4,10 @@ use chrono::{DateTime, Utc};
 use parquet::schema::types::Type;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_writer::{EncodeError, Options, WriteError, write_block};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_testkit::pauses;
 
-use crate::common::{self, File as Sink, conformance, finish, options, write};
+use crate::common::{self, File as Sink, conformance, options, write};
 use crate::file::File;
 
 /// Spans of the conformance data, and bytes of Tempo's block of version 5.
@@ -123,7 +123,7 @@ fn equal_batches_make_equal_bytes_whatever_their_order() {
 fn a_sink_that_fails_ends_the_block() {
     let batches = conformance();
     let (mut whole, options) = (Sink::default(), options(Format::VParquet5));
-    finish(write_block(&batches, &options, &mut whole, never)).unwrap();
+    block_on(write_block(&batches, &options, &mut whole, never)).unwrap();
     // Pages at least once, and the footer.
     assert!(whole.appends >= 2);
     for fails_at in 0..whole.appends {
@@ -131,7 +131,7 @@ fn a_sink_that_fails_ends_the_block() {
             fails_at: Some(fails_at),
             ..Sink::default()
         };
-        let error = finish(write_block(&batches, &options, &mut sink, never)).unwrap_err();
+        let error = block_on(write_block(&batches, &options, &mut sink, never)).unwrap_err();
         assert!(
             matches!(&error, WriteError::Sink(cause) if cause.to_string() == "the disk is full")
         );
@@ -142,7 +142,7 @@ fn a_sink_that_fails_ends_the_block() {
 #[test]
 fn what_can_not_be_written_is_refused() {
     let mut sink = Sink::default();
-    let error = finish(write_block(
+    let error = block_on(write_block(
         &[],
         &options(Format::VParquet5),
         &mut sink,
@@ -154,7 +154,7 @@ fn what_can_not_be_written_is_refused() {
         format: Format::VParquet3,
         ..options(Format::VParquet5)
     };
-    let error = finish(write_block(&batches, &old, &mut sink, never));
+    let error = block_on(write_block(&batches, &old, &mut sink, never));
     assert!(matches!(
         error,
         Err(WriteError::Encode(EncodeError::Format(Format::VParquet3)))
@@ -166,7 +166,7 @@ fn what_can_not_be_written_is_refused() {
 fn pauses_come_often() {
     let mut sink = Sink::default();
     let pause = pauses::counted;
-    finish(write_block(
+    block_on(write_block(
         &conformance(),
         &options(Format::VParquet5),
         &mut sink,

@@ -1,52 +1,15 @@
 //! Copying rows: allocations for leaves, pages and windows, none for a span, also where several blocks share a trace.
 
-use std::future::Future;
-use std::io;
-use std::ops::Range;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
-
-use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use uuid::Uuid;
 use vivace_allocations::{batch, measure};
 use vivace_block::Format;
-use vivace_block_reader::{OpenBlock, Ranges};
-use vivace_block_writer::{BlockCopier, CopiedRow, Options, Sink, write_block};
+use vivace_block_reader::OpenBlock;
+use vivace_block_writer::{BlockCopier, CopiedRow, Options, write_block};
 use vivace_model::SpanBatchBuilder;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 const SPANS_PER_TRACE: u64 = 10;
-
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
-#[derive(Default)]
-struct Memory(BytesMut);
-
-#[async_trait(?Send)]
-impl Sink for Memory {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for Memory {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let range = range.start as usize..(range.end as usize).min(self.0.len());
-        Ok(Bytes::copy_from_slice(&self.0[range]))
-    }
-}
 
 /// Allocations for merging two blocks that have every other span each.
 fn allocations(traces: u64) -> u64 {
@@ -58,15 +21,16 @@ fn allocations(traces: u64) -> u64 {
         let rows = (from..view.span_count()).step_by(2);
         let rows = rows.map(|row| row..row + 1);
         builder.append_row_ranges(&view, rows).unwrap();
-        let mut file = Memory::default();
+        let mut file = BytesMut::new();
         let batches = [builder.finish().unwrap()];
-        let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
-        (now(OpenBlock::open(&built.meta, &file)).unwrap(), file)
+        let built = block_on(write_block(&batches, &options, &mut file, never)).unwrap();
+        let file = file.freeze();
+        (block_on(OpenBlock::open(&built.meta, &file)).unwrap(), file)
     });
     let mut sources = halves.each_ref().map(|(block, file)| block.stretches(file));
     let mut rows = Vec::new();
     for (source, stretches) in sources.iter_mut().enumerate() {
-        now(stretches.look_ahead(u32::MAX)).unwrap();
+        block_on(stretches.look_ahead(u32::MAX)).unwrap();
         let ids = stretches.ids().iter().zip(0..);
         rows.extend(ids.map(|(id, row)| CopiedRow {
             id: *id,
@@ -75,12 +39,12 @@ fn allocations(traces: u64) -> u64 {
         }));
     }
     rows.sort_by_key(|row| row.id);
-    let mut out = Memory::default();
+    let mut out = BytesMut::new();
     let (built, measured) = measure(|| {
         let mut copier = BlockCopier::new(&options, traces, &mut out).unwrap();
         let mut stretches = sources.each_mut().map(|source| source.stretch(u32::MAX));
-        now(copier.copy(&mut stretches, &rows, never)).unwrap();
-        now(copier.finish(never)).unwrap()
+        block_on(copier.copy(&mut stretches, &rows, never)).unwrap();
+        block_on(copier.finish(never)).unwrap()
     });
     assert_eq!(built.spans, traces * SPANS_PER_TRACE);
     assert_eq!(built.meta.total_objects, traces);

@@ -3,26 +3,12 @@
 //! How many spans have an attribute is not known before, so buffers of attributes grow by doubling: for a hundred times the spans they
 //! are allocated seven times more often, three buffers a column.
 
-use std::future::Future;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
 use vivace_allocations::{batch, measure};
 use vivace_columns::{BatchChunk, Chunk as _, Column, Level};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
-
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
 
 fn columns() -> Vec<Column> {
     let attribute = |level, key: &str| Column::Attribute(level, Arc::from(key));
@@ -44,9 +30,9 @@ fn columns_of_a_batch_are_made_without_an_allocation_per_span() {
         let batch = batch(traces, 10);
         let (chunk, measured) = measure(|| {
             let mut chunk = BatchChunk::new(&batch, never);
-            now(chunk.load(&columns, None)).unwrap();
-            now(chunk.load_trace_ids()).unwrap();
-            now(chunk.load_events()).unwrap();
+            block_on(chunk.load(&columns, None)).unwrap();
+            block_on(chunk.load_trace_ids()).unwrap();
+            block_on(chunk.load_events()).unwrap();
             chunk
         });
         assert_eq!(u64::from(chunk.shape().traces()), traces);
@@ -68,7 +54,7 @@ fn trees_and_traces_are_made_without_an_allocation_per_span() {
         let batch = batch(traces, 10);
         let (_chunk, measured) = measure(|| {
             let mut chunk = BatchChunk::new(&batch, never);
-            now(chunk.load(&columns, None)).unwrap();
+            block_on(chunk.load(&columns, None)).unwrap();
             chunk
         });
         measured.allocations

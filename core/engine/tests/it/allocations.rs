@@ -1,23 +1,17 @@
 //! Searches: some allocations for a chunk, none for a span.
 
-use std::future::Future;
-use std::io;
-use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_allocations::{batch, measure};
 use vivace_block::Format;
-use vivace_block_reader::{OpenBlock, Ranges};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_reader::OpenBlock;
+use vivace_block_writer::{Options, write_block};
 use vivace_columns::{BatchChunk, Chunk, ChunkMemory, GroupChunk};
 use vivace_engine::{Dedicated, Plan, Scope, find};
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::parse;
 
 /// Conditions alone, and what each looks at.
@@ -41,45 +35,13 @@ const BY_TRACE: [(&str, u64, u64); 3] = [
     ),
 ];
 
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
-#[derive(Default)]
-struct File {
-    written: BytesMut,
-    bytes: Bytes,
-}
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.written.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for File {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.bytes.slice(range.start as usize..range.end as usize))
-    }
-}
-
-fn block(batch: SpanBatch) -> (Arc<OpenBlock>, File) {
-    let mut file = File::default();
+fn block(batch: SpanBatch) -> (Arc<OpenBlock>, Bytes) {
+    let mut file = BytesMut::new();
     let options = Options::new(Format::VParquet5, "tenant", Uuid::from_u128(7));
     let batches = [batch];
-    let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
-    file.bytes = file.written.split().freeze();
-    let open = now(OpenBlock::open(&built.meta, &file)).unwrap();
+    let built = block_on(write_block(&batches, &options, &mut file, never)).unwrap();
+    let file = file.freeze();
+    let open = block_on(OpenBlock::open(&built.meta, &file)).unwrap();
     (Arc::new(open), file)
 }
 
@@ -90,7 +52,7 @@ fn plan(query: &str) -> Plan {
 
 /// Spans that pass, and allocations of the search.
 fn search(plan: &Plan, chunk: &mut dyn Chunk) -> (u64, u64) {
-    let (found, measured) = measure(|| now(find(plan, chunk, &Scope::default(), never)));
+    let (found, measured) = measure(|| block_on(find(plan, chunk, &Scope::default(), never)));
     let spans = found.unwrap().selection.spans.iter().count() as u64;
     assert!(spans > 0);
     (spans, measured.allocations)
@@ -112,7 +74,7 @@ fn of_block(plan: &Plan, batch: SpanBatch) -> [u64; 2] {
     let (open, file) = block(batch);
     let rows = 0..open.row_groups()[0].rows;
     let chunk = GroupChunk::open(open, 0, rows, &file, ChunkMemory::alone(1 << 30), never);
-    of_chunk(plan, now(chunk).unwrap())
+    of_chunk(plan, block_on(chunk).unwrap())
 }
 
 /// For a hundred times the spans. Buffers of columns grow by doubling, and blocks have more pages.

@@ -1,64 +1,23 @@
 //! The same spans as live data and as blocks.
 
-use std::cell::Cell;
-use std::io;
-use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
-use vivace_block_reader::{OpenBlock, Ranges};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_reader::OpenBlock;
+use vivace_block_writer::{Options, write_block};
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk};
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
 
 use crate::data::{Data, Trace};
 
-/// Runs a future that never waits.
-pub fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
-/// A file in memory.
-#[derive(Default)]
-pub struct File {
-    written: BytesMut,
-    bytes: Bytes,
-    reads: Cell<u32>,
-}
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.written.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for File {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        self.reads.set(self.reads.get() + 1);
-        Ok(self.bytes.slice(range.start as usize..range.end as usize))
-    }
-}
-
 pub struct Block {
     open: Arc<OpenBlock>,
-    file: File,
+    file: Bytes,
 }
 
 /// Attributes that blocks have columns for: `d` and `n` on spans, `d` on resources, `d` on events.
@@ -73,14 +32,14 @@ pub fn dedicated_columns() -> Vec<DedicatedColumn> {
 
 impl Block {
     pub fn write(batch: &SpanBatch, format: Format) -> Self {
-        let mut file = File::default();
+        let mut file = BytesMut::new();
         let mut options = Options::new(format, "tenant", Uuid::from_u128(7));
         options.dedicated = dedicated_columns();
         options.zstd_level = 1;
         let batches = std::slice::from_ref(batch);
-        let built = now(write_block(batches, &options, &mut file, never)).unwrap();
-        file.bytes = file.written.split().freeze();
-        let open = Arc::new(now(OpenBlock::open(&built.meta, &file)).unwrap());
+        let built = block_on(write_block(batches, &options, &mut file, never)).unwrap();
+        let file = file.freeze();
+        let open = Arc::new(block_on(OpenBlock::open(&built.meta, &file)).unwrap());
         assert_eq!(open.row_groups().len(), 1);
         Self { open, file }
     }
@@ -88,7 +47,7 @@ impl Block {
     pub fn chunk(&self) -> GroupChunk<'_> {
         let rows = 0..self.open.row_groups()[0].rows;
         let (block, file) = (self.open.clone(), &self.file);
-        now(GroupChunk::open(
+        block_on(GroupChunk::open(
             block,
             0,
             rows,
@@ -103,8 +62,8 @@ impl Block {
 /// The traces with their spans in the order of a chunk.
 pub fn in_order_of(data: &Data, mut chunk: impl Chunk) -> Data {
     let columns = [Intrinsic::SpanId, Intrinsic::Kind].map(Column::Intrinsic);
-    now(chunk.load(&columns, None)).unwrap();
-    now(chunk.load_trace_ids()).unwrap();
+    block_on(chunk.load(&columns, None)).unwrap();
+    block_on(chunk.load_trace_ids()).unwrap();
     let number = |column: usize, span| chunk.cells(&columns[column]).unwrap().get(span).1;
     let ids = chunk.trace_ids().unwrap();
     let mut traces = Vec::new();

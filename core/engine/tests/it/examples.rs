@@ -6,10 +6,10 @@ use std::collections::HashSet;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Level};
 use vivace_engine::{AnswerOptions, EngineError, Plan, QueryError, TraceResult, answer, find};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::{Query, Static, parse, validate};
 
-use crate::chunks::{Block, now};
+use crate::chunks::Block;
 use crate::data::{Attributes, Data, Event, Hidden, Link, Scope, Span, Trace, Value};
 use crate::properties::{Asked, Places, check, dedicated};
 
@@ -78,7 +78,7 @@ fn parsed(query: &str) -> Query {
 }
 
 fn run(plan: &Plan, mut chunk: impl Chunk) -> Result<Vec<TraceResult>, QueryError> {
-    let matches = match now(find(plan, &mut chunk, &Default::default(), never)) {
+    let matches = match block_on(find(plan, &mut chunk, &Default::default(), never)) {
         Ok(matches) => matches,
         Err(EngineError::Query(error)) => return Err(error),
         Err(other) => panic!("{other}"),
@@ -87,7 +87,7 @@ fn run(plan: &Plan, mut chunk: impl Chunk) -> Result<Vec<TraceResult>, QueryErro
         spans_per_set: 0,
         ..AnswerOptions::default()
     };
-    Ok(now(answer(plan, &mut chunk, matches, options, None, never)).unwrap())
+    Ok(block_on(answer(plan, &mut chunk, matches, options, None, never)).unwrap())
 }
 
 /// Answers of all places.

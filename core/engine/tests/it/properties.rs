@@ -12,11 +12,11 @@ use vivace_engine::{
     AnswerOptions, Dedicated, Order, Plan, SortPosition, TraceResult, answer, find,
 };
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Pipeline;
 
 use crate::answers::trace_result;
-use crate::chunks::{Block, in_order_of, now};
+use crate::chunks::{Block, in_order_of};
 use crate::data::Data;
 use crate::fields::Context;
 use crate::generate::data;
@@ -82,7 +82,7 @@ fn found(plan: &Plan, mut chunk: impl Chunk, asked: &Asked) -> Option<Found> {
         window: asked.window.clone(),
         ..Default::default()
     };
-    let matches = now(find(plan, &mut chunk, &scope, never));
+    let matches = block_on(find(plan, &mut chunk, &scope, never));
     let matches = match matches {
         Ok(matches) => matches,
         Err(vivace_engine::EngineError::Query(_)) => return None,
@@ -121,7 +121,7 @@ fn found(plan: &Plan, mut chunk: impl Chunk, asked: &Asked) -> Option<Found> {
         order: asked.order,
         from: asked.from,
     };
-    let traces = now(answer(
+    let traces = block_on(answer(
         plan,
         &mut chunk,
         matches,
@@ -342,7 +342,7 @@ fn told(plan: &Plan, data: &Data, asked: &Asked) -> Vec<vivace_engine::Part> {
         elsewhere: Some(&|_| true),
         ..Default::default()
     };
-    match now(find(plan, &mut chunk, &scope, never)) {
+    match block_on(find(plan, &mut chunk, &scope, never)) {
         Ok(matches) => {
             assert!(matches.selection.spans.is_empty());
             assert!(matches.sets.is_none_or(|sets| sets.is_empty()));

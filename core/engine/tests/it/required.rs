@@ -7,10 +7,9 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use vivace_columns::{BatchChunk, CellKind, Cells, Chunk, elements_of};
 use vivace_engine::{Dedicated, Needle, Plan, Required, Scope, find};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::fold::int_with_float;
 
-use crate::chunks::now;
 use crate::generate::data;
 use crate::queries::pipeline;
 
@@ -37,7 +36,7 @@ fn holds(required: &Required, chunk: &mut dyn Chunk) -> bool {
         Required::Column(column) => (column, None),
         Required::Value(column, needle) => (column, Some(needle)),
     };
-    now(chunk.load(std::slice::from_ref(column), None)).unwrap();
+    block_on(chunk.load(std::slice::from_ref(column), None)).unwrap();
     let cells = chunk.cells(column).unwrap();
     (0..cells.len()).any(|cell| {
         let (kind, bits) = (cells.kind(cell), cells.bits[cell]);
@@ -65,7 +64,7 @@ fn what_lacks_the_required_values_has_no_match_and_no_error() {
                     continue;
                 }
                 pruned.update(|pruned| pruned + 1);
-                let found = now(find(&plan, &mut chunk(), &Scope::default(), never));
+                let found = block_on(find(&plan, &mut chunk(), &Scope::default(), never));
                 let is_empty = found.is_ok_and(|found| found.selection.spans.is_empty());
                 prop_assert!(is_empty, "{pipeline:?}");
             }

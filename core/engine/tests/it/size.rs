@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 use vivace_columns::BatchChunk;
 use vivace_engine::{Plan, find};
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::{parse, validate};
 
-use crate::chunks::now;
 use crate::data::{Trace, Value};
 use crate::examples::{attributes, data, span, text};
 
@@ -50,7 +49,7 @@ fn run(batch: &SpanBatch, query: &str) -> u32 {
     validate(&query).unwrap();
     let plan = Plan::new(query.search_pipeline().unwrap(), &[], &Default::default()).unwrap();
     let mut chunk = BatchChunk::new(batch, never);
-    let found = now(find(&plan, &mut chunk, &Default::default(), never)).unwrap();
+    let found = block_on(find(&plan, &mut chunk, &Default::default(), never)).unwrap();
     let took = started.elapsed();
     println!("{took:?}");
     assert!(took < PATIENCE, "{took:?}");

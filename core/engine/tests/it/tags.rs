@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Level};
 use vivace_engine::{FoundTags, Tag, tag_filters, tag_names, tag_values};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::{BinaryOp, Condition, Expr, Field, Scope, Static};
 
-use crate::chunks::{Block, in_order_of, now};
+use crate::chunks::{Block, in_order_of};
 use crate::data::{Attributes, Value};
 use crate::expression::{Reading, evaluate, looks_at};
 use crate::fields::{Context, Members, Row, Slot, of_member, of_members};
@@ -220,7 +220,7 @@ fn tag(value: &V) -> Tag {
 /// Spans of all traces but one.
 fn among(chunk: &mut dyn Chunk, left_out: Option<[u8; 16]>) -> Option<Bitmap> {
     let left_out = left_out?;
-    now(chunk.load_trace_ids()).unwrap();
+    block_on(chunk.load_trace_ids()).unwrap();
     let ids = chunk.trace_ids().unwrap();
     let trace = ids.iter().position(|id| id.0 == left_out).unwrap();
     let mut spans = Bitmap::full(chunk.shape().spans());
@@ -252,7 +252,7 @@ fn check<C: Chunk>(
         found_values,
         never,
     );
-    now(work).unwrap();
+    block_on(work).unwrap();
     let expected = values(contexts, field, groups);
     prop_assert_eq!(&expected, &found.values, "values of {}", field);
     let bytes: usize = expected.iter().map(|(_, text)| text.len()).sum();
@@ -269,7 +269,7 @@ fn check<C: Chunk>(
         &mut found,
         never,
     );
-    now(work).unwrap();
+    block_on(work).unwrap();
     let (must, mut may) = names(contexts, groups);
     if left_out.is_some() {
         // Told wherever they occur.

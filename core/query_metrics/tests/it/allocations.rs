@@ -1,12 +1,8 @@
 //! Counting: allocations for groups and intervals, none for a span.
 
-use std::future::Future;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
-
 use vivace_allocations::{batch, measure};
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest};
 use vivace_traceql::parse;
 
@@ -22,17 +18,6 @@ const QUERIES: [&str; 8] = [
     "{ } | histogram_over_time(duration)",
 ];
 
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
 /// Allocations of counting all spans of a batch twice into one partial result. All spans lie in one interval, so that there are as many
 /// groups and points of any size.
 fn allocations(query: &str, traces: u64) -> [u64; 2] {
@@ -47,12 +32,12 @@ fn allocations(query: &str, traces: u64) -> [u64; 2] {
     let plan = MetricsPlan::new(&parse(query).unwrap(), request, false).unwrap();
     let batch = batch(traces, 10);
     let mut chunk = BatchChunk::new(&batch, never);
-    now(chunk.load(&plan.leaves()[0].columns(), None)).unwrap();
+    block_on(chunk.load(&plan.leaves()[0].columns(), None)).unwrap();
     let selection = Selection::of(Bitmap::full(chunk.shape().spans()));
     let mut partials = plan.new_partials();
     let counts = [0, 1].map(|_| {
         let counting = plan.observe(0, &mut partials, &chunk, &selection, 1.0, never);
-        let (done, measured) = measure(|| now(counting));
+        let (done, measured) = measure(|| block_on(counting));
         done.unwrap();
         measured.allocations
     });

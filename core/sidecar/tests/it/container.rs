@@ -184,7 +184,7 @@ fn a_failed_build_writes_no_directory_and_all_memory_is_given_back() {
         let pause = never;
         let built = now(build(
             &block.meta,
-            block,
+            &block.data,
             &mut objects,
             budget.clone(),
             pause,

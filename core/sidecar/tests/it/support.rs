@@ -1,17 +1,13 @@
 //! Blocks and sidecars in memory.
 
-use std::io;
-use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
-use vivace_block_reader::Ranges;
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_writer::{Options, write_block};
 use vivace_columns::OwnLimit;
 use vivace_model::SpanBatch;
 use vivace_pause::never;
@@ -30,27 +26,17 @@ pub struct Block {
     pub data: Bytes,
 }
 
-struct File(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
 impl Block {
     pub fn write(batches: &[SpanBatch], format: Format, row_group_bytes: u64) -> Self {
         let options = Options {
             row_group_bytes,
             ..Options::new(format, "tenant", Uuid::from_u128(1))
         };
-        let mut file = File(Vec::new());
+        let mut file = BytesMut::new();
         let built = now(write_block(batches, &options, &mut file, never));
         Self {
             meta: built.unwrap().meta,
-            data: file.0.into(),
+            data: file.freeze(),
         }
     }
 
@@ -69,17 +55,9 @@ impl Block {
 
     pub fn sidecar(&self, builder: impl SectionBuilder) -> Sidecar {
         let (mut objects, room, pause) = (Vec::new(), Rc::new(OwnLimit), never);
-        let built = build_with(builder, &self.meta, self, &mut objects, room, pause);
+        let built = build_with(builder, &self.meta, &self.data, &mut objects, room, pause);
         now(built).unwrap();
         Sidecar::parse(objects, &self.meta)
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for Block {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let within = |offset: u64| (offset as usize).min(self.data.len());
-        Ok(self.data.slice(within(range.start)..within(range.end)))
     }
 }
 

@@ -28,7 +28,7 @@ const LEVELS: [(Level, Scope); 5] = [
 
 /// Compares each prefix of the row groups. Returns the fields that the sidecar has, and those that it lacks.
 pub fn compare(block: &Block, sidecar: &Sidecar) -> (Vec<Field>, Vec<Field>) {
-    let open = Arc::new(now(OpenBlock::open(&block.meta, block)).unwrap());
+    let open = Arc::new(now(OpenBlock::open(&block.meta, &block.data)).unwrap());
     let names: Names = sidecar.decoded(NAMES).unwrap();
     let values = VALUES.map(|id| sidecar.decoded::<Values>(id).unwrap_or_default());
     let mut fields = Vec::from(
@@ -55,7 +55,7 @@ pub fn compare(block: &Block, sidecar: &Sidecar) -> (Vec<Field>, Vec<Field>) {
     let mut found_values = vec![BTreeSet::new(); fields.len()];
     for (number, group) in open.row_groups().iter().enumerate() {
         let (rows, memory) = (0..group.rows, ChunkMemory::alone(1 << 30));
-        let chunk = GroupChunk::open(open.clone(), number, rows, block, memory, pause);
+        let chunk = GroupChunk::open(open.clone(), number, rows, &block.data, memory, pause);
         let (chunk, end) = (&mut now(chunk).unwrap(), number as u32 + 1);
         let levels = LEVELS.map(|level| level.0);
         now(tag_names(
@@ -73,7 +73,8 @@ pub fn compare(block: &Block, sidecar: &Sidecar) -> (Vec<Field>, Vec<Field>) {
             let (mut found, column) = (FoundTags::default(), &Column::of_field(field)[0]);
             let (all, parts) = ((None, None), &mut Bitmap::empty(chunk.shape().traces()));
             now(tag_values(chunk, field, all, parts, &mut found, pause)).unwrap();
-            let dictionaries = vivace_columns::dictionary_values(&open, number, column, block);
+            let dictionaries =
+                vivace_columns::dictionary_values(&open, number, column, &block.data);
             match now(dictionaries).unwrap() {
                 Some((dictionaries, _)) => {
                     let texts = dictionaries.iter().flat_map(|strings| {

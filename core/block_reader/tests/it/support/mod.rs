@@ -12,8 +12,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -105,16 +103,5 @@ impl Ranges for Keeping<'_> {
 
     fn kept_pages(&self) -> Option<&dyn KeptPages> {
         Some(self)
-    }
-}
-
-/// Runs a future that never waits.
-pub fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
     }
 }

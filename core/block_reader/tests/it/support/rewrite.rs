@@ -10,8 +10,9 @@ use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use vivace_block::BlockMeta;
 use vivace_block_reader::{Budget, ColumnPage, Fetched, OpenBlock, Values};
+use vivace_pause::block_on;
 
-use super::{Memory, now};
+use super::Memory;
 
 /// A column, codes replaced by values.
 pub struct Column {
@@ -27,7 +28,7 @@ pub fn columns(block: &OpenBlock, file: &Memory) -> Vec<Column> {
     let leaves: Vec<usize> = (0..block.leaves().len()).collect();
     let mut fetched = Fetched::default();
     let rows = 0..group.rows;
-    now(block.fetch(group, &leaves, rows.clone(), file, &mut fetched)).unwrap();
+    block_on(block.fetch(group, &leaves, rows.clone(), file, &mut fetched)).unwrap();
     leaves
         .into_iter()
         .map(|leaf| {

@@ -5,11 +5,12 @@ use std::collections::HashSet;
 use parquet::file::properties::WriterProperties;
 use vivace_block::Format;
 use vivace_block_reader::OpenBlock;
+use vivace_pause::block_on;
 use vivace_testkit::fuzz_iterations;
 
 use crate::compactor::common::{Block, try_merge, written_block};
 use crate::compactor::support::random::Random;
-use crate::compactor::support::{Memory, conformance, now, rewrite};
+use crate::compactor::support::{Memory, conformance, rewrite};
 
 /// What the merge says of a block, alone and with another one that has the same traces.
 fn errors(broken: Block, whole: &Block) -> Vec<String> {
@@ -47,7 +48,7 @@ fn levels_that_disagree() {
     for format in [Format::VParquet4, Format::VParquet5] {
         let whole = written_block(&[Random(8).batch(30)], format, 100_000_000);
         let file = Memory::new(whole.1.clone());
-        let block = now(OpenBlock::open(&whole.0, &file)).unwrap();
+        let block = block_on(OpenBlock::open(&whole.0, &file)).unwrap();
         let mut tried = 0;
         for (number, leaf) in block.leaves().iter().enumerate() {
             let mut columns = rewrite::columns(&block, &file);

@@ -1,31 +1,18 @@
 //! Blocks in memory, merged, and what is compared of them.
 
 use std::collections::HashSet;
-use std::io;
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
+use vivace_block_writer::Options;
 use vivace_block_writer::compactor::{Error, Input, Merged, merge, output_options};
-use vivace_block_writer::{Options, Sink};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use crate::compactor::support::canonical::{answer_of, spans};
-use crate::compactor::support::{Memory, now, rewrite, written};
-
-#[derive(Default)]
-struct Buffer(BytesMut);
-
-#[async_trait(?Send)]
-impl Sink for Buffer {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
+use crate::compactor::support::{Memory, rewrite, written};
 
 pub type Block = (BlockMeta, Bytes);
 
@@ -50,7 +37,7 @@ pub fn try_merge(
         .map(|(_, data)| Memory::new(data.clone()))
         .collect();
     let open = blocks.iter().zip(&files);
-    let open = open.map(|((meta, _), file)| now(OpenBlock::open(meta, file)));
+    let open = open.map(|((meta, _), file)| block_on(OpenBlock::open(meta, file)));
     let open = open.collect::<Result<Vec<_>, _>>()?;
     let inputs = blocks.iter().zip(&open).zip(&files);
     let inputs: Vec<_> = inputs
@@ -64,21 +51,21 @@ pub fn try_merge(
     let (format, dedicated) = output_options(&metas, &vivace_block::dedicated::default_columns());
     let mut options = Options::new(format, "tenant", Uuid::nil());
     options.dedicated = dedicated;
-    let mut sink = Buffer::default();
-    let merged = now(merge(&inputs, &options, without, &mut sink, never))?;
+    let mut sink = BytesMut::new();
+    let merged = block_on(merge(&inputs, &options, without, &mut sink, never))?;
     let Merged { built, duplicates } = merged;
     Ok(built.map(|built| {
-        assert_eq!(built.meta.size, sink.0.len() as u64);
-        ((built.meta, sink.0.freeze()), duplicates)
+        assert_eq!(built.meta.size, sink.len() as u64);
+        ((built.meta, sink.freeze()), duplicates)
     }))
 }
 
 pub fn traces((meta, data): &Block) -> Vec<(TraceId, Vec<String>)> {
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(meta, &file)).unwrap();
     let mut all = block.traces(&file);
     let mut found = Vec::new();
-    while let Some(batch) = now(all.next(never)).unwrap() {
+    while let Some(batch) = block_on(all.next(never)).unwrap() {
         found.push((batch.view().trace_run(0).0, spans(&answer_of(&batch))));
     }
     assert_eq!(found.len() as u64, meta.total_objects);
@@ -92,7 +79,7 @@ pub fn traces((meta, data): &Block) -> Vec<(TraceId, Vec<String>)> {
 /// Every leaf with its levels and values: numbers of the tree, counts, names of roots and statistics among them.
 pub fn leaves((meta, data): &Block) -> Vec<String> {
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(meta, &file)).unwrap();
     let columns = block.leaves().iter().zip(rewrite::columns(&block, &file));
     let columns = columns.map(|(leaf, column)| {
         let levels = (&column.levels.rep_levels, &column.levels.def_levels);

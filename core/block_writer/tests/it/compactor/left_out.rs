@@ -7,11 +7,12 @@ use vivace_block_reader::{Budget, Fetched, OpenBlock};
 use vivace_model::{
     EventRow, Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value,
 };
+use vivace_pause::block_on;
 use vivace_testkit::span_row;
 
 use crate::compactor::common::{Block, merged, traces, written_block};
+use crate::compactor::support::Memory;
 use crate::compactor::support::random::Random;
-use crate::compactor::support::{Memory, now};
 
 #[test]
 fn traces_can_be_left_out() {
@@ -76,12 +77,12 @@ fn worded(word: &str, ids: &[TraceId], span: u64) -> SpanBatch {
 fn has((meta, data): &Block, wanted: &[u8]) -> bool {
     let is_in = |bytes: &[u8]| bytes.windows(wanted.len()).any(|window| window == wanted);
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(meta, &file)).unwrap();
     let leaves: Vec<usize> = (0..block.leaves().len()).collect();
     let mut found = is_in(data);
     for group in block.row_groups() {
         let mut fetched = Fetched::default();
-        now(block.fetch(group, &leaves, 0..group.rows, &file, &mut fetched)).unwrap();
+        block_on(block.fetch(group, &leaves, 0..group.rows, &file, &mut fetched)).unwrap();
         for leaf in &leaves {
             let column = block.column(group, *leaf, &fetched).unwrap();
             let page = column

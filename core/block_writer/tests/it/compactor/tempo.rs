@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashSet};
 use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_test_data::conformance;
 
 use crate::compactor::common::{Block, merged};
 use crate::compactor::support::canonical::{answer, answer_of, spans};
-use crate::compactor::support::{Memory, conformance as recorded, now};
+use crate::compactor::support::{Memory, conformance as recorded};
 
 /// The live blocks of the bucket on which Tempo's workers ran.
 fn cut() -> Vec<Block> {
@@ -30,9 +30,9 @@ fn cut() -> Vec<Block> {
 
 fn batches((meta, data): &Block) -> Vec<SpanBatch> {
     let file = Memory::new(data.clone());
-    let block = now(OpenBlock::open(meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(meta, &file)).unwrap();
     let mut all = block.traces(&file);
-    std::iter::from_fn(|| now(all.next(never)).unwrap()).collect()
+    std::iter::from_fn(|| block_on(all.next(never)).unwrap()).collect()
 }
 
 /// Every trace of the merged block is what the inputs have of it together.

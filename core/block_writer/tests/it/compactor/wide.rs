@@ -10,11 +10,11 @@ use vivace_block::Format;
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::limits::ROW_GROUP_SPANS;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use crate::compactor::common::{leaves, merged, written_block};
 use crate::compactor::support::random::Random;
-use crate::compactor::support::{Memory, load, now};
+use crate::compactor::support::{Memory, load};
 
 /// Every `step`th span from one on.
 fn some(batch: &SpanBatch, from: usize, step: usize) -> SpanBatch {
@@ -55,7 +55,7 @@ fn a_block_with_a_small_share_is_fetched_page_by_page() {
     let batches = [load::batch(4, 40_000), Random(3).batch(300)];
     let (meta, data) = written_block(&batches, Format::VParquet5, u64::MAX);
     let file = Memory::new(data);
-    let block = now(OpenBlock::open(&meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
     let exact = Exact(&file);
     // The values of each leaf, and the most that was fetched at once.
     let read = |share: u64| {
@@ -63,7 +63,7 @@ fn a_block_with_a_small_share_is_fetched_page_by_page() {
         let (mut values, mut most) = (vec![Vec::new(); block.leaves().len()], 0);
         loop {
             let before = file.bytes_read.get();
-            now(rows.look_ahead(rows.window())).unwrap();
+            block_on(rows.look_ahead(rows.window())).unwrap();
             most = most.max(file.bytes_read.get() - before);
             let count = rows.ids().len() as u32;
             if count == 0 {
@@ -71,7 +71,7 @@ fn a_block_with_a_small_share_is_fetched_page_by_page() {
             }
             let mut stretch = rows.stretch(count);
             for (leaf, values) in values.iter_mut().enumerate() {
-                if let Some(column) = now(stretch.column(leaf, never)).unwrap() {
+                if let Some(column) = block_on(stretch.column(leaf, never)).unwrap() {
                     let value = |at| (column.text(at).to_vec(), column.values.int(at));
                     values.extend((0..column.values.len()).map(value));
                 }
@@ -90,7 +90,7 @@ fn row_groups_end_near_their_number_of_spans() {
     let written =
         |seed| written_block(&[load::batch(seed, spans / 3)], Format::VParquet5, u64::MAX);
     let ((meta, data), _) = merged(&[1, 2, 3].map(written), &HashSet::new()).unwrap();
-    let block = now(OpenBlock::open(&meta, &Memory::new(data))).unwrap();
+    let block = block_on(OpenBlock::open(&meta, &Memory::new(data))).unwrap();
     let [first, _] = block.row_groups() else {
         panic!("two row groups");
     };

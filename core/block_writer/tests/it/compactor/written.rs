@@ -9,11 +9,12 @@ use vivace_block::dedicated::{ColumnOption, DedicatedColumn, Kind, Scope};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
+use vivace_pause::block_on;
 use vivace_testkit::span_row;
 
 use crate::compactor::common::{Block, leaves, merged, written_block};
 use crate::compactor::support::random::Random;
-use crate::compactor::support::{Memory, load, now, written};
+use crate::compactor::support::{Memory, load, written};
 
 fn metadata((meta, data): &Block) -> ParquetMetaData {
     let end = data.len() - 8;
@@ -78,7 +79,7 @@ fn large_texts_end_pages() {
     let (built, data) = written::write(&[builder.finish().unwrap()], &options);
     let ((meta, data), _) = merged(&[(built.meta, data)], &HashSet::new()).unwrap();
     let file = Memory::new(data);
-    let block = now(OpenBlock::open(&meta, &file)).unwrap();
+    let block = block_on(OpenBlock::open(&meta, &file)).unwrap();
     let [group] = block.row_groups() else {
         panic!("one row group");
     };

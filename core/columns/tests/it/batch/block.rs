@@ -1,57 +1,34 @@
 //! What the block writer writes of a batch, read back as columns.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::ops::Range;
 
-use async_trait::async_trait;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::schema::Column as Leaf;
-use vivace_block_reader::{
-    Budget, ByteArrays, Dictionary, Fetched, OpenBlock, Part, Ranges, Values,
-};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_reader::{Budget, ByteArrays, Dictionary, Fetched, OpenBlock, Part, Values};
+use vivace_block_writer::{Options, write_block};
 use vivace_columns::{BatchChunk, Chunk, Column, ServiceStats};
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
 
-use super::common::{Val, finish, load};
-
-#[derive(Default)]
-struct File(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for File {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let range = range.start as usize..range.end as usize;
-        Ok(Bytes::copy_from_slice(&self.0[range]))
-    }
-}
+use super::common::{Val, load};
 
 /// A block in memory.
 struct Block {
-    file: File,
+    file: Bytes,
     open: OpenBlock,
 }
 
 impl Block {
     fn write(batch: &SpanBatch) -> Self {
-        let mut file = File::default();
+        let mut file = BytesMut::new();
         let options = Options::new(Format::VParquet5, "tenant", Uuid::from_u128(7));
         let batches = std::slice::from_ref(batch);
-        let built = finish(write_block(batches, &options, &mut file, never)).unwrap();
-        let open = finish(OpenBlock::open(&built.meta, &file)).unwrap();
+        let built = block_on(write_block(batches, &options, &mut file, never)).unwrap();
+        let file = file.freeze();
+        let open = block_on(OpenBlock::open(&built.meta, &file)).unwrap();
         assert_eq!(open.row_groups().len(), 1);
         Self { file, open }
     }
@@ -67,7 +44,7 @@ impl Block {
         let fetch = self
             .open
             .fetch(group, &leaves, all.clone(), ranges, &mut fetched);
-        finish(fetch).unwrap();
+        block_on(fetch).unwrap();
         let reader = self.open.column(group, position, &fetched).unwrap();
         let page = reader.read(all, &mut Budget::of_trace()).unwrap();
         let values = match page.values {
@@ -157,7 +134,10 @@ fn check_stats(chunk: &mut BatchChunk, block: &Block) {
             errors: *errors as u32,
         };
         let expected: Vec<_> = names.into_iter().zip(counts).map(one).collect();
-        assert_eq!(finish(chunk.service_stats(trace as u32)).unwrap(), expected);
+        assert_eq!(
+            block_on(chunk.service_stats(trace as u32)).unwrap(),
+            expected
+        );
     }
 }
 

@@ -1,21 +1,12 @@
-//! Making batches, running futures, and cells as plain values.
+//! Making batches, and cells as plain values.
 
 use vivace_columns::{BatchChunk, CellKind, Cells, Chunk, Column, Kinds, Strings};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
+use vivace_pause::block_on;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
+use vivace_traceql::Intrinsic;
 
 use crate::support::{self, Span};
-
-/// Runs a future that waits for nothing.
-pub fn finish<T>(work: impl Future<Output = T>) -> T {
-    let mut work = std::pin::pin!(work);
-    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    loop {
-        if let std::task::Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
 
 pub fn batch(spans: &[Span]) -> SpanBatch {
     let mut builder = SpanBatchBuilder::new();
@@ -142,7 +133,7 @@ pub fn decode(cells: &Cells) -> Vec<Option<Val>> {
 /// Loads a column.
 pub fn load(chunk: &mut BatchChunk, column: &Column) -> Vec<Option<Val>> {
     assert!(chunk.cells(column).is_none());
-    finish(chunk.load(std::slice::from_ref(column), None)).unwrap();
+    block_on(chunk.load(std::slice::from_ref(column), None)).unwrap();
     let cells = chunk.cells(column).unwrap();
     assert_eq!(cells.level, column.level());
     decode(cells)
@@ -150,38 +141,14 @@ pub fn load(chunk: &mut BatchChunk, column: &Column) -> Vec<Option<Val>> {
 
 /// Every intrinsic, and what has no name in queries.
 pub fn intrinsics() -> Vec<Column> {
-    use vivace_traceql::Intrinsic::*;
-    let all = [
-        Duration,
-        Name,
-        Status,
-        StatusMessage,
-        Kind,
-        SpanId,
-        ParentId,
-        ChildCount,
-        Parent,
-        TraceId,
-        TraceDuration,
-        TraceRootName,
-        TraceRootService,
-        EventName,
-        EventTimeSinceStart,
-        LinkTraceId,
-        LinkSpanId,
-        InstrumentationName,
-        InstrumentationVersion,
-        NestedSetLeft,
-        NestedSetRight,
-        NestedSetParent,
-    ];
     let others = [
         Column::SpanStart,
         Column::TraceStart,
         Column::TraceEnd,
         Column::TraceState,
     ];
-    all.map(Column::Intrinsic)
+    Intrinsic::ALL
+        .map(Column::Intrinsic)
         .into_iter()
         .chain(others)
         .collect()

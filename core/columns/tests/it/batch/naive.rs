@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_columns::{BatchChunk, Chunk, Column, Level, ServiceStats};
 use vivace_model::{AttributesView, SpanBatch, ValueView, View};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
 
-use super::common::{Val, decode, finish, intrinsics, load, val};
+use super::common::{Val, decode, intrinsics, load, val};
 use crate::support::{self, Any, Span};
 use crate::tree::{Nested, distinct, is_copy, nested_sets, parent, root};
 
@@ -271,14 +271,14 @@ pub fn check(batch: &SpanBatch) {
     for column in intrinsics() {
         let found = load(&mut chunk, &column);
         assert_eq!(found, intrinsic(&view, &traces, &column), "{column:?}");
-        assert!(finish(chunk.strings_of(&column)).unwrap().is_none());
+        assert!(block_on(chunk.strings_of(&column)).unwrap().is_none());
     }
     let mut all_keys: BTreeSet<String> = ["service.name", "a", "no such key"]
         .map(str::to_owned)
         .into();
     for level in LEVELS {
         let expected = keys(&view, level);
-        let found = finish(chunk.keys(level)).unwrap();
+        let found = block_on(chunk.keys(level)).unwrap();
         let texts: Vec<&str> = expected.iter().map(String::as_str).collect();
         assert_eq!(found.iter().map(|key| &**key).collect::<Vec<_>>(), texts);
         assert!(chunk.named(level).is_empty());
@@ -290,7 +290,7 @@ pub fn check(batch: &SpanBatch) {
             let column = Column::Attribute(level, key.as_str().into());
             let found = load(&mut chunk, &column);
             assert_eq!(found, attribute(&view, level, key), "{column:?}");
-            let strings = finish(chunk.strings_of(&column)).unwrap();
+            let strings = block_on(chunk.strings_of(&column)).unwrap();
             if strings.is_some_and(|strings| strings.is_empty()) {
                 let is_text = |value: &Val| match value {
                     Val::Text(_) => true,
@@ -302,7 +302,7 @@ pub fn check(batch: &SpanBatch) {
         }
     }
     for (number, trace) in traces.iter().enumerate() {
-        let stats = finish(chunk.service_stats(number as u32)).unwrap();
+        let stats = block_on(chunk.service_stats(number as u32)).unwrap();
         assert_eq!(stats, trace.stats());
     }
     assert_eq!(chunk.bytes_read(), batch.as_bytes().len() as u64);
@@ -323,9 +323,9 @@ fn check_shape(chunk: &mut BatchChunk, view: &View<'_>) {
         assert_eq!(shape.scope_of_span[row] as usize, span.scope_index());
     }
     assert!(chunk.events().is_none() && chunk.links().is_none() && chunk.trace_ids().is_none());
-    finish(chunk.load_events()).unwrap();
-    finish(chunk.load_links()).unwrap();
-    finish(chunk.load_trace_ids()).unwrap();
+    block_on(chunk.load_events()).unwrap();
+    block_on(chunk.load_links()).unwrap();
+    block_on(chunk.load_trace_ids()).unwrap();
     let (events, links) = (chunk.events().unwrap(), chunk.links().unwrap());
     let (mut event, mut link) = (0, 0);
     for (row, span) in view.spans().enumerate() {
@@ -344,7 +344,7 @@ fn check_shape(chunk: &mut BatchChunk, view: &View<'_>) {
 
 fn check_table(chunk: &mut BatchChunk, view: &View<'_>, level: Level) {
     assert!(chunk.table(level).is_none());
-    finish(chunk.load_table(level, None)).unwrap();
+    block_on(chunk.load_table(level, None)).unwrap();
     let table = chunk.table(level).unwrap();
     assert_eq!(table.level, level);
     let count = table.owners.len();
@@ -383,9 +383,9 @@ pub fn check_some(batch: &SpanBatch, keep: &vivace_columns::Bitmap) {
     let view = batch.view();
     let mut chunk = BatchChunk::new(batch, never);
     let columns = intrinsics();
-    finish(chunk.load(&columns, Some(keep))).unwrap();
+    block_on(chunk.load(&columns, Some(keep))).unwrap();
     let memory = chunk.memory_bytes();
-    finish(chunk.load(&columns, Some(keep))).unwrap();
+    block_on(chunk.load(&columns, Some(keep))).unwrap();
     assert_eq!(chunk.memory_bytes(), memory);
     let traces = Trace::all(&view);
     for column in &columns {

@@ -1,9 +1,10 @@
 //! Long work lets others run.
 
 use vivace_columns::{BatchChunk, Chunk, Column, Level};
+use vivace_pause::block_on;
 use vivace_testkit::pauses;
 
-use super::common::{batch, finish, intrinsics};
+use super::common::{batch, intrinsics};
 use crate::support::{Any, Event, Link, Resource, Scope, Span};
 
 /// More than twice the cells between two pauses.
@@ -68,7 +69,7 @@ fn columns_pause_every_few_cells_and_count_their_memory() {
     let mut memory = chunk.memory_bytes();
     for column in &columns {
         pauses::take();
-        finish(chunk.load(std::slice::from_ref(column), None)).unwrap();
+        block_on(chunk.load(std::slice::from_ref(column), None)).unwrap();
         let cells = chunk.cells(column).unwrap();
         let expected = cells.len() as u32 / 20_000;
         assert!(pauses::take() >= u64::from(expected), "{column:?}");
@@ -78,13 +79,13 @@ fn columns_pause_every_few_cells_and_count_their_memory() {
     }
     for level in [Level::Span, Level::Event, Level::Link] {
         pauses::take();
-        finish(chunk.load_table(level, None)).unwrap();
+        block_on(chunk.load_table(level, None)).unwrap();
         assert!(pauses::take() >= u64::from(SPANS / 20_000));
         let grown = chunk.memory_bytes() - memory;
         assert_eq!(grown, SPANS as usize * (4 + 4 + 1 + 8));
         memory += grown;
         pauses::take();
-        assert_eq!(finish(chunk.keys(level)).unwrap(), ["a".into()]);
+        assert_eq!(block_on(chunk.keys(level)).unwrap(), ["a".into()]);
         assert!(pauses::take() >= u64::from(SPANS / 20_000));
     }
 }

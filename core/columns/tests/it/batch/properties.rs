@@ -3,10 +3,10 @@
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Column, Level};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_testkit::fuzz_iterations;
 
-use super::common::{Val, batch, conformance, finish, load};
+use super::common::{Val, batch, conformance, load};
 use super::{block, naive};
 use crate::support::{self, Any, Attributes, Span};
 
@@ -177,7 +177,7 @@ fn keys_that_are_nowhere_have_no_strings_but_services_have_a_name() {
         (Level::Resource, "service.name", false),
     ] {
         let column = Column::Attribute(level, key.into());
-        let strings = finish(chunk.strings_of(&column)).unwrap();
+        let strings = block_on(chunk.strings_of(&column)).unwrap();
         let found = strings.is_some_and(|strings| strings.is_empty());
         assert_eq!(found, is_empty, "{column:?}");
     }

@@ -7,14 +7,14 @@ use parquet::file::properties::WriterProperties;
 use vivace_block::Format;
 use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_columns::{Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_testkit::fuzz_iterations;
 use vivace_traceql::Intrinsic;
 
 use super::naive;
 use super::rewritten::rewritten;
 use super::support::random::Random;
-use super::support::{Block, Memory, now, recorded, written};
+use super::support::{Block, Memory, recorded, written};
 use super::walk::BUDGET;
 
 fn columns(block: &Block) -> Vec<Column> {
@@ -117,7 +117,7 @@ fn changed_and_cut_bytes() {
             if random.one_in(10) {
                 data.truncate(random.below(data.len() as u64) as usize);
             }
-            if let Err(error) = now(read_all(block, &columns, data, BUDGET)) {
+            if let Err(error) = block_on(read_all(block, &columns, data, BUDGET)) {
                 failed += 1;
                 let text = error.to_string();
                 assert!(text.contains("data.parquet: "), "{text}");
@@ -125,7 +125,7 @@ fn changed_and_cut_bytes() {
             }
         }
         assert!(failed > 0);
-        assert!(now(read_all(block, &columns, block.file.bytes.to_vec(), BUDGET)).is_ok());
+        assert!(block_on(read_all(block, &columns, block.file.bytes.to_vec(), BUDGET)).is_ok());
     }
 }
 
@@ -134,7 +134,7 @@ fn too_little_memory() {
     let block = written(Format::VParquet5, &[Random(43).batch(60)], 100_000_000);
     let columns = columns(&block);
     for budget in [0, 1000, 20_000, 100_000] {
-        let result = now(read_all(
+        let result = block_on(read_all(
             &block,
             &columns,
             block.file.bytes.to_vec(),
@@ -164,7 +164,7 @@ fn rows_that_are_not_there() {
             ChunkMemory::alone(BUDGET),
             never,
         );
-        let error = now(opened).err().unwrap();
+        let error = block_on(opened).err().unwrap();
         assert!(matches!(error, LoadError::NoRows { .. }), "{error}");
     }
     let empty = GroupChunk::open(
@@ -175,7 +175,7 @@ fn rows_that_are_not_there() {
         ChunkMemory::alone(BUDGET),
         never,
     );
-    assert_eq!(now(empty).unwrap().shape().spans(), 0);
+    assert_eq!(block_on(empty).unwrap().shape().spans(), 0);
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn bytes_that_are_missing_are_an_error() {
         ChunkMemory::alone(BUDGET),
         never,
     );
-    let error = now(opened).err().unwrap();
+    let error = block_on(opened).err().unwrap();
     assert!(
         matches!(error, LoadError::Read(ReadError::Corrupt { .. })),
         "{error}"

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use vivace_block::Format;
 use vivace_columns::{Chunk, Column, ServiceStats};
 use vivace_model::{SpanBatch, TraceId};
+use vivace_pause::block_on;
 use vivace_traceql::{Intrinsic, Static};
 
 use super::naive::at;
 use super::support::random::Random;
-use super::support::{Block, now, recorded, written};
+use super::support::{Block, recorded, written};
 use super::walk::open;
 
 const TREE: [Intrinsic; 4] = [
@@ -29,8 +30,8 @@ fn trees(block: &Block) -> Trees {
         let mut columns: Vec<Column> = TREE.map(Column::Intrinsic).into();
         columns.push(Column::Intrinsic(Intrinsic::SpanId));
         columns.push(Column::Intrinsic(Intrinsic::Kind));
-        now(chunk.load(&columns, None)).unwrap();
-        now(chunk.load_trace_ids()).unwrap();
+        block_on(chunk.load(&columns, None)).unwrap();
+        block_on(chunk.load_trace_ids()).unwrap();
         for trace in 0..chunk.shape().traces() {
             let id = chunk.trace_ids().unwrap()[trace as usize];
             for span in chunk.shape().spans_of(trace) {
@@ -117,7 +118,7 @@ fn columns_and_statistics_of_traces() {
                 Column::Intrinsic(Intrinsic::TraceRootName),
                 Column::Intrinsic(Intrinsic::TraceRootService),
             ];
-            now(chunk.load(&columns, None)).unwrap();
+            block_on(chunk.load(&columns, None)).unwrap();
             for trace in 0..at_group.rows {
                 let of = |column: usize| at(chunk.cells(&columns[column]).unwrap(), trace);
                 let expected = traces.next().unwrap();
@@ -139,7 +140,7 @@ fn columns_and_statistics_of_traces() {
                     .collect();
                 assert!(names.contains(&of(3)), "{}", block.name);
                 assert!(matches!(of(4), Static::String(_)));
-                let found = now(chunk.service_stats(trace)).unwrap();
+                let found = block_on(chunk.service_stats(trace)).unwrap();
                 let expected: Vec<ServiceStats> = stats
                     .into_iter()
                     .map(|(service, (spans, errors))| ServiceStats {

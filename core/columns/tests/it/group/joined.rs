@@ -4,12 +4,12 @@ use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{BatchChunk, Chunk, Column, Joining, Level, Looked, in_both, plan_rows};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_traceql::Intrinsic;
 
 use super::naive::{self, Keys, Texts, at};
 use super::support::random::Random;
-use super::support::{Block, now, recorded, written};
+use super::support::{Block, recorded, written};
 use super::walk::{load_all, open};
 
 /// What follows from other columns; the last six are as the writer took them: what is a root, the order of siblings.
@@ -53,14 +53,15 @@ fn check(
     for (place, block) in (1..).zip(blocks) {
         for group in 0..block.open.row_groups().len() {
             for rows in plan_rows(&block.open, group, spans) {
-                now(joining.add(place, &mut open(block, group, rows), None, false, pause)).unwrap();
+                block_on(joining.add(place, &mut open(block, group, rows), None, false, pause))
+                    .unwrap();
             }
         }
     }
     for batch in live {
-        now(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, pause)).unwrap();
+        block_on(joining.add(0, &mut BatchChunk::new(batch, pause), None, false, pause)).unwrap();
     }
-    let mut joined = now(joining.finish(pause));
+    let mut joined = block_on(joining.finish(pause));
     load_all(&mut joined, &columns, None);
     let all: Vec<u32> = (0..joined.shape().traces()).collect();
     naive::assert_same(
@@ -76,14 +77,14 @@ fn check(
     if following.len() > OF_ANY_WRITER {
         for (&trace, &same) in traces.iter().zip(&all) {
             assert_eq!(
-                now(expected.service_stats(trace)).unwrap(),
-                now(joined.service_stats(same)).unwrap()
+                block_on(expected.service_stats(trace)).unwrap(),
+                block_on(joined.service_stats(same)).unwrap()
             );
         }
         if every == 1 {
             assert_eq!(
-                now(expected.keys(Level::Span)).unwrap(),
-                now(joined.keys(Level::Span)).unwrap()
+                block_on(expected.keys(Level::Span)).unwrap(),
+                block_on(joined.keys(Level::Span)).unwrap()
             );
         }
     }

@@ -10,11 +10,11 @@ use vivace_columns::{
     Bitmap, Cells, Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError, OwnLimit, PartName,
     Room, SharedPart, SharedParts, first_rows, spans_in,
 };
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use super::naive::{self, at};
 use super::support::random::Random;
-use super::support::{Block, now, recorded, written};
+use super::support::{Block, recorded, written};
 use super::walk::BUDGET;
 
 /// Keeps everything.
@@ -47,7 +47,7 @@ fn open_in<'b>(
         parts: Box::new(kept.clone()),
     };
     let pause = never;
-    now(GroupChunk::open(
+    block_on(GroupChunk::open(
         block.open.clone(),
         0,
         rows,
@@ -61,12 +61,12 @@ fn open_in<'b>(
 fn all_of(chunk: &mut dyn Chunk, columns: &[Column], keep: Option<&Bitmap>) -> Vec<String> {
     let mut seen = Vec::new();
     for column in columns {
-        let _ = now(chunk.strings_of(column)).unwrap();
+        let _ = block_on(chunk.strings_of(column)).unwrap();
     }
-    now(chunk.load(columns, keep)).unwrap();
-    now(chunk.load_events()).unwrap();
-    now(chunk.load_links()).unwrap();
-    now(chunk.load_trace_ids()).unwrap();
+    block_on(chunk.load(columns, keep)).unwrap();
+    block_on(chunk.load_events()).unwrap();
+    block_on(chunk.load_links()).unwrap();
+    block_on(chunk.load_trace_ids()).unwrap();
     let shape = chunk.shape().clone();
     let is_kept = |trace: u32| keep.is_none_or(|keep| keep.contains(trace));
     for column in columns {
@@ -85,11 +85,11 @@ fn all_of(chunk: &mut dyn Chunk, columns: &[Column], keep: Option<&Bitmap>) -> V
     ));
     seen.push(format!("{:?}", chunk.trace_ids()));
     for trace in 0..shape.traces() {
-        let stats = now(chunk.service_stats(trace)).unwrap();
+        let stats = block_on(chunk.service_stats(trace)).unwrap();
         seen.push(format!("{stats:?}"));
     }
     for level in [Level::Resource, Level::Span, Level::Event] {
-        seen.push(format!("{:?}", now(chunk.keys(level)).unwrap()));
+        seen.push(format!("{:?}", block_on(chunk.keys(level)).unwrap()));
     }
     seen
 }
@@ -205,12 +205,12 @@ fn a_chunk_takes_no_more_than_its_room_has() {
         block.file.fetched.set(0);
         let mut chunk = open_in(&block, rows.clone(), kept, room.clone())?;
         for column in &columns {
-            now(chunk.load(std::slice::from_ref(column), None))?;
+            block_on(chunk.load(std::slice::from_ref(column), None))?;
         }
-        now(chunk.load_trace_ids())?;
+        block_on(chunk.load_trace_ids())?;
         for level in [Level::Resource, Level::Span, Level::Event] {
-            now(chunk.load_table(level, None))?;
-            now(chunk.keys(level))?;
+            block_on(chunk.load_table(level, None))?;
+            block_on(chunk.keys(level))?;
         }
         // All that is decoded is counted.
         assert!(room.taken.get() >= chunk.memory_bytes() - block.file.fetched.get());
@@ -247,8 +247,8 @@ fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
     let block = written(Format::VParquet5, &[batch], u64::MAX);
     let rows = 3..block.open.row_groups()[0].rows;
     let mut plain = super::walk::open(&block, 0, rows.clone());
-    now(plain.load(&columns, None)).unwrap();
-    now(plain.load_trace_ids()).unwrap();
+    block_on(plain.load(&columns, None)).unwrap();
+    block_on(plain.load_trace_ids()).unwrap();
     assert!(plain.shape().spans() > 65_536);
     let first = first_rows(&block.open, 0, &rows, 16_384);
     assert_eq!(first.start, rows.start);
@@ -257,10 +257,10 @@ fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
     let count = plain.shape().traces();
     let set = |traces: &[u32]| Bitmap::from_fn(count, |trace| traces.contains(&trace));
     let check = |chunk: &mut GroupChunk<'_>, traces: &[u32]| {
-        now(chunk.load_picked(&columns, &set(traces))).unwrap();
+        block_on(chunk.load_picked(&columns, &set(traces))).unwrap();
         let keys = naive::keys(std::slice::from_ref(&small));
         let [expected, found] = [naive::of_chunk(&plain, &keys, traces), {
-            now(chunk.load_trace_ids()).unwrap();
+            block_on(chunk.load_trace_ids()).unwrap();
             naive::of_chunk(chunk, &keys, traces)
         }];
         naive::assert_same("picked", &expected, &found);
@@ -284,10 +284,10 @@ fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
     check(&mut open(&block, rows.clone(), &kept), &spread[20..]);
     assert_eq!(block.file.requests.get(), reads);
 
-    now(chunk.load(&columns, None)).unwrap();
+    block_on(chunk.load(&columns, None)).unwrap();
     check(&mut open(&block, rows.clone(), &kept), &spread[..30]);
     let mut unpacked = open(&block, rows.clone(), &kept);
-    now(unpacked.load(&columns, None)).unwrap();
+    block_on(unpacked.load(&columns, None)).unwrap();
     for column in &columns {
         let [expected, found] = [plain.cells(column), unpacked.cells(column)].map(Option::unwrap);
         assert_eq!((&expected.at, &expected.hidden), (&found.at, &found.hidden));

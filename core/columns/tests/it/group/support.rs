@@ -11,9 +11,7 @@ pub mod written;
 use std::cell::Cell;
 use std::io;
 use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -23,7 +21,7 @@ use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::Options;
 use vivace_model::SpanBatch;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 /// A file in memory, which counts what is asked of it.
 pub struct Memory {
@@ -44,17 +42,6 @@ impl Ranges for Memory {
     }
 }
 
-/// Runs a future that never waits.
-pub fn now<T>(work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = work.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
-}
-
 pub struct Block {
     pub name: String,
     pub meta: BlockMeta,
@@ -69,7 +56,7 @@ impl Block {
             requests: Cell::new(0),
             fetched: Cell::new(0),
         };
-        let open = Arc::new(now(OpenBlock::open(&meta, &file)).unwrap());
+        let open = Arc::new(block_on(OpenBlock::open(&meta, &file)).unwrap());
         Self {
             name: name.to_owned(),
             meta,
@@ -82,7 +69,7 @@ impl Block {
     pub fn traces(&self) -> Vec<SpanBatch> {
         let mut traces = self.open.traces(&self.file);
         let mut all = Vec::new();
-        while let Some(batch) = now(traces.next(never)).unwrap() {
+        while let Some(batch) = block_on(traces.next(never)).unwrap() {
             all.push(batch);
         }
         all

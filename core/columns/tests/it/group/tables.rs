@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use vivace_block::Format;
 use vivace_columns::{CellKind, Cells, Chunk, Column, Kinds, Level, elements_of};
+use vivace_pause::block_on;
 use vivace_traceql::Field;
 
 use super::naive::{self, at};
 use super::support::random::Random;
-use super::support::{Block, now, recorded, written};
+use super::support::{Block, recorded, written};
 use super::walk::{load_all, open};
 
 const LEVELS: [Level; 5] = [
@@ -51,7 +52,7 @@ fn tables_have_what_columns_have() {
         let mut others = open(&block, 0, 2..rows);
         load_all(&mut others, &naive::columns(&keys), None);
         for level in LEVELS {
-            now(chunk.load_table(level, None)).unwrap();
+            block_on(chunk.load_table(level, None)).unwrap();
             let named: Vec<Arc<str>> = chunk
                 .named(level)
                 .into_iter()
@@ -100,7 +101,7 @@ fn keys_are_those_with_values() {
             let of_level = keys.iter().filter(|(of, _)| *of == level);
             let expected: Vec<Box<str>> = of_level.map(|(_, key)| key.as_str().into()).collect();
             assert_eq!(
-                now(chunk.keys(level)).unwrap(),
+                block_on(chunk.keys(level)).unwrap(),
                 expected,
                 "{} {level:?}",
                 block.name
@@ -119,7 +120,7 @@ fn strings_without_values() {
         let mut chunk = open(&block, 0, 0..rows);
         let mut known = 0;
         for column in &columns {
-            let Some(strings) = now(chunk.strings_of(column)).unwrap() else {
+            let Some(strings) = block_on(chunk.strings_of(column)).unwrap() else {
                 continue;
             };
             known += 1;
@@ -128,7 +129,7 @@ fn strings_without_values() {
                 .collect();
             let strings_before = chunk.bytes_read();
             let mut loaded = open(&block, 0, 0..rows);
-            now(loaded.load(std::slice::from_ref(column), None)).unwrap();
+            block_on(loaded.load(std::slice::from_ref(column), None)).unwrap();
             assert_eq!(strings_before, chunk.bytes_read());
             let cells = loaded.cells(column).unwrap();
             for cell in 0..cells.len() {
@@ -154,6 +155,11 @@ fn strings_without_values() {
         }
         assert!(known > columns.len() / 2);
         let missing = Column::Attribute(Level::Span, "no such key".into());
-        assert!(now(chunk.strings_of(&missing)).unwrap().unwrap().is_empty());
+        assert!(
+            block_on(chunk.strings_of(&missing))
+                .unwrap()
+                .unwrap()
+                .is_empty()
+        );
     }
 }

@@ -5,17 +5,17 @@ use std::ops::Range;
 use proptest::prelude::*;
 use vivace_block::Format;
 use vivace_columns::{Bitmap, Chunk, ChunkMemory, Column, GroupChunk, Level, plan_rows};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
 use super::naive::{self, Keys, Texts};
 use super::support::random::Random;
-use super::support::{Block, now, recorded, written};
+use super::support::{Block, recorded, written};
 
 pub const BUDGET: usize = 1 << 30;
 
 pub fn open(block: &Block, group: usize, rows: Range<u32>) -> GroupChunk<'_> {
     let pause = never;
-    now(GroupChunk::open(
+    block_on(GroupChunk::open(
         block.open.clone(),
         group,
         rows,
@@ -27,10 +27,10 @@ pub fn open(block: &Block, group: usize, rows: Range<u32>) -> GroupChunk<'_> {
 }
 
 pub fn load_all(chunk: &mut dyn Chunk, columns: &[Column], keep: Option<&Bitmap>) {
-    now(chunk.load(columns, keep)).unwrap();
-    now(chunk.load_events()).unwrap();
-    now(chunk.load_links()).unwrap();
-    now(chunk.load_trace_ids()).unwrap();
+    block_on(chunk.load(columns, keep)).unwrap();
+    block_on(chunk.load_events()).unwrap();
+    block_on(chunk.load_links()).unwrap();
+    block_on(chunk.load_trace_ids()).unwrap();
 }
 
 /// All rows in chunks of about so many spans.
@@ -96,7 +96,7 @@ fn some_traces_only() {
         kept.iter().for_each(|&trace| keep.insert(trace));
         let columns = naive::columns(&keys);
         // One column for more traces than the others.
-        now(chunk.load(&columns[..1], None)).unwrap();
+        block_on(chunk.load(&columns[..1], None)).unwrap();
         load_all(&mut chunk, &columns, Some(&keep));
         let found = naive::of_chunk(&chunk, &keys, &kept);
         expected.retain(|id, _| found.contains_key(id));
@@ -140,10 +140,10 @@ fn few_requests_for_all_columns() {
     let mut chunk = open(&block, 0, 0..rows);
     block.file.requests.set(0);
     // Whether there are such keys, then the rest.
-    now(chunk.load(&naive::columns(&keys), None)).unwrap();
+    block_on(chunk.load(&naive::columns(&keys), None)).unwrap();
     assert!(block.file.requests.get() <= 2);
     let read = chunk.bytes_read();
-    now(chunk.load(&naive::columns(&keys), None)).unwrap();
+    block_on(chunk.load(&naive::columns(&keys), None)).unwrap();
     assert_eq!(read, chunk.bytes_read());
 }
 
@@ -157,10 +157,15 @@ fn keys_that_are_not_there_cost_nothing() {
     let mut chunk = open(&block, 0, 0..rows);
     let opened = chunk.bytes_read();
     block.file.requests.set(0);
-    now(chunk.load(std::slice::from_ref(&missing), None)).unwrap();
+    block_on(chunk.load(std::slice::from_ref(&missing), None)).unwrap();
     assert!(chunk.cells(&missing).unwrap().is_empty());
     assert_eq!(block.file.requests.get(), 1);
     assert!(chunk.bytes_read() - opened < 1000);
-    assert!(now(chunk.strings_of(&missing)).unwrap().unwrap().is_empty());
+    assert!(
+        block_on(chunk.strings_of(&missing))
+            .unwrap()
+            .unwrap()
+            .is_empty()
+    );
     assert_eq!(block.file.requests.get(), 2);
 }

@@ -2,7 +2,7 @@
 
 mod exemplars;
 
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, PlanError, Sampling};
 use vivace_traceql::{
     Compare, Expr, Field, Intrinsic, MathOp, MetricsExpr, MetricsFunction, MetricsQuery,
@@ -428,7 +428,7 @@ fn job_of(plan: &MetricsPlan, leaf: usize, rows: &[Row]) -> vivace_query_metrics
     use vivace_columns::Chunk as _;
     let mut chunk = support::chunk::TestChunk::new(rows, true);
     let mut partials = plan.new_partials();
-    support::block_on(async {
+    block_on(async {
         let columns = plan.leaves()[leaf].columns();
         chunk.load(&columns, None).await.unwrap();
         let selection = chunk.selection();

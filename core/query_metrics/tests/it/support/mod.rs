@@ -4,10 +4,6 @@ pub mod chunk;
 pub mod oracle;
 pub mod query;
 
-use std::future::Future;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
-
 use vivace_traceql::{Kind, Static, Status};
 
 /// A span with all that it refers to.
@@ -57,15 +53,4 @@ pub fn text(text: &str) -> Static {
 
 pub fn pair(key: &str, value: Static) -> (String, Static) {
     (key.to_owned(), value)
-}
-
-/// Runs what never waits for anything but pauses.
-pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let mut future = pin!(future);
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        if let Poll::Ready(value) = future.as_mut().poll(&mut context) {
-            return value;
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! Trees of queries, requests, and running them.
 
 use vivace_columns::{Chunk as _, Level};
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_query_metrics::wire::{ArchivedPartialsForm, PartialsForm};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, Partials};
 use vivace_traceql::{
@@ -9,8 +9,8 @@ use vivace_traceql::{
     MetricsQuery, Pipeline, Query, Scope, SecondStage, SpansetExpr, Static,
 };
 
+use super::Row;
 use super::chunk::TestChunk;
-use super::{Row, block_on};
 
 pub const SECOND: u64 = 1_000_000_000;
 
