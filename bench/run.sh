@@ -1,10 +1,10 @@
 #!/bin/sh
-# Builds everything for release, runs all scenarios, renews RESULTS.md. Needs nothing but loopback; cold-s3 needs a Python with moto.
+# Builds everything for release, runs all scenarios, renews RESULTS.md. Needs nothing but loopback.
 # Options go to vivace-bench (--help lists them). With --only or a server of somebody else's, RESULTS.md stays as it is, unless
 # --results names it: then only the columns of what ran are replaced.
 set -eu
 cd "$(dirname "$0")/.."
-cargo build --release -p vivace -p vivace-bench --bins --features vivace/glommio
+cargo build --release -p vivace -p vivace-bench --bins
 results="--results bench/RESULTS.md"
 for word in "$@"; do
     case "$word" in

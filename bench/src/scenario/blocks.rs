@@ -2,64 +2,54 @@
 
 use super::Error;
 use super::bucket::Bucket;
-use super::ingest::{load, reads};
-use super::options::{Options, Scenario};
+use super::ingest::{arguments, load, reads};
+use super::options::Options;
 use super::server::Server;
 use super::stages::{stages, waiting};
-use super::summary::{Measured, Target};
+use super::summary::{MIB, Measured, Target};
 use crate::load::{Protocol, Report, Settled};
 
 /// Traces read back from blocks.
 const VERIFIED: usize = 2_000;
 /// How long the load may take, and then the blocks, in seconds.
-const LOAD_MAX: usize = 3_600;
-const SETTLE_MAX: usize = 1_800;
+const LOAD_MAX: u64 = 3_600;
+const SETTLE_MAX: u64 = 1_800;
 /// A fixed rate lasts at least that long, so that blocks are made meanwhile.
 const RATE_SECONDS: u64 = 60;
 /// The live window of a partition: the segment that is written, the one reserved behind it, and those not yet deleted.
 const SEGMENTS_MOST: f64 = 4.0;
-const MIB: f64 = 1_048_576.0;
 /// Microseconds of CPU for a span from OTLP to its block in the bucket: a tenth of Tempo's 89.
 const ALL_IN_CPU: f64 = 8.9;
 /// Microseconds of CPU for a span to become part of a block.
 pub const BUILD_CPU: f64 = 2.5;
 
-/// All spans as fast as answers come back or at the fixed rate, then blocks, then traces.
-pub fn blocks(scenario: Scenario, options: &Options) -> Result<Vec<Measured>, Error> {
-    let (protocol, rate) = match scenario {
-        Scenario::BlocksGrpc => (Protocol::Grpc, 0),
-        Scenario::BlocksRateHttp => (Protocol::Http, options.rate),
-        Scenario::BlocksRateGrpc => (Protocol::Grpc, options.rate),
-        _ => (Protocol::Http, 0),
-    };
-    let spans = match rate {
-        0 => options.block_spans,
-        rate => rate * options.seconds.max(RATE_SECONDS),
-    };
-    let at_rate = ["--rate".to_owned(), rate.to_string()];
-    let server = Server::start(options)?;
-    let report = all_in_blocks_by(protocol, &server, options, spans, VERIFIED, &at_rate)?;
-    let mut measured = ingested(&report);
-    measured.extend(stored(&server, &report, None)?);
-    Ok(measured)
+/// All spans as fast as answers come back, then blocks, then traces.
+pub fn full_speed(options: &Options) -> Result<Vec<Measured>, Error> {
+    measure(options, options.block_spans, 0)
 }
 
-/// What the load tells.
-pub fn ingested(report: &Report) -> Vec<Measured> {
-    vec![
+/// The same at the fixed rate.
+pub fn at_rate(options: &Options) -> Result<Vec<Measured>, Error> {
+    let spans = options.rate * options.seconds.max(RATE_SECONDS);
+    measure(options, spans, options.rate)
+}
+
+fn measure(options: &Options, spans: u64, rate: u64) -> Result<Vec<Measured>, Error> {
+    let server = Server::start(options)?;
+    let rate = arguments(&[("rate", rate)]);
+    let report = all_in_blocks(&server, options, spans, VERIFIED, &rate)?;
+    let mut measured = vec![
         Measured::new("spans", "", report.spans as f64),
         Measured::new("throughput", "spans/s", report.spans_per_second),
         Measured::new("ack p50", "ms", report.ack_ms.p50),
         Measured::new("ack p99", "ms", report.ack_ms.p99),
-    ]
+    ];
+    measured.extend(stored(&server, &report)?);
+    Ok(measured)
 }
 
-/// What blocks cost, what is stored, and what reading from there takes. `limit_mib`: the server's limit of memory.
-pub fn stored(
-    server: &Server,
-    report: &Report,
-    limit_mib: Option<f64>,
-) -> Result<Vec<Measured>, Error> {
+/// What blocks cost, what is stored, and what reading from there takes.
+fn stored(server: &Server, report: &Report) -> Result<Vec<Measured>, Error> {
     let settled = report.settled.as_ref();
     let settled = settled
         .ok_or_else(|| Error::Failed("the load generator did not wait for blocks".into()))?;
@@ -73,8 +63,7 @@ pub fn stored(
     let reading = report.reads_after.as_ref();
     let reading = reading.and_then(|reads| reads.server.as_ref());
     if let Some(server) = reading.or(report.server_until_settled.as_ref()) {
-        let peak = Measured::new("peak RSS", "MiB", server.peak_rss_mib);
-        measured.push(peak.target(limit_mib.map(Target::AtMost)));
+        measured.push(Measured::new("peak RSS", "MiB", server.peak_rss_mib));
     }
     measured.push(Measured::new(
         "last ack to all in blocks",
@@ -90,7 +79,7 @@ pub fn stored(
     Ok(measured)
 }
 
-/// Sends `spans` as fast as answers come back over OTLP/HTTP, and waits until they are in blocks.
+/// Sends `spans` over OTLP/HTTP, and waits until they are in blocks. `more` are further arguments of the load generator.
 pub fn all_in_blocks(
     server: &Server,
     options: &Options,
@@ -98,29 +87,14 @@ pub fn all_in_blocks(
     verify: usize,
     more: &[String],
 ) -> Result<Report, Error> {
-    all_in_blocks_by(Protocol::Http, server, options, spans, verify, more)
-}
-
-fn all_in_blocks_by(
-    protocol: Protocol,
-    server: &Server,
-    options: &Options,
-    spans: u64,
-    verify: usize,
-    more: &[String],
-) -> Result<Report, Error> {
-    let numbers = [
-        ("--spans", spans),
-        ("--seconds", LOAD_MAX as u64),
-        ("--settle", SETTLE_MAX as u64),
-        ("--verify", verify as u64),
-    ];
-    let mut arguments: Vec<String> = numbers
-        .into_iter()
-        .flat_map(|(name, value)| [name.to_owned(), value.to_string()])
-        .collect();
+    let mut arguments = arguments(&[
+        ("spans", spans),
+        ("seconds", LOAD_MAX),
+        ("settle", SETTLE_MAX),
+        ("verify", verify as u64),
+    ]);
     arguments.extend_from_slice(more);
-    load(server, protocol, options, &arguments)
+    load(server, Protocol::Http, options, &arguments)
 }
 
 fn cpu(report: &Report, settled: &Settled) -> Vec<Measured> {

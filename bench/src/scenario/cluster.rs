@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
+
+use vivace_shards::time::unix_nanos;
 
 use super::Error;
 use super::connection::{Connection, escape};
@@ -148,8 +150,7 @@ pub fn cluster(options: &Options) -> Result<Vec<Measured>, Error> {
         let found = found.unwrap_or_else(|_| Err(Error::Failed("looking has panicked".into())));
         (report, found)
     });
-    let (report, mut found) = (report?, found?);
-    found.sort_by(f64::total_cmp);
+    let (report, found) = (report?, found?);
     let spans = report.spans as f64;
     let mut measured = vec![
         Measured::new("throughput", "spans/s", report.spans_per_second),
@@ -184,14 +185,9 @@ fn searches(cluster: &Cluster) -> Result<Vec<Measured>, Error> {
     let mut took = Vec::with_capacity(SEARCHES);
     for _ in 0..SEARCHES {
         let began = Instant::now();
-        let (status, body) = connection.get(&path)?;
-        if status != 200 {
-            let said = String::from_utf8_lossy(&body);
-            return Err(Error::Failed(format!("a search: {status} {said}")));
-        }
+        connection.fetch(&path)?;
         took.push(began.elapsed().as_secs_f64() * 1e3);
     }
-    took.sort_by(f64::total_cmp);
     let after = cluster.used()?;
     let cost = |kind: &str| {
         let of = |all: &BTreeMap<String, Duration>| all.get(kind).copied().unwrap_or_default();
@@ -229,8 +225,7 @@ fn look(stop: &AtomicBool) -> Result<Vec<f64>, Error> {
     let mut queries = Connection::new(QUERIES)?;
     let mut took = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = since.map_or(0, |since| since.as_nanos() as u64);
+        let now = unix_nanos();
         let trace = format!("{:016x}{now:016x}", 0x5eed_u64);
         let body = format!(
             r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"traceId":"{trace}","spanId":"{now:016x}","name":"look","startTimeUnixNano":"{now}","endTimeUnixNano":"{now}"}}]}}]}}]}}"#

@@ -59,6 +59,17 @@ impl Connection {
         self.request("GET", path, "", &[])
     }
 
+    /// The body of a 200. Any other status is an error.
+    pub fn fetch(&mut self, path: &str) -> Result<Vec<u8>, Error> {
+        match self.get(path)? {
+            (200, body) => Ok(body),
+            (status, body) => {
+                let text = String::from_utf8_lossy(&body);
+                Err(Error::Failed(format!("{path}: {status} {}", text.trim())))
+            }
+        }
+    }
+
     /// Status and body of the answer to a body of this type.
     pub fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> Result<(u16, Vec<u8>), Error> {
         self.request("POST", path, &format!("Content-Type: {kind}\r\n"), body)

@@ -2,9 +2,9 @@
 
 use super::Error;
 use super::ingest::{arguments, load};
-use super::options::{Options, Scenario};
-use super::server::{Server, Setup};
-use super::summary::{Measured, Summary};
+use super::options::Options;
+use super::server::Server;
+use super::summary::Measured;
 use crate::load::{Protocol, Report};
 
 /// Each is an SDK with a connection of its own.
@@ -19,7 +19,6 @@ const LOADS: [(&str, Protocol, u64); 4] = [
 /// A load lasts at least as long as spans wait for their block, so that about as many go into blocks as come in.
 const BLOCK_SECONDS: u64 = 30;
 const VERIFIED: u64 = 100;
-const LANES: [&str; 3] = ["io_uring", "pwrite", "glommio"];
 
 /// One load after the other on one server, which is warm by then.
 pub fn everyday(options: &Options) -> Result<Vec<Measured>, Error> {
@@ -43,50 +42,6 @@ pub fn everyday(options: &Options) -> Result<Vec<Measured>, Error> {
             &load(&server, protocol, &clients, &arguments)?,
         ));
     }
-    Ok(measured)
-}
-
-/// The lanes in turns. One that the server does not start with is told and left out.
-pub fn disk_lanes(options: &Options) -> Result<Vec<Summary>, Error> {
-    let mut runs = LANES.map(|lane| (lane, Vec::new()));
-    for _ in 0..options.repeat.max(1) {
-        for (lane, runs) in &mut runs {
-            let setup = Setup {
-                disk: Some(lane),
-                ..Setup::default()
-            };
-            match Server::start_with(options, &setup) {
-                Ok(server) => runs.push(of_lane(&server, options)?),
-                Err(error) => eprintln!("  without {lane}: {error}"),
-            }
-        }
-    }
-    let measured = runs.iter().filter(|(_, runs)| !runs.is_empty());
-    let summaries = measured.map(|(lane, runs)| {
-        Summary::new(Scenario::DiskLanes, runs).named(&format!("disk-lanes-{lane}"))
-    });
-    Ok(summaries.collect())
-}
-
-fn of_lane(server: &Server, options: &Options) -> Result<Vec<Measured>, Error> {
-    let send = |rate, spans| {
-        let arguments = arguments(&[
-            ("rate", rate),
-            ("spans-per-request", spans),
-            ("seconds", options.seconds),
-            ("warmup", options.warmup),
-            ("verify", VERIFIED),
-        ]);
-        load(server, Protocol::Http, options, &arguments)
-    };
-    let mut measured = figures("100 spans", &send(options.everyday_rate, 100)?);
-    let full = send(0, 500)?;
-    measured.extend(figures("full speed", &full));
-    measured.push(Measured::new(
-        "full speed: throughput",
-        "spans/s",
-        full.spans_per_second,
-    ));
     Ok(measured)
 }
 

@@ -1,7 +1,9 @@
 //! Ingest at half of what the server takes at full speed, while blocks are made; then the same with queries beside it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
+
+use vivace_shards::time::unix_nanos;
 
 use super::Error;
 use super::connection::{Connection, escape};
@@ -71,8 +73,7 @@ pub fn fair(options: &Options) -> Result<Vec<Measured>, Error> {
     let mut measured = vec![Measured::new("rate", "spans/s", rate as f64)];
     measured.extend(acks("alone", &alone, None));
     measured.extend(acks("with queries", &beside, Some(Target::AtMost(ACK))));
-    let mut took = asked.took;
-    took.sort_by(f64::total_cmp);
+    let took = asked.took;
     measured.push(Measured::new("queries answered", "", took.len() as f64));
     measured.push(
         Measured::new("queries refused or failed", "", asked.failed as f64)
@@ -142,8 +143,7 @@ fn ask(url: &str, stop: &AtomicBool) -> Result<Asked, Error> {
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = since.map_or(0, |since| since.as_secs());
+        let now = unix_nanos() / 1_000_000_000;
         let start = now.saturating_sub(RANGE.as_secs());
         let path = format!("{path}{}&start={start}&end={now}", escape(query));
         let began = Instant::now();

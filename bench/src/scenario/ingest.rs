@@ -73,17 +73,17 @@ pub fn arguments(list: &[(&str, u64)]) -> Vec<String> {
 
 fn protocol(scenario: Scenario) -> Protocol {
     match scenario {
-        Scenario::RateGrpc | Scenario::FullGrpc => Protocol::Grpc,
+        Scenario::FullGrpc => Protocol::Grpc,
         _ => Protocol::Http,
     }
 }
 
 /// Fixed rate, then traces by id.
-pub fn at_rate(scenario: Scenario, options: &Options) -> Result<Vec<Measured>, Error> {
+pub fn at_rate(options: &Options) -> Result<Vec<Measured>, Error> {
     let server = Server::start(options)?;
     let report = load(
         &server,
-        protocol(scenario),
+        Protocol::Http,
         options,
         &arguments(&[
             ("rate", options.rate),

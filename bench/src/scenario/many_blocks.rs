@@ -5,10 +5,10 @@ use std::fs;
 use super::Error;
 use super::blocks::all_in_blocks;
 use super::bucket::Bucket;
-use super::cold::{Lookup, look_up, wanted};
+use super::lookup::{Lookup, look_up, wanted};
 use super::options::Options;
 use super::server::{Server, Setup};
-use super::summary::{Measured, quantile};
+use super::summary::{MIB, Measured, quantile};
 use crate::load::Process;
 
 /// Spans of one request, which is one block.
@@ -54,11 +54,9 @@ pub fn many_blocks(options: &Options) -> Result<Vec<Measured>, Error> {
     let mut cold = Vec::new();
     let mut started = Vec::new();
     for one in wanted.iter().take(COLD_TRACES) {
-        server.kill();
-        started.push(server.launch()?.as_secs_f64() * 1e3);
+        started.push(server.restart()?.as_secs_f64() * 1e3);
         cold.push(look_up(&server, one)?);
     }
-    started.sort_by(f64::total_cmp);
     measured.push(Measured::new(
         "start to ready, with these blocks",
         "ms",
@@ -91,21 +89,17 @@ pub fn many_blocks(options: &Options) -> Result<Vec<Measured>, Error> {
         measured.push(Measured::new(format!("warm, {name}"), "", count));
     }
     if let Some(process) = Process::read(server.at().pid) {
-        let rss = process.rss as f64 / 1_048_576.0;
+        let rss = process.rss as f64 / MIB;
         measured.push(Measured::new("RSS after that", "MiB", rss));
     }
     Ok(measured)
 }
 
 fn figures(name: &str, lookups: &[Lookup]) -> Vec<Measured> {
-    let sorted = |figure: fn(&Lookup) -> f64| {
-        let mut values: Vec<f64> = lookups.iter().map(figure).collect();
-        values.sort_by(f64::total_cmp);
-        values
-    };
-    let took = sorted(|one| one.took.as_secs_f64() * 1e3);
-    let reads = sorted(|one| one.reads);
-    let bytes = sorted(|one| one.bytes / 1024.0);
+    let all = |figure: fn(&Lookup) -> f64| lookups.iter().map(figure).collect::<Vec<_>>();
+    let took = all(|one| one.took.as_secs_f64() * 1e3);
+    let reads = all(|one| one.reads);
+    let bytes = all(|one| one.bytes / 1024.0);
     vec![
         Measured::new(format!("{name} p50"), "ms", quantile(&took, 0.5)),
         Measured::new(format!("{name} p99"), "ms", quantile(&took, 0.99)),

@@ -3,25 +3,21 @@
 mod blocks;
 mod bucket;
 mod cluster;
-mod cold;
 mod connection;
 mod cpu;
-mod criterion;
 mod everyday;
 mod explorer;
 mod fair;
 mod footer;
-mod foreign;
 mod gateway;
-mod http;
 mod ingest;
+mod lookup;
 mod machine;
 mod many_blocks;
-mod memory;
-mod moto;
 mod options;
 mod queries;
 mod receivers;
+mod response;
 mod results;
 mod sampling;
 mod scale;
@@ -31,7 +27,6 @@ mod stages;
 mod start;
 mod storage;
 mod summary;
-mod two_hours;
 
 use thiserror::Error;
 
@@ -59,11 +54,6 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether another try may succeed.
-    pub fn is_retryable(&self) -> bool {
-        true
-    }
-
     fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }
@@ -104,37 +94,27 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
     match scenario {
         Scenario::Start => times(repeat, &start::empty),
         Scenario::Replay => times(repeat, &start::replay),
-        Scenario::RateHttp | Scenario::RateGrpc => {
-            times(repeat, &|options| ingest::at_rate(scenario, options))
-        }
+        Scenario::RateHttp => times(repeat, &ingest::at_rate),
         Scenario::FullHttp | Scenario::FullGrpc => {
             times(repeat, &|options| ingest::full_speed(scenario, options))
         }
         Scenario::Mixed => times(repeat, &ingest::mixed),
         Scenario::Everyday => times(repeat, &everyday::everyday),
-        Scenario::DiskLanes => everyday::disk_lanes(options),
-        Scenario::Blocks
-        | Scenario::BlocksGrpc
-        | Scenario::BlocksRateHttp
-        | Scenario::BlocksRateGrpc => times(repeat, &|options| blocks::blocks(scenario, options)),
-        Scenario::ColdS3 => times(repeat, &cold::cold_s3),
+        Scenario::Blocks => times(repeat, &blocks::full_speed),
+        Scenario::BlocksRateHttp => times(repeat, &blocks::at_rate),
         Scenario::Shards => times(repeat, &shards::shards),
-        Scenario::Memory => times(repeat, &memory::memory),
         Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
         Scenario::Fair => times(repeat, &fair::fair),
         Scenario::Cluster => times(repeat, &cluster::cluster),
         Scenario::Sampling => times(repeat, &sampling::sampling),
         Scenario::Receivers => times(repeat, &receivers::receivers),
         Scenario::Gateway => times(repeat, &gateway::gateway),
-        // Two hours are long, and the data of storage is the same each time.
-        Scenario::TwoHours => times(1, &two_hours::two_hours),
+        // Its data is the same each time.
         Scenario::Storage => Ok(vec![storage::storage(options)?]),
         // These repeat by themselves.
-        Scenario::Criterion => times(1, &criterion::run),
         Scenario::Explorer => times(1, &|_| explorer::explorer()),
         Scenario::Queries => queries::queries(options),
         Scenario::Scale => scale::scale(options),
         Scenario::CutTraces => queries::cut_traces(options),
-        Scenario::ForeignBlocks => queries::foreign_blocks(options),
     }
 }

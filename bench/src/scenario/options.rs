@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 
 use super::cluster::kafka_home;
-use super::moto::python;
 use super::scale::ScaleOptions;
 use super::server::External;
 use crate::load::Protocol;
@@ -18,8 +17,6 @@ pub enum Scenario {
     Start,
     /// Fixed rate over OTLP/HTTP, then traces by id.
     RateHttp,
-    /// Fixed rate over OTLP/gRPC, then traces by id.
-    RateGrpc,
     /// As fast as answers come back, OTLP/HTTP.
     FullHttp,
     /// As fast as answers come back, OTLP/gRPC.
@@ -30,27 +27,14 @@ pub enum Scenario {
     Everyday,
     /// The same spans as OTLP, Jaeger and Zipkin: the CPU time of each.
     Receivers,
-    /// The fixed rate and full speed with each disk lane that the server is built with.
-    DiskLanes,
     /// A filled log: killed, started, ready again.
     Replay,
     /// As fast as answers come back over OTLP/HTTP, until everything is in blocks; then traces from there.
     Blocks,
-    /// The same over OTLP/gRPC.
-    BlocksGrpc,
-    /// The same over OTLP/HTTP at the fixed rate, for a minute at least.
+    /// The same at the fixed rate, for a minute at least.
     BlocksRateHttp,
-    /// The same over OTLP/gRPC at the fixed rate.
-    BlocksRateGrpc,
-    /// Two hours at 2,000 spans/s as fast as answers come back, in 1 GiB of memory. Runs only when it is named.
-    TwoHours,
-    /// Traces by id from an S3 server with cold caches. Without --only it runs where there is a Python with moto.
-    #[value(name = "cold-s3")]
-    ColdS3,
     /// As fast as answers come back on 1, 2 and as many shards as there are CPUs, until everything is in blocks.
     Shards,
-    /// Peak memory at full speed, for few and for many spans.
-    Memory,
     /// What a span takes in the bucket, by file and by column.
     Storage,
     /// Traces by id among a thousand blocks, warm and cold.
@@ -67,12 +51,8 @@ pub enum Scenario {
     Queries,
     /// Filters, queries over whole traces and lookups, where most traces lie in several blocks.
     CutTraces,
-    /// The same over one large block, as Vivace writes it and with Tempo's pages, encodings and codecs.
-    ForeignBlocks,
     /// Ingest with compaction and queries at up to 60 million spans, beside another binary and ClickHouse. Runs only when it is named.
     Scale,
-    /// The criterion benches.
-    Criterion,
     /// The web page in Chromium, with traces of up to 50,000 spans. Runs only when it is named.
     Explorer,
 }
@@ -113,9 +93,6 @@ pub struct Options {
     /// Numbers of blocks that they are in (comma-separated).
     #[arg(long, value_delimiter = ',', default_value = "12")]
     pub cut_blocks: Vec<u64>,
-    /// Spans of the foreign block.
-    #[arg(long, default_value_t = 750_000)]
-    pub foreign_spans: u64,
     /// Blocks are not compacted beside the load.
     #[arg(long)]
     pub no_compaction: bool,
@@ -125,9 +102,6 @@ pub struct Options {
     /// Spans that become blocks; in `shards` so many for each shard.
     #[arg(long, default_value_t = 2_000_000)]
     pub block_spans: u64,
-    /// Spans of the memory scenario (comma-separated), each sent to a server of its own.
-    #[arg(long, value_delimiter = ',', default_value = "600000,5000000")]
-    pub memory_spans: Vec<u64>,
     /// Spans of the storage scenario.
     #[arg(long, default_value_t = 1_000_000)]
     pub storage_spans: u64,
@@ -137,15 +111,6 @@ pub struct Options {
     /// Spans per second of the fair scenario; 0 = half of what full speed is.
     #[arg(long, default_value_t = 0)]
     pub mixed_rate: u64,
-    /// Spans of the two hours.
-    #[arg(long, default_value_t = 14_400_000)]
-    pub two_hours_spans: u64,
-    /// Spans in S3.
-    #[arg(long, default_value_t = 500_000)]
-    pub cold_spans: u64,
-    /// Traces read from S3, each by a server that has just started.
-    #[arg(long, default_value_t = 200)]
-    pub cold_reads: usize,
     /// Spans in blocks that are queried; a twentieth of that comes on top as live data.
     #[arg(long, default_value_t = 1_000_000)]
     pub query_spans: u64,
@@ -170,9 +135,6 @@ pub struct Options {
     /// Its process on this machine, for its CPU.
     #[arg(long, requires = "query_url")]
     pub query_pid: Option<u32>,
-    /// A Python with moto[server], the S3 server of cold-s3 [default: that in the folder VIVACE_TEST_STORES].
-    #[arg(long)]
-    pub moto_python: Option<PathBuf>,
     /// A folder with Apache Kafka, for the cluster [default: that of VIVACE_TEST_KAFKA].
     #[arg(long)]
     pub kafka_home: Option<PathBuf>,
@@ -238,12 +200,7 @@ impl Options {
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::TwoHours
-            | Scenario::Explorer
-            | Scenario::Sampling
-            | Scenario::Gateway
-            | Scenario::Scale => false,
-            Scenario::ColdS3 => python(self.moto_python.as_deref()).is_some(),
+            Scenario::Explorer | Scenario::Sampling | Scenario::Gateway | Scenario::Scale => false,
             Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
         };
@@ -261,11 +218,8 @@ impl Options {
         let own = [
             Scenario::Start,
             Scenario::Replay,
-            Scenario::ColdS3,
             Scenario::Cluster,
-            Scenario::Criterion,
             Scenario::Shards,
-            Scenario::DiskLanes,
             Scenario::ManyBlocks,
             Scenario::Explorer,
             Scenario::Sampling,
@@ -286,17 +240,17 @@ mod tests {
     fn scenarios_that_start_servers_need_a_server_of_our_own() {
         let own = Options::parse_from(["vivace-bench"]);
         assert!(own.scenarios().contains(&Scenario::Blocks));
-        assert!(!own.scenarios().contains(&Scenario::TwoHours));
-        let python = Options::parse_from(["vivace-bench", "--moto-python", "/usr/bin/python3"]);
-        assert!(python.scenarios().contains(&Scenario::ColdS3));
-        let long = Options::parse_from(["vivace-bench", "--only", "two-hours"]);
-        assert_eq!(long.scenarios(), [Scenario::TwoHours]);
+        assert!(!own.scenarios().contains(&Scenario::Scale));
+        let kafka = Options::parse_from(["vivace-bench", "--kafka-home", "/opt/kafka"]);
+        assert!(kafka.scenarios().contains(&Scenario::Cluster));
+        let long = Options::parse_from(["vivace-bench", "--only", "scale"]);
+        assert_eq!(long.scenarios(), [Scenario::Scale]);
         let some = Options::parse_from(["vivace-bench", "--only", "start,full-grpc"]);
         assert_eq!(some.scenarios(), [Scenario::Start, Scenario::FullGrpc]);
         let line = "vivace-bench --external-http 127.0.0.1:1 --external-grpc 127.0.0.1:2 --external-query http://127.0.0.1:3 --external-pid 4";
         let other = Options::parse_from(line.split_whitespace());
         assert_eq!(other.external().map(|other| other.pid), Some(4));
-        for own in [Scenario::Start, Scenario::ColdS3, Scenario::Shards] {
+        for own in [Scenario::Start, Scenario::ManyBlocks, Scenario::Shards] {
             assert!(!other.scenarios().contains(&own));
         }
         assert!(other.scenarios().contains(&Scenario::Blocks));

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use super::Error;
+use super::connection::Connection;
 use super::options::Options;
-use super::{Error, http};
 use crate::load::Samples;
 
 /// How long a server may take until it is ready; replays take their time.
@@ -39,8 +40,6 @@ pub struct Setup {
     pub beside_others: bool,
     /// Blocks are not compacted: their number is part of what is measured.
     pub keeps_blocks: bool,
-    /// `runtime.disk`
-    pub disk: Option<&'static str>,
     /// More keys of `backend_scheduler`: entries of a YAML flow mapping, each followed by a comma.
     pub scheduler: &'static str,
     /// Another binary than the `vivace` beside this program.
@@ -118,12 +117,7 @@ struct Own {
 impl Server {
     /// The other server, or a new one that is ready.
     pub fn start(options: &Options) -> Result<Self, Error> {
-        if let Some(at) = options.external() {
-            return Ok(Self { at, own: None });
-        }
-        let mut server = Self::prepare(options)?;
-        server.launch()?;
-        Ok(server)
+        Self::start_with(options, &Setup::default())
     }
 
     /// The other server, or a new one with this difference that is ready.
@@ -174,14 +168,15 @@ impl Server {
         Ok(server)
     }
 
-    /// Another difference for the next start of a server whose blocks are in its data folder, and stay as they are.
-    pub fn reconfigure(&self, options: &Options, yaml: &str) -> Result<(), Error> {
+    /// Restarts it with another difference. Its blocks must be in its data folder, and stay as they are.
+    pub fn restart_with(&mut self, options: &Options, yaml: &str) -> Result<(), Error> {
         let setup = Setup {
             yaml: yaml.into(),
             keeps_blocks: true,
             ..Setup::default()
         };
-        self.configure(options, &setup)
+        self.configure(options, &setup)?;
+        self.restart().map(drop)
     }
 
     fn configure(&self, options: &Options, setup: &Setup) -> Result<(), Error> {
@@ -211,12 +206,11 @@ impl Server {
         } else {
             "always"
         };
-        let disk = setup.disk.unwrap_or("auto");
         let keeps = setup.keeps_blocks || options.no_compaction;
         // No limits: a bench that is refused measures nothing.
         let yaml = format!(
             "shards: {shards}\n\
-             runtime: {{pin: {pin}, disk: {disk}}}\n\
+             runtime: {{pin: {pin}}}\n\
              backend_scheduler: {{{scheduler}local_work_path: '{data}/scheduler'}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{{receivers}otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
@@ -271,6 +265,17 @@ impl Server {
         }
     }
 
+    /// Kills it and starts it again, with empty caches; the time until it is ready.
+    pub fn restart(&mut self) -> Result<Duration, Error> {
+        self.kill();
+        self.launch()
+    }
+
+    /// A new connection to its query API.
+    pub(super) fn connect(&self) -> Result<Connection, Error> {
+        Connection::new(&self.at.query)
+    }
+
     /// The folder that is its bucket, if it is one of our own with a local bucket, or another's whose folder is known.
     pub fn bucket(&self) -> Option<PathBuf> {
         let own = self.own.as_ref();
@@ -281,7 +286,7 @@ impl Server {
 
     /// What its `/metrics` say now.
     pub fn samples(&self) -> Result<Samples, Error> {
-        let answer = http::get(&self.at.query, "/metrics")?;
+        let answer = self.connect()?.fetch("/metrics")?;
         Ok(Samples::parse(&String::from_utf8_lossy(&answer)))
     }
 

@@ -6,12 +6,11 @@ use super::Error;
 use super::ingest::load;
 use super::options::Options;
 use super::server::Server;
-use super::summary::{Measured, Target};
+use super::summary::{MIB, Measured, Target};
 use crate::load::{Process, Protocol};
 
 /// After which a server that does nothing is measured.
 const IDLE: Duration = Duration::from_secs(5);
-const MIB: f64 = 1_048_576.0;
 
 fn process(server: &Server) -> Result<Process, Error> {
     Process::read(server.at().pid).ok_or_else(|| Error::Failed("the server is gone".into()))
@@ -41,8 +40,7 @@ pub fn replay(options: &Options) -> Result<Vec<Measured>, Error> {
     let spans = options.replay_spans.to_string();
     let arguments = ["--spans", &spans, "--seconds", "600"].map(str::to_owned);
     let report = load(&server, Protocol::Http, options, &arguments)?;
-    server.kill();
-    let ready = server.launch()?;
+    let ready = server.restart()?;
     let used = process(&server)?;
     let spans = report.spans as f64;
     Ok(vec![

@@ -4,6 +4,9 @@ use serde::Serialize;
 
 use super::options::Scenario;
 
+/// Bytes of a MiB.
+pub const MIB: f64 = 1_048_576.0;
+
 /// What a figure has to be.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub enum Target {
@@ -117,8 +120,7 @@ impl Summary {
                     .find(|measured| measured.name == first.name && measured.unit == first.unit)
                     .map(|measured| measured.value)
             });
-            let mut values: Vec<f64> = values.collect();
-            values.sort_by(f64::total_cmp);
+            let values = sorted(&values.collect::<Vec<_>>());
             Row {
                 name: first.name.clone(),
                 unit: first.unit,
@@ -191,8 +193,15 @@ pub fn cell(value: Option<f64>) -> String {
     value.map_or_else(String::new, number)
 }
 
-/// The middle one of sorted values, or the mean of the two in the middle.
-pub fn median(sorted: &[f64]) -> f64 {
+fn sorted(values: &[f64]) -> Vec<f64> {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted
+}
+
+/// The middle value, or the mean of the two in the middle.
+pub fn median(values: &[f64]) -> f64 {
+    let sorted = sorted(values);
     match sorted.len() {
         0 => f64::NAN,
         n if n % 2 == 1 => sorted[n / 2],
@@ -200,11 +209,22 @@ pub fn median(sorted: &[f64]) -> f64 {
     }
 }
 
-/// Of sorted values: the smallest that at least this share does not exceed.
-pub fn quantile(sorted: &[f64], share: f64) -> f64 {
+/// The smallest value that at least this share does not exceed.
+pub fn quantile(values: &[f64], share: f64) -> f64 {
+    let sorted = sorted(values);
     let at = (share * sorted.len() as f64).ceil() as usize;
     let value = sorted.get(at.saturating_sub(1));
     value.copied().unwrap_or(f64::NAN)
+}
+
+/// Of positive values; NaN if there are none.
+pub fn geometric_mean(values: impl Iterator<Item = f64>) -> f64 {
+    let (mut sum, mut count) = (0.0, 0.0);
+    for value in values {
+        sum += value.ln();
+        count += 1.0;
+    }
+    (sum / count).exp()
 }
 
 /// Three or so digits that say something.
@@ -246,6 +266,20 @@ mod tests {
         );
         assert!(even.text().contains("MISSED"));
         assert!(Summary::new(Scenario::Start, &[]).rows.is_empty());
+    }
+
+    #[test]
+    fn quantiles_and_means() {
+        let values: Vec<f64> = (1..=100).rev().map(f64::from).collect();
+        assert_eq!(
+            (quantile(&values, 0.5), quantile(&values, 0.99)),
+            (50.0, 99.0)
+        );
+        assert_eq!(quantile(&[7.0], 0.5), 7.0);
+        assert!(quantile(&[], 0.5).is_nan());
+        let mean = geometric_mean([1.0, 100.0].into_iter());
+        assert!((mean - 10.0).abs() < 1e-9);
+        assert!(geometric_mean(std::iter::empty()).is_nan());
     }
 
     #[test]

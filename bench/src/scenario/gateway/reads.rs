@@ -37,7 +37,7 @@ const QUERIES: [(&str, &str, &str, Option<Target>); 9] = [
 /// Median latencies with warm caches, over the data of the scenario `queries`. The two readers take turns.
 pub fn measure(options: &Options, store: &Store) -> Result<Vec<Measured>, Error> {
     let (server, seconds) = filled(options, &store.guarded())?;
-    let connect = |token| Ok::<_, Error>(Connection::new(&server.at().query)?.with_token(token));
+    let connect = |token| Ok::<_, Error>(server.connect()?.with_token(token));
     let mut readers = [
         (connect(&store.token)?, SELECTOR),
         (connect(&store.restricted)?, "true"),
@@ -58,10 +58,7 @@ pub fn measure(options: &Options, store: &Store) -> Result<Vec<Measured>, Error>
                 )?);
             }
         }
-        let [written, restricted] = took.map(|mut took| {
-            took[WARM_UP..].sort_by(f64::total_cmp);
-            median(&took[WARM_UP..])
-        });
+        let [written, restricted] = took.map(|took| median(&took[WARM_UP..]));
         let figure =
             |figure: &str, unit, value| Measured::new(format!("{name}: {figure}"), unit, value);
         measured.extend([

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::list::Kind;
+use crate::scenario::response::{list, statistic};
 
 /// The figures of one answer.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -24,33 +25,25 @@ pub struct Answer {
 pub fn read(kind: Kind, body: &[u8]) -> Option<Answer> {
     let answer: Value = serde_json::from_slice(body).ok()?;
     answer.as_object()?;
-    let list = |name: &str| answer.get(name).and_then(Value::as_array);
-    let length = |name: &str| list(name).map_or(0, Vec::len) as u64;
+    let length = |name: &str| list(&answer, name).len() as u64;
     let found = match kind {
         Kind::Search | Kind::Wide => length("traces"),
         Kind::Range | Kind::Instant => length("series"),
         Kind::Values => length("tagValues"),
         Kind::Tags => {
-            let scopes = list("scopes")?.iter();
-            let tags = scopes.filter_map(|scope| scope.get("tags")?.as_array());
-            tags.map(Vec::len).sum::<usize>() as u64
+            let scopes = answer["scopes"].as_array()?.iter();
+            scopes.map(|scope| list(scope, "tags").len() as u64).sum()
         }
     };
-    let values = list("series").into_iter().flatten();
+    let values = list(&answer, "series").iter();
     let values = values.filter_map(|series| series.get("value")?.as_f64());
-    // 64-bit numbers are strings in protobuf's JSON, and zeros are left out.
-    let number = |name: &str| match answer.get("metrics").and_then(|all| all.get(name)) {
-        None => Some(0.0),
-        Some(Value::String(text)) => text.parse().ok(),
-        Some(other) => other.as_f64(),
-    };
     Some(Answer {
         found,
         total: values.sum(),
         bytes: body.len() as f64,
-        inspected_bytes: number("inspectedBytes")?,
-        reads: number("backendReads")?,
-        read_bytes: number("backendBytes")?,
+        inspected_bytes: statistic(&answer, "inspectedBytes")?,
+        reads: statistic(&answer, "backendReads")?,
+        read_bytes: statistic(&answer, "backendBytes")?,
     })
 }
 

@@ -1,21 +1,18 @@
-//! The same spans, laid out in other ways: traces that blocks have cut, and blocks that others wrote.
+//! The same spans, as traces that blocks have cut.
 
 use std::time::{Duration, Instant};
 
+use vivace_shards::time::unix_nanos;
+
 use super::fill::post;
 use super::list::{Kind, Query, of};
-use super::measure::{About, cold, geometric_mean, warm};
-use super::{
-    FILLED, MIB, Outcome, SEED, about, all_are_there, fill_all, filling, now, table,
-    wait_for_blocks, window,
-};
+use super::measure::{About, cold, warm};
+use super::{FILLED, Outcome, SEED, about, all_are_there, filling, table, wait_for_blocks, window};
 use crate::data::varied::{CHUNK_SPANS, chunk_of_collectors, trace_id};
 use crate::load::Process;
 use crate::scenario::connection::Connection;
-use crate::scenario::summary::quantile;
-use crate::scenario::{
-    Error, Measured, Options, Scenario, Server, Setup, Summary, Target, foreign,
-};
+use crate::scenario::summary::{MIB, geometric_mean, quantile};
+use crate::scenario::{Error, Measured, Options, Scenario, Server, Setup, Summary, Target};
 
 /// Each sends the spans of some services, at a time of its own: a trace lies in at most as many blocks.
 const COLLECTORS: usize = 4;
@@ -58,7 +55,7 @@ const OTHERS: &[Query] = &[
 pub fn cut_traces(options: &Options) -> Result<Vec<Summary>, Error> {
     let chunks = (options.cut_spans / CHUNK_SPANS as u64).max(1);
     let of_blocks = |&blocks: &u64| {
-        let (mut server, now, blocks) = (start(options)?, now()?, blocks.max(1));
+        let (mut server, now, blocks) = (start(options)?, unix_nanos(), blocks.max(1));
         let mut requests = vec![Vec::new(); blocks as usize];
         for number in 0..chunks {
             let window = window(options, now).part(number, chunks);
@@ -72,33 +69,10 @@ pub fn cut_traces(options: &Options) -> Result<Vec<Summary>, Error> {
             settle(options, &server, PAUSE)?;
         }
         settle(options, &server, Duration::from_secs(options.query_wait))?;
-        let summary = measure(
-            Scenario::CutTraces,
-            options,
-            &mut server,
-            &about(options, now),
-            chunks,
-        )?;
+        let summary = measure(options, &mut server, &about(options, now), chunks)?;
         Ok(summary.named(&format!("cut-traces-{blocks}")))
     };
     options.cut_blocks.iter().map(of_blocks).collect()
-}
-
-/// A summary of the block as the server has written it, and if that is our own, one of the same rows in Tempo's layout.
-pub fn foreign_blocks(options: &Options) -> Result<Vec<Summary>, Error> {
-    let (mut server, about) = (start(options)?, about(options, now()?));
-    let otlp = format!("http://{}", server.at().otlp_http);
-    let chunks = fill_all(options, &otlp, options.foreign_spans)? / CHUNK_SPANS as u64;
-    settle(options, &server, Duration::from_secs(options.query_wait))?;
-    let measure =
-        |server: &mut Server| measure(Scenario::ForeignBlocks, options, server, &about, chunks);
-    let mut summaries = vec![measure(&mut server)?.named("foreign-blocks-own")];
-    if let (None, Some(bucket)) = (options.external(), server.bucket()) {
-        server.kill();
-        foreign::rewrite(&bucket)?;
-        summaries.push(measure(&mut server)?);
-    }
-    Ok(summaries)
 }
 
 fn start(options: &Options) -> Result<Server, Error> {
@@ -120,14 +94,11 @@ fn settle(options: &Options, server: &Server, other: Duration) -> Result<(), Err
 }
 
 fn started_anew(options: &Options, server: &mut Server) -> Result<Connection, Error> {
-    server.kill();
-    server.reconfigure(options, FILLED)?;
-    server.launch()?;
-    Connection::new(&server.at().query)
+    server.restart_with(options, FILLED)?;
+    server.connect()
 }
 
 fn measure(
-    scenario: Scenario,
     options: &Options,
     server: &mut Server,
     about: &About,
@@ -147,7 +118,7 @@ fn measure(
             .map(|number| look_up(&mut started_anew(options, server)?, number, chunks));
         figures.push(Measured::new("trace by id, cold", "ms", middle(took)?));
     }
-    let (mut connection, pid) = (Connection::new(&server.at().query)?, server.at().pid);
+    let (mut connection, pid) = (server.connect()?, server.at().pid);
     figures.extend(warm_lookups(&mut connection, pid, chunks)?);
     let (mut outcomes, mut took) = (Vec::new(), Vec::new());
     for (number, query) in queries().enumerate() {
@@ -170,7 +141,7 @@ fn measure(
     figures.extend(
         Process::read(pid).map(|used| Measured::new("peak RSS", "MiB", used.peak_rss as f64 / MIB)),
     );
-    Ok(Summary::new(scenario, &[figures]).with_table(table(&outcomes)))
+    Ok(Summary::new(Scenario::CutTraces, &[figures]).with_table(table(&outcomes)))
 }
 
 fn ratios(filters: &[f64], whole: &[f64]) -> [Measured; 4] {
@@ -220,7 +191,5 @@ fn look_up(connection: &mut Connection, number: u64, chunks: u64) -> Result<f64,
 }
 
 fn middle(took: impl Iterator<Item = Result<f64, Error>>) -> Result<f64, Error> {
-    let mut took = took.collect::<Result<Vec<_>, _>>()?;
-    took.sort_by(f64::total_cmp);
-    Ok(quantile(&took, 0.5))
+    Ok(quantile(&took.collect::<Result<Vec<_>, _>>()?, 0.5))
 }

@@ -132,7 +132,6 @@ pub fn warm(
         }
     }
     let cpu = before.zip(used());
-    took.sort_by(f64::total_cmp);
     Ok(Ok(Warm {
         p50: quantile(&took, 0.5),
         p99: quantile(&took, 0.99),
@@ -143,33 +142,9 @@ pub fn warm(
     }))
 }
 
-/// Of positive values; NaN if there are none.
-pub fn geometric_mean(values: impl Iterator<Item = f64>) -> f64 {
-    let (mut sum, mut count) = (0.0, 0.0);
-    for value in values {
-        sum += value.ln();
-        count += 1.0;
-    }
-    (sum / count).exp()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn quantiles_and_means() {
-        let values: Vec<f64> = (1..=100).map(f64::from).collect();
-        assert_eq!(
-            (quantile(&values, 0.5), quantile(&values, 0.99)),
-            (50.0, 99.0)
-        );
-        assert_eq!(quantile(&[7.0], 0.5), 7.0);
-        assert!(quantile(&[], 0.5).is_nan());
-        let mean = geometric_mean([1.0, 100.0].into_iter());
-        assert!((mean - 10.0).abs() < 1e-9);
-        assert!(geometric_mean(std::iter::empty()).is_nan());
-    }
 
     #[test]
     fn paths_carry_query_range_and_ids() {

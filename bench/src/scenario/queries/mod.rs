@@ -7,20 +7,21 @@ mod list;
 mod measure;
 
 use std::ops::Range;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
+
+use vivace_shards::time::unix_nanos;
 
 pub use self::fill::post;
 use self::fill::{Part, fill};
-pub use self::layouts::{cut_traces, foreign_blocks};
+pub use self::layouts::cut_traces;
 use self::list::{Kind, QUERIES, Query};
-pub use self::measure::geometric_mean;
 use self::measure::{About, Cold, Warm, cold, warm};
 use super::Error;
 use super::bucket::Bucket;
 use super::connection::Connection;
 use super::options::{Options, Scenario};
 use super::server::{Server, Setup};
-use super::summary::{Measured, Summary, Table, TableRow, Target};
+use super::summary::{MIB, Measured, Summary, Table, TableRow, Target, geometric_mean};
 use crate::data::varied::{CHUNK_SPANS, Window};
 use crate::load::Process;
 
@@ -42,7 +43,6 @@ const LOOK: Duration = Duration::from_millis(100);
 const TARGET_SPANS: u64 = 600_000;
 const TARGET_BLOCKS: u64 = 3;
 const TARGET_MEAN_MS: f64 = 10.0;
-const MIB: f64 = 1_048_576.0;
 
 /// What one query came to.
 struct Outcome {
@@ -62,7 +62,7 @@ struct Loaded {
 /// One summary for each number of blocks, or one of another server.
 pub fn queries(options: &Options) -> Result<Vec<Summary>, Error> {
     if let Some(url) = &options.query_url {
-        let now = now()?;
+        let now = unix_nanos();
         let about = about(options, now);
         let outcomes = ask_all(url, options.query_pid, &about, options.query_runs)?;
         return Ok(vec![summary(
@@ -103,13 +103,6 @@ fn filling(section_bytes: u64) -> String {
         "ingest_log: {{embedded: {{partitions: 1}}}}\n\
         live_store: {{flush_check_period: 100ms, max_trace_idle: 1s, max_block_duration: 1s, max_trace_live: 100h, max_block_bytes: {most}}}\n"
     )
-}
-
-/// Unix nanoseconds.
-fn now() -> Result<u64, Error> {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let since = since.map_err(|error| Error::Failed(error.to_string()))?;
-    Ok(since.as_nanos() as u64)
 }
 
 /// All of the time that data is spread over.
@@ -162,16 +155,14 @@ fn load(options: &Options, blocks: u64) -> Result<Loaded, Error> {
         ..Setup::default()
     };
     let mut server = Server::start_with(options, &setup)?;
-    let now = now()?;
+    let now = unix_nanos();
     let (old, newest) = parts(options, now, blocks.max(1));
     let otlp = format!("http://{}", server.at().otlp_http);
     for part in &old {
         fill(&otlp, SEED, *part)?;
         wait_for_blocks(&server)?;
     }
-    server.kill();
-    server.reconfigure(options, FILLED)?;
-    server.launch()?;
+    server.restart_with(options, FILLED)?;
     fill(&otlp, SEED, newest)?;
     let in_blocks: u64 = old.iter().map(|part| part.spans()).sum();
     let mut figures = vec![
@@ -201,16 +192,14 @@ pub fn filled(options: &Options, yaml: &str) -> Result<(Server, Range<u64>), Err
     let Loaded {
         mut server, about, ..
     } = load(options, blocks)?;
-    server.kill();
-    server.reconfigure(options, &format!("{FILLED}{yaml}"))?;
-    server.launch()?;
+    server.restart_with(options, &format!("{FILLED}{yaml}"))?;
     Ok((server, about.start..about.end))
 }
 
 /// The same data into another server, which makes blocks when it likes.
 fn load_other(options: &Options) -> Result<Loaded, Error> {
     let server = Server::start(options)?;
-    let now = now()?;
+    let now = unix_nanos();
     let (old, newest) = parts(options, now, 1);
     let otlp = format!("http://{}", server.at().otlp_http);
     let mut spans = 0;
@@ -232,7 +221,7 @@ pub fn fill_all(options: &Options, otlp: &str, spans: u64) -> Result<u64, Error>
     let part = Part {
         from: 0,
         to: (spans / CHUNK_SPANS as u64).max(1),
-        window: window(options, now()?),
+        window: window(options, unix_nanos()),
     };
     fill(otlp, SEED, part)?;
     Ok(part.spans())
@@ -269,10 +258,8 @@ fn measure(
     let mut colds = Vec::new();
     if options.external().is_none() {
         for query in QUERIES {
-            server.kill();
-            server.launch()?;
-            let mut connection = Connection::new(&server.at().query)?;
-            colds.push(cold(&mut connection, query, &about)?);
+            server.restart()?;
+            colds.push(cold(&mut server.connect()?, query, &about)?);
         }
     }
     let at = server.at();

@@ -14,10 +14,7 @@ pub struct Family {
 /// The place of a column: its section, and its scenario's number there. `queries-SPANS-BLOCKS` are columns of `queries`.
 pub fn place(column: &str) -> Option<(usize, usize)> {
     let of = |scenario: &Scenario| {
-        let has_variants = matches!(
-            scenario,
-            Scenario::Queries | Scenario::CutTraces | Scenario::ForeignBlocks | Scenario::DiskLanes
-        );
+        let has_variants = matches!(scenario, Scenario::Queries | Scenario::CutTraces);
         let rest = column.strip_prefix(&scenario.name());
         rest.is_some_and(|rest| rest.is_empty() || (has_variants && rest.starts_with('-')))
     };
@@ -56,7 +53,6 @@ pub const FAMILIES: &[Family] = &[
         title: "Ingest",
         scenarios: &[
             Scenario::RateHttp,
-            Scenario::RateGrpc,
             Scenario::FullHttp,
             Scenario::FullGrpc,
             Scenario::Mixed,
@@ -86,11 +82,6 @@ pub const FAMILIES: &[Family] = &[
         figures: &["server CPU, us/span", "CPU relative to OTLP"],
     },
     Family {
-        title: "Disk lanes",
-        scenarios: &[Scenario::DiskLanes],
-        figures: &["server CPU, us/span", "ack p50, ms", "throughput, spans/s"],
-    },
-    Family {
         title: "Ingest beside queries",
         scenarios: &[Scenario::Fair],
         figures: &[
@@ -110,18 +101,11 @@ pub const FAMILIES: &[Family] = &[
     },
     Family {
         title: "From OTLP to blocks",
-        scenarios: &[
-            Scenario::Blocks,
-            Scenario::BlocksGrpc,
-            Scenario::BlocksRateHttp,
-            Scenario::BlocksRateGrpc,
-            Scenario::TwoHours,
-        ],
+        scenarios: &[Scenario::Blocks, Scenario::BlocksRateHttp],
         figures: &[
             "spans",
             "throughput, spans/s",
             "ack p99, ms",
-            "requests refused, then taken in",
             "server CPU, all in, us/span",
             "stage scan: requests to batches, us/span",
             "stage index: live store, us/span",
@@ -155,16 +139,6 @@ pub const FAMILIES: &[Family] = &[
             "2 shards to 1, throughput",
             "2 servers of 1 shard to 1 alone",
             "2 shards to 2 servers of 1 shard",
-        ],
-    },
-    Family {
-        title: "Memory",
-        scenarios: &[Scenario::Memory],
-        figures: &[
-            "peak RSS, MiB",
-            "RSS when all is in blocks, MiB",
-            "throughput, spans/s",
-            "peak RSS, last to first",
         ],
     },
     Family {
@@ -204,13 +178,11 @@ pub const FAMILIES: &[Family] = &[
     },
     Family {
         title: "Traces by id",
-        scenarios: &[Scenario::ColdS3, Scenario::ManyBlocks],
+        scenarios: &[Scenario::ManyBlocks],
         figures: &[
             "spans",
-            "blocks that a lookup asks",
             "blocks",
             "start to ready, with these blocks, ms",
-            "cold, requests in the block with the trace",
             "cold, requests",
             "cold, bytes read, KiB",
             "cold p50, ms",
@@ -221,7 +193,6 @@ pub const FAMILIES: &[Family] = &[
             "warm p99, ms",
             "warm, server CPU, us/read",
             "warm, blocks that filters kept it out of",
-            "the store itself, an empty answer p50, ms",
         ],
     },
     Family {
@@ -312,8 +283,8 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
-        title: "Cut traces, foreign blocks",
-        scenarios: &[Scenario::CutTraces, Scenario::ForeignBlocks],
+        title: "Cut traces",
+        scenarios: &[Scenario::CutTraces],
         figures: &[
             "five filters, ms",
             "five searches over whole traces, ms",
@@ -327,30 +298,6 @@ pub const FAMILIES: &[Family] = &[
             "trace by id, cold, ms",
             "trace by id, warm, ms",
             "trace by id, warm, CPU, ms",
-        ],
-    },
-    Family {
-        title: "Hot loops",
-        scenarios: &[Scenario::Criterion],
-        figures: &[
-            "scanner/1_partitions, us/span",
-            "scanner/16_partitions, us/span",
-            "scanner/decode_with_prost, us/span",
-            "span_batch/copy_all_rows, us/span",
-            "span_batch/copy_and_sort, us/span",
-            "span_batch/read_every_attribute, us/span",
-            "span_batch/verify, us/span",
-            "ingest_log/append_64KiB_fdatasync/in_flight/1, us",
-            "ingest_log/append_64KiB_fdatasync/in_flight/16, us",
-            "write_block/generated vParquet5, us/span",
-            "write_block/otlp vParquet5, us/span",
-            "write_block/otlp vParquet5, size, B/span",
-            "write_block/otlp vParquet4, us/span",
-            "write_block/otlp vParquet4, size, B/span",
-            "ours vParquet5: open, us",
-            "tempo vParquet5: open, us",
-            "ours vParquet5: all traces, us",
-            "tempo vParquet5: all traces, us",
         ],
     },
     Family {

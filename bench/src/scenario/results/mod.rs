@@ -15,13 +15,12 @@ use super::summary::{Row, Summary, Table, Target, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 10] = [
+const ASIDE: [&str; 9] = [
     "--only",
     "--repeat",
     "--results",
     "--commit",
     "--data",
-    "--moto-python",
     "--kafka-home",
     "--collector",
     "--scale-keep",

@@ -12,7 +12,7 @@ use self::stream::{Ids, Stream};
 use super::Error;
 use super::options::Options;
 use super::server::{Server, Setup};
-use super::summary::{Measured, Target};
+use super::summary::{MIB, Measured, Target};
 use crate::load::Process;
 
 const DECISION_WAIT: Duration = Duration::from_secs(30);
@@ -24,7 +24,6 @@ const BLOCKS_QUIET: Duration = Duration::from_secs(65);
 const EXPORTS_QUIET: Duration = Duration::from_secs(15);
 const SPANS_IN_BLOCKS: &str = "vivace_block_builder_spans_total";
 const SPANS_RECEIVED: &str = "tempo_distributor_spans_received_total";
-const MIB: f64 = 1_048_576.0;
 
 /// What a server used for the stream, and what it kept.
 struct Run {

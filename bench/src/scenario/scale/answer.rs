@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::dataset::Dataset;
 use super::list::{Kind, Query, RATE};
+use crate::scenario::response::{list, statistic};
 
 /// Sums of floats depend on their order.
 const TOLERANCE: f64 = 1e-9;
@@ -18,10 +19,6 @@ pub struct Answer {
     traces: BTreeSet<String>,
     /// Object store reads and their bytes, as the server reports them.
     pub reads: (u64, u64),
-}
-
-fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
-    of[name].as_array().map_or(&[], Vec::as_slice)
 }
 
 fn text(value: &Value) -> String {
@@ -40,8 +37,7 @@ impl Answer {
         if json["status"] == "PARTIAL" {
             return Err(format!("partial response: {}", json["message"]));
         }
-        // Protobuf's JSON has 64-bit numbers as strings, and omits zeros.
-        let count = |name: &str| text(&json["metrics"][name]).parse().unwrap_or(0);
+        let count = |name: &str| statistic(&json, name).unwrap_or(0.0) as u64;
         let mut answer = Self {
             reads: (count("backendReads"), count("backendBytes")),
             ..Self::default()

@@ -82,7 +82,7 @@ impl Vivace {
         let server = Server::start_with(options, &setup)?;
         Ok(Self {
             name: subject.name,
-            connection: Connection::new(&server.at().query)?,
+            connection: server.connect()?,
             server,
             store,
         })
@@ -90,9 +90,8 @@ impl Vivace {
 
     /// Empties its caches. The operating system keeps its page cache.
     pub fn restart(&mut self) -> Result<(), Error> {
-        self.server.kill();
-        self.server.launch()?;
-        self.connection = Connection::new(&self.server.at().query)?;
+        self.server.restart()?;
+        self.connection = self.server.connect()?;
         Ok(())
     }
 }
@@ -106,15 +105,11 @@ impl Target for Vivace {
         let (path, pid) = (query.path(dataset), self.server.at().pid);
         let reads = || self.store.as_ref().map(Store::reads);
         let (read, used, began) = (reads(), cpu_time(pid)?, Instant::now());
-        let (status, body) = self.connection.get(&path)?;
+        let body = self.connection.fetch(&path)?;
         let took = began.elapsed();
         std::thread::sleep(ACCOUNTING);
         let cpu = cpu_time(pid)?.saturating_sub(used);
         let counted = (read.zip(reads())).map(|(from, to)| (to.0 - from.0, to.1 - from.1));
-        if status != 200 {
-            let text = String::from_utf8_lossy(&body);
-            return Err(Error::Failed(format!("{status} {}", text.trim())));
-        }
         let answer = Answer::from_json(query.kind, &body).map_err(Error::Failed)?;
         let (requests, bytes) = counted.unwrap_or(answer.reads);
         let cost = Cost {
@@ -212,11 +207,7 @@ impl Meter<'_> {
 }
 
 fn medians(runs: &[Cost]) -> Option<Cost> {
-    let of = |figure: fn(&Cost) -> f64| {
-        let mut values: Vec<f64> = runs.iter().map(figure).collect();
-        values.sort_by(f64::total_cmp);
-        median(&values)
-    };
+    let of = |figure: fn(&Cost) -> f64| median(&runs.iter().map(figure).collect::<Vec<_>>());
     (!runs.is_empty()).then(|| Cost {
         ms: of(|cost| cost.ms),
         cpu_ms: of(|cost| cost.cpu_ms),

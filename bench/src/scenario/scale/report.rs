@@ -3,10 +3,8 @@
 use super::ingest::Ingested;
 use super::list::{FIVE, Kind, LIMITED, NEEDLES, NEWEST, ROLLED_UP, SCANNED, STANDARD, TAGS};
 use super::measure::{Cost, Line};
-use crate::scenario::queries::geometric_mean;
+use crate::scenario::summary::{MIB, geometric_mean};
 use crate::scenario::{Measured, Scenario, Summary, Table, TableRow, Target};
-
-const MIB: f64 = 1_048_576.0;
 
 /// What was measured at one size. Lists of targets begin with this binary.
 #[derive(Debug, Default)]
