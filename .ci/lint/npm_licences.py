@@ -21,7 +21,7 @@ def is_allowed(expression: str, allowed: set[str]) -> bool:
 
 
 def main() -> int:
-    explorer = Path(sys.argv[1]) if len(sys.argv) > 1 else HERE.parent / "components/explorer"
+    explorer = Path(sys.argv[1]) if len(sys.argv) > 1 else HERE.parents[1] / "components/explorer"
     allowed = set(tomllib.loads((HERE / "deny.toml").read_text())["licenses"]["allow"])
     notices = (explorer / "dist/LICENCES.txt").read_text()
     bundled = {(name, version): licence for name, version, licence in re.findall(r"^(\S+) (\d\S*) \((.+)\)$", notices, re.MULTILINE)}
