@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 use uuid::Uuid;
-
-use crate::source::BoxError;
+use vivace_shards::BoxError;
 
 #[derive(Debug, Error)]
 pub enum Error {

@@ -19,5 +19,5 @@ pub use config::Config;
 pub use error::Error;
 pub use sections::{Reason, Section};
 pub use service::{BlockBuilder, Deps, clean_folder};
-pub use source::{BoxError, Bucket, Record, Records, Source, UploadStream, Uploads};
+pub use source::{Record, Records, Source};
 pub use writer::{MetaBy, NewBlock, Writer, Written};

@@ -4,25 +4,30 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
+use uuid::Uuid;
 use vivace_block::{BlockMeta, Origin, id};
 use vivace_boxed::boxed;
 use vivace_model::SpanBatch;
 use vivace_shards::disk;
 use vivace_shards::event::Event;
 use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_storage::{Blocklist, Error as StorageError, Storage};
 
 use crate::error::Error;
 use crate::limits::{BLOCKS_AT_ONCE, RECORDS_PER_BREATH, RETRY_FIRST, RETRY_MOST};
 use crate::sections::{Section, Sections};
-use crate::source::{Bucket, Record, Source};
+use crate::source::{Record, Source};
 use crate::writer::{MetaBy, NewBlock, Writer};
 
 /// What the block builder is connected to.
 pub struct Deps {
     pub source: Rc<dyn Source>,
-    pub bucket: Rc<dyn Bucket>,
+    pub storage: Storage,
+    /// Queries of this process see a block as soon as it is committed here.
+    pub blocklist: Arc<Blocklist>,
     /// Whether live data takes so much room that sections should not wait for their age.
     pub crowded: Box<dyn Fn() -> bool>,
 }
@@ -208,8 +213,8 @@ impl Inner {
             .commit(partition, section.to)
             .await
             .map_err(log("commit to"))?;
-        let bucket = &*self.deps.bucket;
-        bucket.commit(partition, section.to, metas.clone());
+        let blocklist = &self.deps.blocklist;
+        blocklist.commit(partition, section.to, metas.clone());
         source.release(partition, section.to).await;
         self.writer
             .metrics
@@ -223,7 +228,7 @@ impl Inner {
     /// Shows blocks to others. Where that fails it is done later: our own readers have them all the same.
     async fn publish(&self, metas: &[BlockMeta]) {
         let published = metas.iter().map(|meta| async move {
-            let published = self.deps.bucket.publish(meta);
+            let published = self.deps.storage.publish(&meta.tenant_id, meta.block_id);
             let why = match timeout(self.writer.config.upload_timeout, published).await {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => error.to_string(),
@@ -270,19 +275,19 @@ impl Inner {
     ) -> Result<BlockMeta, Error> {
         let (partition, first) = (u64::from(origin.partition), origin.first_offset);
         let block = id::deterministic(&tenant, partition, first, origin.log);
-        let failed = |source| Error::Upload {
+        let failed = |source: StorageError| Error::Upload {
             tenant: tenant.to_string(),
             block,
-            source,
+            source: source.into(),
         };
         if again {
             // The section is the same as then, so a block with a meta is whole.
-            let existing = self.deps.bucket.existing(&tenant, block).await;
+            let existing = self.existing(&tenant, block).await;
             if let Some(meta) = existing.map_err(failed)? {
                 return Ok(meta);
             }
             // This attempt may leave out traces that have been redacted since, and write fewer objects.
-            let deleted = self.deps.bucket.delete_sidecar(&tenant, block).await;
+            let deleted = self.deps.storage.delete_sidecar(&tenant, block).await;
             deleted.map_err(failed)?;
         }
         let new = NewBlock {
@@ -292,6 +297,23 @@ impl Inner {
             meta_by: MetaBy::Writer,
         };
         Ok(self.writer.write(new, batches).await?.meta)
+    }
+
+    /// The meta of a block that is in the bucket, whatever has become of it since.
+    async fn existing(&self, tenant: &str, block: Uuid) -> Result<Option<BlockMeta>, StorageError> {
+        let storage = &self.deps.storage;
+        if let Some(meta) = storage.find_fresh_meta(tenant, block).await? {
+            return Ok(Some(meta));
+        }
+        if let Some(meta) = storage.find_meta(tenant, block).await? {
+            return Ok(Some(meta));
+        }
+        let compacted = storage.find_compacted_meta(tenant, block).await?;
+        if let Some(meta) = &compacted {
+            // Its spans are in the block that took its place: it must not count beside that one.
+            self.deps.blocklist.add_compacted(meta.clone());
+        }
+        Ok(compacted)
     }
 
     fn report(&self) {

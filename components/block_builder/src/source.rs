@@ -1,15 +1,12 @@
-//! What the block builder needs of others.
+//! The embedded log, as the block builder of a single process sees it. The live store implements it.
 
 use std::any::Any;
 use std::ops::Range;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use uuid::Uuid;
-use vivace_block::BlockMeta;
 use vivace_model::SpanBatch;
-
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+use vivace_shards::BoxError;
 
 /// A record of the log.
 #[derive(Debug)]
@@ -56,46 +53,4 @@ pub trait Source {
 
     /// Lookups find everything below `to` in blocks: the live copies may go.
     fn release(&self, partition: u32, to: u64) -> LocalBoxFuture<'_, ()>;
-}
-
-/// An object on its way; it appears when it is finished. Dropping it gives it up.
-pub trait UploadStream {
-    fn write(&mut self, bytes: Bytes) -> LocalBoxFuture<'_, Result<(), BoxError>>;
-    fn finish(self: Box<Self>) -> LocalBoxFuture<'static, Result<(), BoxError>>;
-}
-
-/// Where the objects of blocks go.
-pub trait Uploads {
-    /// Begins a large object.
-    fn upload<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn UploadStream>, BoxError>>;
-
-    /// Writes a small object, durably.
-    fn put<'a>(&'a self, key: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, Result<(), BoxError>>;
-}
-
-/// The blocks that are there, and who sees them.
-pub trait Bucket {
-    /// The meta of a block that is there, whatever has become of it since.
-    fn existing<'a>(
-        &'a self,
-        tenant: &'a str,
-        block: Uuid,
-    ) -> LocalBoxFuture<'a, Result<Option<BlockMeta>, BoxError>>;
-
-    /// Deletes what an earlier attempt has uploaded of a block's sidecar.
-    fn delete_sidecar<'a>(
-        &'a self,
-        tenant: &'a str,
-        block: Uuid,
-    ) -> LocalBoxFuture<'a, Result<(), BoxError>>;
-
-    /// Everything of a partition below an offset is in blocks, the last of it in these, and that is durable. From now on everybody who asks this
-    /// process finds it there.
-    fn commit(&self, partition: u32, next_offset: u64, blocks: Vec<BlockMeta>);
-
-    /// Shows others a block that is committed.
-    fn publish<'a>(&'a self, meta: &'a BlockMeta) -> LocalBoxFuture<'a, Result<(), BoxError>>;
 }

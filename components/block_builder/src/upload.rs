@@ -2,17 +2,18 @@
 
 use vivace_block::BlockMeta;
 use vivace_block::keys::{BlockObject, block_object};
+use vivace_shards::BoxError;
+use vivace_storage::Storage;
 
 use crate::build::LocalBlock;
 use crate::limits::UPLOAD_CHUNK_BYTES;
-use crate::source::{BoxError, Uploads};
 
 /// Writes data, bloom filter, index and sidecar, in this order.
-pub(crate) async fn upload(bucket: &dyn Uploads, local: &LocalBlock) -> Result<(), BoxError> {
+pub(crate) async fn upload(bucket: &Storage, local: &LocalBlock) -> Result<(), BoxError> {
     let meta: &BlockMeta = &local.built.meta;
     let key = |object| block_object(&meta.tenant_id, meta.block_id, object);
     let data = key(BlockObject::Data);
-    let mut stream = bucket.upload(&data).await?;
+    let mut stream = bucket.upload(&data)?;
     let mut sent = 0;
     while sent < meta.size {
         let wanted = (meta.size - sent).min(UPLOAD_CHUNK_BYTES as u64) as usize;

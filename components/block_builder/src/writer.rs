@@ -1,7 +1,6 @@
 //! Makes one tenant's batches a block in the bucket.
 
 use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,9 +9,12 @@ use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Origin};
 use vivace_block_writer::Options;
 use vivace_boxed::boxed;
+use vivace_follower::Health;
 use vivace_model::SpanBatch;
+use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
+use vivace_storage::Storage;
 
 use crate::aside::Aside;
 use crate::build::{LocalBlock, build};
@@ -22,9 +24,9 @@ use crate::limits::{
     MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ZSTD_LEVEL,
 };
 use crate::metrics::Metrics;
+use crate::partition::health::report;
 use crate::short_lived::{ShortLived, spans_and_end};
 use crate::sidecar;
-use crate::source::{BoxError, Uploads};
 use crate::upload::upload;
 
 /// A block whose spans have no times, such as late Zipkin tags, gets the current time. In 1970 no search would read it, and retention
@@ -69,24 +71,28 @@ type ByTenant<T> = Box<dyn Fn(&str) -> T>;
 pub struct Writer {
     pub(crate) config: Config,
     pub(crate) metrics: Metrics,
-    uploads: Rc<dyn Uploads>,
+    storage: Storage,
+    health: Health,
     options: ByTenant<Options>,
     compaction_window: ByTenant<Option<Duration>>,
     short_lived: RefCell<ShortLived>,
 }
 
 impl Writer {
+    /// Uploads are retried for ever, so `health` learns of failures that only an operator can remove.
     /// `options`: how a tenant's blocks are written now. `compaction_window`: none if they are not compacted.
     pub fn new(
         config: Config,
-        uploads: Rc<dyn Uploads>,
+        storage: Storage,
+        health: Health,
         options: impl Fn(&str) -> Options + 'static,
         compaction_window: impl Fn(&str) -> Option<Duration> + 'static,
     ) -> Self {
         Self {
             config,
             metrics: Metrics::register(),
-            uploads,
+            storage,
+            health,
             options: Box::new(options),
             compaction_window: Box::new(compaction_window),
             short_lived: RefCell::default(),
@@ -206,11 +212,14 @@ impl Writer {
                     self.metrics.flush_bytes.observe(meta.size as f64);
                     return;
                 }
-                Ok(Err(source)) => Error::Upload {
-                    tenant: meta.tenant_id.clone(),
-                    block: meta.block_id,
-                    source,
-                },
+                Ok(Err(source)) => {
+                    report(&self.health, &source);
+                    Error::Upload {
+                        tenant: meta.tenant_id.clone(),
+                        block: meta.block_id,
+                        source,
+                    }
+                }
                 Err(_) => Error::Slow {
                     tenant: meta.tenant_id.clone(),
                     block: meta.block_id,
@@ -230,13 +239,13 @@ impl Writer {
     }
 
     async fn upload_once(&self, local: &LocalBlock, meta_by: MetaBy) -> Result<(), BoxError> {
-        upload(&*self.uploads, local).await?;
+        upload(&self.storage, local).await?;
         if meta_by == MetaBy::Caller {
             return Ok(());
         }
         // Others don't see it under this name, and can't compact it before it is committed.
         let meta = &local.built.meta;
         let key = block_object(&meta.tenant_id, meta.block_id, BlockObject::FreshMeta);
-        self.uploads.put(&key, meta.to_json()).await
+        Ok(self.storage.put(&key, meta.to_json()).await?)
     }
 }

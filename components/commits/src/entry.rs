@@ -11,13 +11,13 @@ const VERSION: u32 = 1;
 
 /// How far a partition is in blocks, and of which records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reached {
+pub struct PartitionProgress {
     pub position: Position,
     /// Records below the position.
     pub checkpoints: Checkpoints,
 }
 
-impl Reached {
+impl PartitionProgress {
     /// Where to go on in a log that is the same below `resume`, and ends at `end`.
     pub fn next_generation(mut self, resume: u64, end: u64) -> Self {
         let before = self.position;
@@ -33,11 +33,11 @@ impl Reached {
 
 /// One step of a partition's commit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct CommitEntry {
     /// The process that has made it.
     pub writer: String,
     /// Where the partition is afterwards.
-    pub reached: Reached,
+    pub reached: PartitionProgress,
     /// The blocks that it adds. Their other objects are in the bucket before the result is. A commit lists none.
     pub blocks: Vec<BlockMeta>,
 }
@@ -59,7 +59,7 @@ struct Versioned {
     version: u32,
 }
 
-impl Entry {
+impl CommitEntry {
     pub fn encode(&self) -> Result<Bytes, BoxError> {
         let metas = self.blocks.iter();
         let blocks = metas.map(|meta| serde_json::from_slice(&meta.to_json()));
@@ -94,7 +94,7 @@ impl Entry {
         };
         Ok(Self {
             writer: stored.writer,
-            reached: Reached {
+            reached: PartitionProgress {
                 position,
                 checkpoints: stored.checkpoints,
             },
@@ -115,26 +115,32 @@ mod tests {
 
     #[test]
     fn version_1_is_read_and_written_again() {
-        let entry = Entry::decode(STORED.as_bytes()).unwrap();
+        let entry = CommitEntry::decode(STORED.as_bytes()).unwrap();
         let at = entry.reached.position;
         assert_eq!((at.generation, at.offset, at.overlap_end), (1, 150, 120));
         assert_eq!(entry.reached.checkpoints.newest().unwrap().hash, 7);
         assert_eq!(entry.blocks[0].origin.unwrap().first_offset, 100);
-        assert_eq!(Entry::decode(&entry.encode().unwrap()).unwrap(), entry);
+        assert_eq!(
+            CommitEntry::decode(&entry.encode().unwrap()).unwrap(),
+            entry
+        );
     }
 
     #[test]
     fn a_later_version_is_named_and_damage_is_an_error() {
-        let error = Entry::decode(br#"{"version":2}"#).unwrap_err();
+        let error = CommitEntry::decode(br#"{"version":2}"#).unwrap_err();
         assert!(error.to_string().contains("format version 2"), "{error}");
         for cut in 0..STORED.len() {
-            assert!(Entry::decode(&STORED.as_bytes()[..cut]).is_err(), "{cut}");
+            assert!(
+                CommitEntry::decode(&STORED.as_bytes()[..cut]).is_err(),
+                "{cut}"
+            );
         }
     }
 
     #[test]
     fn a_new_generation_overlaps_as_far_as_blocks_may_reach() {
-        let reached = Entry::decode(STORED.as_bytes()).unwrap().reached;
+        let reached = CommitEntry::decode(STORED.as_bytes()).unwrap().reached;
         let next = |end| {
             let next = reached.clone().next_generation(100, end);
             assert_eq!(next.checkpoints.newest().unwrap().offset, 99);

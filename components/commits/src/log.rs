@@ -2,24 +2,27 @@
 
 use std::time::Duration;
 
-use crate::limits::BLOCKS_AT_ONCE;
 use chrono::{DateTime, Utc};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block::commit_names::{EntryName, PREFIX, log_prefix, partition_prefix};
 use vivace_block::keys::{BlockObject, block_object};
+use vivace_boxed::boxed;
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
 use vivace_storage::{Error, Storage};
 
-use super::entry::{Entry, Reached};
+use crate::entry::{CommitEntry, PartitionProgress};
 
 /// Metas are written no later than this after the listing that allowed it. Much later their blocks may have been compacted and deleted.
 const LISTING_VALID: Duration = Duration::from_secs(600);
 /// Commits that stay beside the newest: a listing of a local folder can miss an object that comes or goes while it runs.
 const OLDER_COMMITS: u64 = 2;
+/// Metas of one entry that are written at once.
+const METAS_AT_ONCE: usize = 16;
 
 /// The results and commits of a log, with the times at which they were written.
+#[boxed]
 pub async fn names_of_log(
     storage: &Storage,
     log: u64,
@@ -28,6 +31,7 @@ pub async fn names_of_log(
 }
 
 /// Whether the bucket has commits of this partition number in another topic.
+#[boxed]
 pub async fn has_other_log(storage: &Storage, log: u64, partition: u32) -> Result<bool, Error> {
     let mut all = names(storage, PREFIX).await?.into_iter();
     Ok(all.any(|(name, _)| name.log != log && name.partition == partition))
@@ -44,19 +48,19 @@ async fn names(storage: &Storage, prefix: &str) -> Result<Vec<(EntryName, DateTi
 
 /// Where a commit log ends.
 #[derive(Clone, Debug, Default)]
-pub struct Head {
+pub struct CommitHead {
     /// The number of the next entry.
     pub sequence: u64,
     /// None: nothing was ever committed.
-    pub reached: Option<Reached>,
+    pub reached: Option<PartitionProgress>,
     /// The next entry has a result, and no commit.
     pub is_pending: bool,
 }
 
 /// What has become of an entry's number.
-pub enum Finished {
+pub enum AppendOutcome {
     /// This entry is committed under it, whoever has made it.
-    Committed(Entry),
+    Committed(CommitEntry),
     /// Another writer has committed it, or more.
     Overtaken,
 }
@@ -69,7 +73,7 @@ pub struct CommitLog {
 }
 
 impl CommitLog {
-    fn name(&self, sequence: u64, reached: Option<&Reached>) -> String {
+    fn name(&self, sequence: u64, reached: Option<&PartitionProgress>) -> String {
         let name = EntryName {
             log: self.log,
             partition: self.partition,
@@ -84,11 +88,12 @@ impl CommitLog {
         Ok(names.into_iter().map(|(name, _)| name).collect())
     }
 
-    pub async fn head(&self) -> Result<Head, BoxError> {
+    #[boxed]
+    pub async fn head(&self) -> Result<CommitHead, BoxError> {
         let names = self.names().await?;
-        let mut head = Head {
+        let mut head = CommitHead {
             is_pending: names.iter().any(|name| name.is_pending(&names)),
-            ..Head::default()
+            ..CommitHead::default()
         };
         if let Some(newest) = names.iter().rfind(|name| name.committed.is_some()) {
             head.sequence = newest.sequence + 1;
@@ -100,22 +105,28 @@ impl CommitLog {
     }
 
     /// The name has the position, so that a damaged commit costs only its checkpoints.
-    pub async fn read_commit(&self, name: &EntryName) -> Result<Reached, Error> {
+    #[boxed]
+    pub async fn read_commit(&self, name: &EntryName) -> Result<PartitionProgress, Error> {
         let key = name.to_string();
-        match Entry::decode(&self.storage.get(&key).await?) {
+        match CommitEntry::decode(&self.storage.get(&key).await?) {
             Ok(entry) => Ok(entry.reached),
             Err(error) => {
                 tracing::warn!(key, %error, "failed to read a commit; using the offset in its name");
-                Ok(Reached {
+                Ok(PartitionProgress {
                     position: name.committed.unwrap_or_default(),
-                    ..Reached::default()
+                    ..PartitionProgress::default()
                 })
             }
         }
     }
 
     /// Proposes an entry, and commits the one that has won its number. After an error it can be repeated.
-    pub async fn append(&self, head: &Head, entry: &Entry) -> Result<Finished, BoxError> {
+    #[boxed]
+    pub async fn append(
+        &self,
+        head: &CommitHead,
+        entry: &CommitEntry,
+    ) -> Result<AppendOutcome, BoxError> {
         let key = self.name(head.sequence, None);
         // The answer does not matter: an earlier attempt may have come through, and some stores can't refuse.
         self.storage.create(&key, entry.encode()?).await?;
@@ -123,14 +134,15 @@ impl CommitLog {
     }
 
     /// Writes the metas of the next entry's result, and commits it.
-    pub async fn finish(&self, head: &Head) -> Result<Finished, BoxError> {
+    #[boxed]
+    pub async fn finish(&self, head: &CommitHead) -> Result<AppendOutcome, BoxError> {
         let Some((mut entry, names, listed)) = self.pending(head.sequence).await? else {
-            return Ok(Finished::Overtaken);
+            return Ok(AppendOutcome::Overtaken);
         };
         let metas = std::mem::take(&mut entry.blocks);
         let proposed = metas.len();
         let written = stream::iter(metas).map(|meta| self.write_meta(meta, listed));
-        let written: Vec<_> = written.buffered(BLOCKS_AT_ONCE).try_collect().await?;
+        let written: Vec<_> = written.buffered(METAS_AT_ONCE).try_collect().await?;
         let blocks: Vec<BlockMeta> = written.into_iter().flatten().collect();
         if blocks.len() < proposed {
             tracing::warn!(
@@ -147,11 +159,12 @@ impl CommitLog {
             again.overlap_end = made.offset.max(made.overlap_end);
         }
         self.commit(head.sequence, &entry, &names).await?;
-        Ok(Finished::Committed(Entry { blocks, ..entry }))
+        Ok(AppendOutcome::Committed(CommitEntry { blocks, ..entry }))
     }
 
     /// Commits `instead` in the place of the next entry's result, whose spans an earlier release has put into other blocks.
-    pub async fn void(&self, head: &Head, instead: &Entry) -> Result<(), BoxError> {
+    #[boxed]
+    pub async fn void(&self, head: &CommitHead, instead: &CommitEntry) -> Result<(), BoxError> {
         let Some((entry, names, _)) = self.pending(head.sequence).await? else {
             return Ok(());
         };
@@ -169,7 +182,7 @@ impl CommitLog {
     async fn pending(
         &self,
         sequence: u64,
-    ) -> Result<Option<(Entry, Vec<EntryName>, Instant)>, BoxError> {
+    ) -> Result<Option<(CommitEntry, Vec<EntryName>, Instant)>, BoxError> {
         let key = self.name(sequence, None);
         let bytes = match self.storage.get(&key).await {
             Err(error) if error.is_not_found() => return Ok(None),
@@ -182,7 +195,7 @@ impl CommitLog {
         if names.iter().any(is_past) {
             return Ok(None);
         }
-        let entry = Entry::decode(&bytes).map_err(|error| format!("{key}: {error}"))?;
+        let entry = CommitEntry::decode(&bytes).map_err(|error| format!("{key}: {error}"))?;
         Ok(Some((entry, names, listed)))
     }
 
@@ -208,7 +221,7 @@ impl CommitLog {
     async fn commit(
         &self,
         sequence: u64,
-        entry: &Entry,
+        entry: &CommitEntry,
         names: &[EntryName],
     ) -> Result<(), BoxError> {
         let key = self.name(sequence, Some(&entry.reached));

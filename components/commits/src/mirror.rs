@@ -10,7 +10,7 @@ use vivace_follower::Checkpoint;
 use vivace_kafka::{Commit, Error, Kafka, KeyInCommits, Topic};
 use vivace_shards::time::unix_nanos;
 
-use super::entry::Reached;
+use crate::entry::PartitionProgress;
 
 /// The group has the name that Tempo's block builders use.
 pub const BLOCKS_GROUP: &str = "block-builder";
@@ -25,13 +25,13 @@ pub fn mirror_period(cycle: Duration) -> Duration {
 pub struct Mirror {
     pub offset: u64,
     /// None: Tempo or an earlier release has committed it, and the bucket may know nothing of it.
-    pub note: Option<Note>,
+    pub note: Option<MirrorNote>,
 }
 
 /// The rest of a commit, as JSON in the metadata of the group's offset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Note {
+pub struct MirrorNote {
     /// The log, as the names of commits have it.
     pub log: u64,
     pub generation: u32,
@@ -47,7 +47,7 @@ impl Mirror {
     /// Tells which key the block builders use for the topic.
     pub const KEY: KeyInCommits = KeyInCommits {
         group: BLOCKS_GROUP,
-        parse: |metadata| Some(serde_json::from_str::<Note>(metadata).ok()?.log),
+        parse: |metadata| Some(serde_json::from_str::<MirrorNote>(metadata).ok()?.log),
     };
 
     /// Of each partition that has one. What a late builder has committed for a topic that is no more is left out.
@@ -71,18 +71,20 @@ impl Mirror {
         }
     }
 
-    pub(crate) async fn write(
+    /// Sets the group's offset of a partition, unless the topic has been replaced.
+    #[boxed]
+    pub async fn write(
         kafka: &Kafka,
         topic: Topic,
         partition: u32,
-        reached: &Reached,
+        reached: &PartitionProgress,
         writer: &str,
     ) -> Result<(), Error> {
         // Earlier releases would take the offset for one of the new topic.
         if kafka.topic().await?.key != topic.key {
             return Ok(());
         }
-        let note = Note {
+        let note = MirrorNote {
             log: topic.key,
             generation: reached.position.generation,
             overlap_end: reached.position.overlap_end,
@@ -100,7 +102,7 @@ impl Mirror {
 
     /// The position that it stands for, if that is later than the bucket's. An offset without a note is of the bucket's generation: a builder
     /// writes its note before it starts another.
-    pub(crate) fn ahead_of(&self, bucket: Option<Position>) -> Option<Position> {
+    pub fn ahead_of(&self, bucket: Option<Position>) -> Option<Position> {
         let position = match &self.note {
             Some(note) => Position {
                 generation: note.generation,

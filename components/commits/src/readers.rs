@@ -15,8 +15,8 @@ use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, timeout};
 use vivace_storage::{CommitSource, Storage};
 
-use super::log::{CommitLog, names_of_log};
-use super::mirror::Mirror;
+use crate::log::{CommitLog, names_of_log};
+use crate::mirror::Mirror;
 
 /// So long a listing waits for Kafka.
 const KAFKA_TIMEOUT: Duration = Duration::from_secs(5);

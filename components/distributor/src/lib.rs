@@ -32,7 +32,9 @@ pub use intake::{Intake, Observer, Origin};
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
 pub use service::Service;
-pub use sink::{PartitionSink, Proxy, Push, PushError, Pushed, Route};
+pub use sink::{
+    KafkaPartitions, PartitionSink, Proxy, Push, PushError, Pushed, Route, ShardPartitions, Spread,
+};
 pub use source::Source;
 pub use split::split;
 pub use tenants::Shared;

@@ -1,6 +1,6 @@
 //! The decision before a batch is written to the log: which of its traces may come in.
 
-use crate::error::Error;
+use crate::Error;
 use crate::shared::Reason;
 use crate::store::Store;
 use crate::tracker::{Piece, Rules, TraceLimits, Verdict};

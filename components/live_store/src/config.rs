@@ -1,8 +1,8 @@
 //! Settings of one shard's live-store.
 
-use crate::limits::REMEMBERED_SPANS;
 use crate::tracker::Ages;
 use std::time::Duration;
+use vivace_querier::dedup::REMEMBERED_SPANS;
 
 #[derive(Clone, Debug)]
 pub struct Config {

@@ -1,6 +1,6 @@
 //! Lookups: all spans of a trace that this shard has.
 
-use crate::error::Error;
+use crate::Error;
 use crate::limits::{BATCHES_PER_BREATH, READS_AT_ONCE};
 use crate::store::Store;
 use bytes::Bytes;

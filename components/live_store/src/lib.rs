@@ -3,7 +3,6 @@
 mod admit;
 mod config;
 mod cut;
-mod error;
 mod find;
 mod index;
 mod limits;
@@ -21,15 +20,13 @@ mod tracker;
 
 pub use admit::{Admission, Discarded, Ticket};
 pub use config::Config;
-pub use error::{BoxError, Error};
 pub use loan::Loan;
-pub use metrics::{METRICS_ROUTE, SEARCH_ROUTE, lagged_requests};
-pub use once::{BatchOrigin, Deduplicator, Stored};
 pub use replay::{RecordSource, Replayed};
 pub use shared::{Reason, Shared};
-pub use snapshot::{LiveBatch, Snapshot};
 pub use store::{Held, RecordReader, Store};
 pub use tracker::{Ages, TraceLimits};
+pub use vivace_messages::{LiveBatch, LiveStoreError as Error, Snapshot};
+pub use vivace_shards::BoxError;
 
 #[cfg(test)]
 mod tests;

@@ -12,16 +12,6 @@ pub const QUEUE_CHUNK: usize = 1024;
 /// Independent hash tables inside one partition's index. Each grows alone, so growing never holds a shard up for long.
 pub const INDEX_TABLES: usize = 512;
 
-/// Independent hash tables that remember spans of a partition.
-pub const ID_TABLES: usize = 256;
-
-/// Spans of a partition that are remembered beyond those that are live: at least, and (once there were twice as many) at most. Each takes
-/// 10 to 20 bytes.
-pub const REMEMBERED_SPANS: (usize, usize) = (1 << 14, 1 << 18);
-
-/// Spans that are looked at between two breaths, to find those that came twice.
-pub const SPANS_PER_BREATH: usize = 8192;
-
 /// Entries one partition's index may hold: distances between entries are kept in 32 bits.
 pub const MAX_INDEX_ENTRIES: u64 = u32::MAX as u64 / 2;
 

@@ -2,24 +2,10 @@
 //! for a fault. Those of cutting blocks and uploading them are counted by the block builder.
 
 use prometheus::{Gauge, IntCounterVec, IntGauge, IntGaugeVec};
+use vivace_messages::{METRICS_ROUTE, SEARCH_ROUTE, lagged_requests};
 use vivace_shards::metrics::{
-    self, DURATION_BUCKETS, counter, counter_vec, float_counter_vec, float_gauge, gauge, gauge_vec,
-    histogram,
+    self, DURATION_BUCKETS, counter, float_counter_vec, float_gauge, gauge, gauge_vec, histogram,
 };
-
-/// What Tempo calls searches in `tempo_live_store_lagged_requests_total`.
-pub const SEARCH_ROUTE: &str = "/tempopb.Querier/SearchRecent";
-/// And queries of metrics.
-pub const METRICS_ROUTE: &str = "/tempopb.Metrics/QueryRange";
-
-/// Requests that were refused because their spans are not here yet, by route.
-pub fn lagged_requests() -> IntCounterVec {
-    counter_vec(
-        "tempo_live_store_lagged_requests_total",
-        "Requests rejected because of consumer lag.",
-        &["route"],
-    )
-}
 
 pub(crate) struct Metrics {
     pub ready: IntGauge,

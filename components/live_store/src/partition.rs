@@ -1,11 +1,11 @@
 //! One partition: what arrived, in order, and where each trace of it stands.
 
 use crate::index::TraceIndex;
-use crate::once::Seen;
 use crate::queue::Queue;
 use std::collections::VecDeque;
 use std::ops::Range;
 use vivace_model::SpanBatch;
+use vivace_querier::dedup::SeenSpans;
 use vivace_shards::memory::Charge;
 
 /// A batch that lookups reach, whether its bytes are in memory or only in the log. 16 bytes.
@@ -35,7 +35,7 @@ pub(crate) struct Partition {
     pub next_offset: u64,
     /// What is below has been let go: it is in blocks, or deleted.
     pub released: u64,
-    pub seen: Seen,
+    pub seen: SeenSpans,
 }
 
 impl Partition {

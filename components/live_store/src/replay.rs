@@ -1,8 +1,8 @@
 //! Filling the store from the log after a start.
 
-use crate::error::{BoxError, Error};
 use crate::limits::BAD_RECORD_LINES_PER_SECOND;
 use crate::store::Store;
+use crate::{BoxError, Error};
 use bytes::Bytes;
 use std::future::Future;
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,7 +46,7 @@ impl Store {
         source: &mut impl RecordSource,
     ) -> Result<Replayed, Error> {
         let mut report = Replayed::default();
-        let mut lines = Throttle::new(BAD_RECORD_LINES_PER_SECOND);
+        let mut lines = Throttle::per_second(BAD_RECORD_LINES_PER_SECOND);
         loop {
             let next = source.next().await.map_err(|source| Error::Replay {
                 partition,

@@ -1,7 +1,7 @@
 //! What all shards of a process share: per tenant the number of live traces (its limit is for the process) and the counters.
 
+use crate::Error;
 use crate::cut::CutTraces;
-use crate::error::Error;
 use crate::limits::MAX_TENANTS;
 use crate::metrics::Metrics;
 use prometheus::core::{Collector, Desc};

@@ -5,31 +5,14 @@ use std::collections::BTreeMap;
 use futures_util::StreamExt;
 use futures_util::stream::iter;
 use vivace_boxed::boxed;
-use vivace_model::SpanBatch;
+use vivace_messages::{LiveBatch, Snapshot};
 use vivace_protocol::record;
-use vivace_shards::memory::{Charge, Kind, try_charge};
+use vivace_shards::memory::{Kind, try_charge};
 
-use crate::error::Error;
+use crate::Error;
 use crate::limits::READS_AT_ONCE;
 use crate::partition::Partition;
 use crate::store::Store;
-
-/// A batch of the tenant.
-#[derive(Clone, Debug)]
-pub struct LiveBatch {
-    pub partition: u32,
-    pub offset: u64,
-    pub batch: SpanBatch,
-}
-
-/// The tenant's spans on one shard.
-#[derive(Debug, Default)]
-pub struct Snapshot {
-    /// By partition and offset.
-    pub batches: Vec<LiveBatch>,
-    /// For what was read back from the log.
-    pub charges: Vec<Charge>,
-}
 
 impl Store {
     /// The tenant's spans in every record that is durable at this moment, from these offsets of the partitions on (0 where none is named).

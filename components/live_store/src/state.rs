@@ -1,6 +1,6 @@
 //! The mutable inside of a store: tenants, partitions, and the order in which bytes are given up.
 
-use crate::error::Error;
+use crate::Error;
 use crate::limits::{DISCARD_LINES_PER_SECOND, LENT_PART, MAX_INDEX_ENTRIES};
 use crate::partition::{Batch, Partition};
 use crate::shared::{Shared, TenantShared};
@@ -80,7 +80,7 @@ impl State {
             index_charge: memory::charge(0, Kind::LiveData),
             arrivals: 0,
             builder: SpanBatchBuilder::new(),
-            lines: Throttle::new(DISCARD_LINES_PER_SECOND),
+            lines: Throttle::per_second(DISCARD_LINES_PER_SECOND),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The live-store of one shard.
 
+use crate::BoxError;
 use crate::config::Config;
-use crate::error::BoxError;
 use crate::limits::WORK_PER_BREATH;
 use crate::shared::Shared;
 use crate::state::State;

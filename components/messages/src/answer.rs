@@ -1,8 +1,15 @@
-//! Memory of what a query has found so far.
+//! The result of a job, and the memory that it takes.
 
+use vivace_protocol::internal::Partial;
 use vivace_shards::memory::{Charge, Kind, charge};
 
-use crate::error::Error;
+use crate::QuerierError;
+
+/// What a job has found, and the memory that it takes on the shard which has found it.
+pub struct Answer {
+    pub partial: Partial,
+    pub memory: FoundMemory,
+}
 
 /// Charges what was found on this shard. Dropping it gives the memory back.
 #[derive(Debug)]
@@ -16,17 +23,19 @@ impl Default for FoundMemory {
 
 impl FoundMemory {
     /// So many bytes are there now.
-    pub(crate) fn is_now(&mut self, bytes: usize) -> Result<(), Error> {
+    #[inline]
+    pub fn is_now(&mut self, bytes: usize) -> Result<(), QuerierError> {
         let resized = self.0.try_resize(bytes as u64);
-        resized.map_err(|why| Error::JobOutput {
+        resized.map_err(|why| QuerierError::JobOutput {
             why: why.to_string(),
         })
     }
 
     /// So many more than before.
-    pub fn grows(&mut self, bytes: usize) -> Result<(), Error> {
+    #[inline]
+    pub fn grows(&mut self, bytes: usize) -> Result<(), QuerierError> {
         let grown = self.0.try_grow(bytes as u64);
-        grown.map_err(|why| Error::JobOutput {
+        grown.map_err(|why| QuerierError::JobOutput {
             why: why.to_string(),
         })
     }

@@ -1,1 +1,21 @@
 //! Messages between shards, and the types that they carry; see README.md.
+
+mod answer;
+mod live_store_error;
+mod mailbox;
+mod push;
+mod querier_error;
+mod shortfalls;
+mod snapshot;
+mod source_error;
+
+pub use answer::{Answer, FoundMemory};
+pub use live_store_error::LiveStoreError;
+pub use mailbox::{Inboxes, Message};
+pub use push::{PushError, Pushed};
+pub use querier_error::{QuerierError, StoreError};
+pub use shortfalls::{METRICS_ROUTE, SEARCH_ROUTE, Shortfalls, lagged_requests};
+pub use snapshot::{LiveBatch, Snapshot};
+pub use source_error::{
+    SourceError, ask_error, block_error, http_status, lookup_error, peer_status,
+};

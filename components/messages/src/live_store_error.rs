@@ -1,10 +1,9 @@
-//! What can go wrong in the live-store.
+//! Errors of the live store.
 
-/// The error of something outside (the log) that the live-store had to ask.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;
+use vivace_shards::BoxError;
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum LiveStoreError {
     #[error(
         "live-store: the trace index of this shard is full ({used} of {limit} bytes); it shrinks when records are removed from the ingest log"
     )]
@@ -71,7 +70,7 @@ pub enum Error {
     },
 }
 
-impl Error {
+impl LiveStoreError {
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

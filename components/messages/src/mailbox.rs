@@ -3,17 +3,15 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use vivace_block::Commits;
-use vivace_distributor::{PushError, Pushed};
-use vivace_live_store::{Error as LookupError, Snapshot};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, LiveData, QueryJob, Source};
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Answer, Error as QuerierError, Querier};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender};
 use vivace_shards::peer::Peers;
-use vivace_shards::{Class, spawn};
 
-/// Messages that may wait for one shard; beyond, senders are told to come again.
+use crate::{Answer, LiveStoreError, PushError, Pushed, QuerierError, Snapshot};
+
+/// Messages that may wait for one shard; beyond, senders get a retryable error.
 const WAITING_MAX: usize = 4096;
 
 /// Work for the owner of a partition, or for every shard.
@@ -33,19 +31,19 @@ pub enum Message {
         caller: Caller,
         trace_id: TraceId,
         known: Option<Arc<LiveData>>,
-        reply: Reply<Result<Vec<Fragment>, LookupError>>,
+        reply: Reply<Result<Vec<Fragment>, LiveStoreError>>,
     },
     /// Everything of a tenant in all partitions of this shard that is not committed.
     Snapshot {
         tenant: Arc<str>,
         commits: Arc<Commits>,
-        reply: Reply<Result<Snapshot, LookupError>>,
+        reply: Reply<Result<Snapshot, LiveStoreError>>,
     },
     /// Records that another process asks for by their offsets, as far as this shard has their partitions.
     LiveData {
         tenant: Arc<str>,
         live: Arc<LiveData>,
-        reply: Reply<Result<Snapshot, LookupError>>,
+        reply: Reply<Result<Snapshot, LiveStoreError>>,
     },
     /// Overwrite what the files of the ingest log have now, where `begin` says so. Tells whether all that had to be overwritten is.
     Erase { begin: bool, reply: Reply<bool> },
@@ -90,20 +88,4 @@ impl Inboxes {
     pub fn peers(&self, here: impl Fn(Message) + 'static) -> Peers<Message> {
         Peers::new(Arc::clone(&self.senders), here)
     }
-}
-
-/// Begins a job of a query. It ends when whoever asked does not wait any more.
-pub fn run_job(
-    querier: Querier,
-    job: Arc<QueryJob>,
-    source: Source,
-    mut reply: Reply<Result<Answer, QuerierError>>,
-) {
-    spawn(Class::Query, async move {
-        if let Some(answer) = reply.work(querier.run(&job, source)).await {
-            // Whoever waited may have gone this very moment.
-            let _ = reply.send(answer);
-        }
-    })
-    .detach();
 }

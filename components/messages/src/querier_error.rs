@@ -9,10 +9,32 @@ use vivace_engine::{PlanError, QueryError};
 use vivace_protocol::internal::{Gap, Gaps};
 use vivace_traceql::ParseError;
 
-use crate::source::StoreError;
+/// An object that could not be read.
+#[derive(Clone, Debug, Error)]
+pub enum StoreError {
+    #[error("object not found")]
+    NotFound,
+    /// The object is there and will never be readable as it is: truncated or too large.
+    #[error("{0}")]
+    Damaged(String),
+    /// The store refuses this object, perhaps for good: it is archived, or its encryption key is unavailable.
+    #[error("{0}")]
+    Refused(String),
+    #[error("{text}")]
+    Other { text: String, retryable: bool },
+}
+
+impl StoreError {
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::NotFound | Self::Damaged(_) | Self::Refused(_) => false,
+            Self::Other { retryable, .. } => *retryable,
+        }
+    }
+}
 
 #[derive(Debug, Error)]
-pub enum Error {
+pub enum QuerierError {
     /// The list of blocks has not been read since the start.
     #[error("the blocklist is not available: {why}")]
     NotListed { why: String },
@@ -61,16 +83,16 @@ pub enum Error {
     Internal { why: String },
 }
 
-/// `Ranges` carries it through the block reader, and [`Error::of_read`] takes it out again.
-impl From<Error> for io::Error {
-    fn from(error: Error) -> Self {
+/// `Ranges` carries it through the block reader, and [`QuerierError::of_read`] takes it out again.
+impl From<QuerierError> for io::Error {
+    fn from(error: QuerierError) -> Self {
         Self::other(error)
     }
 }
 
-impl Error {
+impl QuerierError {
     /// The error of a failed read of the querier's `Ranges`.
-    pub(crate) fn of_read(meta: &BlockMeta, error: io::Error) -> Self {
+    pub fn of_read(meta: &BlockMeta, error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|other| Self::Corrupt {
             tenant: meta.tenant_id.clone(),
             block: meta.block_id,
@@ -92,7 +114,7 @@ impl Error {
     }
 
     /// Records a damaged block as a gap of a partial answer. Any other error comes back.
-    pub(crate) fn into_gap(self, gaps: &mut Gaps) -> Result<Uuid, Self> {
+    pub fn into_gap(self, gaps: &mut Gaps) -> Result<Uuid, Self> {
         let Some(block) = self.damaged_block() else {
             return Err(self);
         };

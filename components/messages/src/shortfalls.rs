@@ -4,14 +4,30 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use prometheus::IntCounterVec;
 use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_shards::breathe;
+use vivace_shards::metrics::counter_vec;
 
 /// Skipped traces that are remembered, of all tenants. Beyond that, any trace of the tenant may have been skipped.
 const MAX_TRACES: usize = 100_000;
 /// Traces that are examined each time the lock is held.
 const TRACES_PER_LOCK: usize = 1024;
+
+/// What Tempo calls searches in `tempo_live_store_lagged_requests_total`.
+pub const SEARCH_ROUTE: &str = "/tempopb.Querier/SearchRecent";
+/// And queries of metrics.
+pub const METRICS_ROUTE: &str = "/tempopb.Metrics/QueryRange";
+
+/// Requests that were refused because their spans are not here yet, by route.
+pub fn lagged_requests() -> IntCounterVec {
+    counter_vec(
+        "tempo_live_store_lagged_requests_total",
+        "Requests rejected because of consumer lag.",
+        &["route"],
+    )
+}
 
 #[derive(Debug, Default)]
 pub struct Shortfalls {

@@ -1,9 +1,67 @@
 //! Errors of shards, queriers and live stores as errors of a query.
 
-use vivace_live_store::Error as LookupError;
-use vivace_querier::Error as QuerierError;
-use vivace_query_frontend::SourceError;
+use http::StatusCode;
+use thiserror::Error;
+use uuid::Uuid;
+use vivace_protocol::internal::Unmasked;
+use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::AskError;
+
+use crate::{LiveStoreError, QuerierError};
+
+/// A lookup that failed.
+#[derive(Debug, Error)]
+pub enum SourceError {
+    /// The stores have no room or time for this now.
+    #[error("{0}")]
+    Busy(String),
+    /// It does not work at the moment: starting or stopping.
+    #[error("{0}")]
+    Unavailable(String),
+    /// Blocks that were to be read have been replaced by others: the query has to begin anew, with a new list of them.
+    #[error("{0}")]
+    Outdated(String),
+    /// A block is missing an object or is corrupt. A query may go on without it.
+    #[error("{cause}")]
+    Damaged { block: u128, cause: String },
+    /// A live store does not have all that it was asked for. A query may go on without its partition.
+    #[error("{0}")]
+    Incomplete(String),
+    /// A job took longer than its timeout. It is not tried again: that would add load where there is too much.
+    #[error("{0}")]
+    TimedOut(String),
+    /// Data could not be read.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<Unmasked> for SourceError {
+    fn from(error: Unmasked) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+impl SourceError {
+    /// Whether the same request may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        matches!(
+            self,
+            Self::Busy(_) | Self::Unavailable(_) | Self::Outdated(_)
+        )
+    }
+
+    /// The status that the client gets (http-api.md §15).
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Unavailable(_) | Self::Outdated(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TimedOut(_) => StatusCode::GATEWAY_TIMEOUT,
+            Self::Damaged { .. } | Self::Incomplete(_) | Self::Failed(_) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
+        }
+    }
+}
 
 /// What Tempo's queriers would answer, for metrics.
 pub fn http_status<T>(outcome: &Result<T, SourceError>) -> u16 {
@@ -38,15 +96,32 @@ pub fn block_error(error: &QuerierError) -> SourceError {
     }
 }
 
-pub fn lookup_error(error: &LookupError) -> SourceError {
+pub fn lookup_error(error: &LiveStoreError) -> SourceError {
     match error {
-        LookupError::Memory(_) => SourceError::Busy(error.to_string()),
-        LookupError::Released { .. } | LookupError::OtherLog => {
+        LiveStoreError::Memory(_) => SourceError::Busy(error.to_string()),
+        LiveStoreError::Released { .. } | LiveStoreError::OtherLog => {
             SourceError::Outdated(error.to_string())
         }
         // Tempo answers 500 for lag.
-        LookupError::Behind { .. } => SourceError::Incomplete(error.to_string()),
+        LiveStoreError::Behind { .. } => SourceError::Incomplete(error.to_string()),
         _ if error.is_retryable() => SourceError::Unavailable(error.to_string()),
         _ => SourceError::Incomplete(error.to_string()),
     }
+}
+
+/// The status that another process receives. Earlier releases take codes that they don't know for `Internal`.
+pub fn peer_status(error: &SourceError) -> Status {
+    let code = match error {
+        SourceError::Busy(_) => Code::ResourceExhausted,
+        SourceError::Unavailable(_) => Code::Unavailable,
+        SourceError::Outdated(_) => Code::Aborted,
+        SourceError::Damaged { block, cause } => {
+            let block = Uuid::from_u128(*block);
+            return Status::new(Code::DataLoss, format!("{block}: {cause}"));
+        }
+        SourceError::Incomplete(_) => Code::FailedPrecondition,
+        SourceError::TimedOut(_) => Code::DeadlineExceeded,
+        SourceError::Failed(_) => Code::Internal,
+    };
+    Status::new(code, error.to_string())
 }

@@ -1,7 +1,7 @@
 //! Finds traces in blocks, and runs queries over all spans of a tenant; see README.md.
 
 mod cache;
-mod error;
+pub mod dedup;
 mod limits;
 mod lookup;
 mod metrics;
@@ -11,11 +11,11 @@ mod sidecar;
 mod source;
 
 pub use cache::Caches;
-pub use error::Error;
 pub use lookup::Querier;
-pub use query::{Answer, FoundMemory, Overlap, QueryPlan, Unit, View, matching_spans};
+pub use query::{Overlap, QueryPlan, Unit, View, matching_spans, run_job};
 pub use query::{block_of_sort_key, with_sort_keys};
 pub use requests::{Operation, RequestMetrics, RequestTimer};
 pub use sidecar::Sidecar;
-pub use source::{Blocks, Part, StoreError};
+pub use source::{Blocks, Part};
 pub use vivace_block_reader::limits::REQUEST_BYTES;
+pub use vivace_messages::{Answer, FoundMemory, QuerierError as Error, StoreError};

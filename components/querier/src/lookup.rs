@@ -22,15 +22,15 @@ use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 
+use crate::Error;
 use crate::cache::{BlockPages, Caches};
-use crate::error::Error;
 use crate::limits::{
     BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
 use crate::sidecar::FailedSidecars;
-use crate::source::{Blocks, Part, StoreError};
+use crate::{Blocks, Part, StoreError};
 
 /// The querier of one shard; cheap to clone.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ impl Querier {
                 blocks,
                 caches,
                 metrics: Metrics::register(),
-                lines: RefCell::new(Throttle::new(BLOCK_LINES_PER_SECOND)),
+                lines: RefCell::new(Throttle::per_second(BLOCK_LINES_PER_SECOND)),
                 gate: Rc::default(),
                 plans: Plans::default(),
                 failed_sidecars: FailedSidecars::default(),

@@ -20,7 +20,7 @@ use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
 use crate::cache::{KeptPart, PartOf};
 use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECAR_TIMEOUT, SIDECARS_AT_ONCE};
 use crate::lookup::Querier;
-use crate::source::{Part, StoreError};
+use crate::{Part, StoreError};
 
 /// What is cached of a sidecar.
 #[derive(Clone, PartialEq, Eq, Hash)]

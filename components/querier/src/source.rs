@@ -6,34 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use thiserror::Error;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
 use vivace_block_reader::limits::REQUEST_BYTES;
-
-/// An object that could not be read.
-#[derive(Clone, Debug, Error)]
-pub enum StoreError {
-    #[error("object not found")]
-    NotFound,
-    /// The object is there and will never be readable as it is: truncated or too large.
-    #[error("{0}")]
-    Damaged(String),
-    /// The store refuses this object, perhaps for good: it is archived, or its encryption key is unavailable.
-    #[error("{0}")]
-    Refused(String),
-    #[error("{text}")]
-    Other { text: String, retryable: bool },
-}
-
-impl StoreError {
-    pub fn is_retryable(&self) -> bool {
-        match self {
-            Self::NotFound | Self::Damaged(_) | Self::Refused(_) => false,
-            Self::Other { retryable, .. } => *retryable,
-        }
-    }
-}
+use vivace_messages::StoreError;
 
 /// What is read of an object. Whoever keeps copies knows by it how often each will be asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,65 +3,10 @@
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use http::StatusCode;
-use thiserror::Error;
+pub use vivace_messages::SourceError;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps, Unmasked};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps};
 use vivace_protocol::trace::Fragment;
-
-/// A lookup that failed.
-#[derive(Debug, Error)]
-pub enum SourceError {
-    /// The stores have no room or time for this now.
-    #[error("{0}")]
-    Busy(String),
-    /// It does not work at the moment: starting or stopping.
-    #[error("{0}")]
-    Unavailable(String),
-    /// Blocks that were to be read have been replaced by others: the query has to begin anew, with a new list of them.
-    #[error("{0}")]
-    Outdated(String),
-    /// A block is missing an object or is corrupt. A query may go on without it.
-    #[error("{cause}")]
-    Damaged { block: u128, cause: String },
-    /// A live store does not have all that it was asked for. A query may go on without its partition.
-    #[error("{0}")]
-    Incomplete(String),
-    /// A job took longer than its timeout. It is not tried again: that would add load where there is too much.
-    #[error("{0}")]
-    TimedOut(String),
-    /// Data could not be read.
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<Unmasked> for SourceError {
-    fn from(error: Unmasked) -> Self {
-        Self::Failed(error.to_string())
-    }
-}
-
-impl SourceError {
-    /// Whether the same request may succeed later.
-    pub fn is_retryable(&self) -> bool {
-        matches!(
-            self,
-            Self::Busy(_) | Self::Unavailable(_) | Self::Outdated(_)
-        )
-    }
-
-    /// The status that the client gets (http-api.md §15).
-    pub fn status(&self) -> StatusCode {
-        match self {
-            Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Unavailable(_) | Self::Outdated(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::TimedOut(_) => StatusCode::GATEWAY_TIMEOUT,
-            Self::Damaged { .. } | Self::Incomplete(_) | Self::Failed(_) => {
-                StatusCode::INTERNAL_SERVER_ERROR
-            }
-        }
-    }
-}
 
 /// What live data has of a trace.
 #[derive(Debug, Default)]

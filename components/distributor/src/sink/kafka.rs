@@ -1,4 +1,4 @@
-//! The distributor's way to Kafka.
+//! The sink of a cluster: Kafka.
 
 use std::rc::Rc;
 
@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_config::blocks::ingest_log::RecordFormat;
-use vivace_distributor::{PartitionSink, Push, PushError, Pushed};
 use vivace_kafka::{Kafka, ProduceError};
 use vivace_model::Partitions;
 use vivace_protocol::record::{self, Header};
 use vivace_ring::Rings;
 use vivace_shards::breathe;
 use vivace_tenants::ShardLimits;
+
+use super::{PartitionSink, Push, PushError, Pushed};
 
 /// Room for the header of a record, with the longest tenant id.
 const HEADER_BYTES: usize = 256;

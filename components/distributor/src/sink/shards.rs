@@ -1,23 +1,23 @@
-//! The distributor's way to the partitions.
+//! The sink of a single process: the shards that own the partitions.
 
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_distributor::{PartitionSink, Push, PushError, Pushed};
+use vivace_messages::Message;
 use vivace_model::Partitions;
 use vivace_ring::Placement;
 use vivace_shards::peer::{AskError, Peers};
 
-use crate::Message;
+use super::{PartitionSink, Push, PushError, Pushed};
 
 /// Sends each push to the owner of its partition.
-pub struct Owners {
+pub struct ShardPartitions {
     pub placement: Placement,
     pub shards: Peers<Message>,
 }
 
-impl PartitionSink for Owners {
+impl PartitionSink for ShardPartitions {
     fn partitions(&self, _: &str) -> Result<Partitions, PushError> {
         Ok(self.placement.partitions())
     }

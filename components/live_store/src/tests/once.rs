@@ -8,10 +8,10 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use proptest::prelude::*;
 use vivace_model::SpanBatch;
+use vivace_querier::dedup::{BatchOrigin, SPANS_PER_BREATH, Stored};
 
 use super::support::{batch, simulate, store};
-use crate::limits::SPANS_PER_BREATH;
-use crate::{BatchOrigin, BoxError, Config, Error, Store, Stored, TraceLimits};
+use crate::{BoxError, Config, Error, Store, TraceLimits};
 
 /// Trace and span ids of what is in blocks, with the offset that it had.
 #[derive(Default)]

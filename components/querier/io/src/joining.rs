@@ -9,13 +9,14 @@ use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_limits::Throttle;
 use vivace_shards::Class;
+use vivace_shards::dns::host_of;
 use vivace_shards::grpc::client::{CallOptions, Client};
 use vivace_shards::http::client::{Client as Http, ClientOptions, Version};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::tls;
 
-use crate::cluster::{JOIN, Joining, addresses_of, host_of};
+use crate::{JOIN, Joining, addresses_of};
 
 /// Between two calls.
 const PERIOD: Duration = Duration::from_secs(3);
@@ -48,7 +49,7 @@ pub async fn join(
         tls,
         named: BTreeMap::new(),
         clients: BTreeMap::new(),
-        lines: Throttle::new(1),
+        lines: Throttle::per_second(1),
     };
     loop {
         joining.leaves = stop.is_set();
@@ -166,104 +167,4 @@ async fn tell(
 fn is_reachable(own: IpAddr, frontend: IpAddr) -> bool {
     // Only addresses of this host can be bound.
     !own.is_loopback() || frontend.is_loopback() || UdpSocket::bind((frontend, 0)).is_ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::rc::Rc;
-    use std::sync::Arc;
-
-    use vivace_shards::grpc::{Call, Server};
-    use vivace_shards::http::{Router, ServerOptions, serve};
-    use vivace_shards::net::{ListenOptions, TcpListener};
-    use vivace_shards::sim::Sim;
-    use vivace_shards::spawn;
-
-    use super::*;
-    use crate::cluster::Joined;
-
-    /// A front end at an address of this machine; a deaf one never answers.
-    fn frontend(
-        address: SocketAddr,
-        joined: &Arc<Joined>,
-        is_deaf: bool,
-    ) -> Result<(), vivace_shards::BoxError> {
-        let joined = Arc::clone(joined);
-        let server = Server::new().unary(JOIN, async move |call: Call| {
-            if is_deaf {
-                std::future::pending::<()>().await;
-            }
-            joined.heard(call.peer.ip(), &Joining::decode(&call.message)?)?;
-            Ok(bytes::Bytes::new())
-        });
-        let listener = TcpListener::bind(address, ListenOptions::default())?;
-        let serving = serve(
-            listener,
-            Rc::new(Router::open().mount_grpc(server)),
-            ServerOptions::default(),
-            Signal::new(),
-        );
-        spawn(Class::Query, serving).detach();
-        Ok(())
-    }
-
-    #[test]
-    fn a_front_end_does_not_wait_for_those_that_are_silent() {
-        let run = Sim::new(1).run(|| async {
-            let joined = Arc::<Joined>::default();
-            let addresses: Vec<SocketAddr> =
-                (1..=6).map(|port| ([127, 0, 0, 1], port).into()).collect();
-            for address in &addresses {
-                frontend(*address, &joined, *address != addresses[0])?;
-            }
-            let mut frontends = Frontends {
-                tls: None,
-                named: BTreeMap::from([("frontends:1", addresses)]),
-                clients: BTreeMap::new(),
-                lines: Throttle::new(1),
-            };
-            let mut joining = Joining {
-                address: None,
-                port: 9095,
-                leaves: false,
-            };
-            for _ in 0..5 {
-                frontends.tell(&joining).await;
-                assert_eq!(joined.now().len(), 1);
-                sleep(PERIOD).await;
-                // It has not been silent for too long.
-                assert_eq!(joined.now().len(), 1);
-            }
-            joining.leaves = true;
-            frontends.tell(&joining).await;
-            assert_eq!(joined.now().len(), 0);
-            Ok(())
-        });
-        run.unwrap();
-    }
-
-    #[test]
-    fn a_querier_announces_the_address_that_it_listens_on() {
-        for (listening, announced) in [
-            ([10, 1, 2, 3], Some([10, 1, 2, 3])),
-            ([127, 0, 0, 9], Some([127, 0, 0, 9])),
-            ([0, 0, 0, 0], None),
-        ] {
-            let run = Sim::new(1).run(move || async move {
-                let joined = Arc::<Joined>::default();
-                frontend(([127, 0, 0, 1], 1).into(), &joined, false)?;
-                let _joining = spawn(Class::Background, async move {
-                    let mut config = Config::default();
-                    config.querier.frontend_worker.frontend_address = "127.0.0.1:1".into();
-                    join(&config, Some(listening.into()), None, Signal::new()).await;
-                });
-                sleep(PERIOD).await;
-                let source = [127, 0, 0, 1];
-                let expected = SocketAddr::from((announced.unwrap_or(source), 9095));
-                assert_eq!(joined.now(), [expected]);
-                Ok(())
-            });
-            run.unwrap();
-        }
-    }
 }

@@ -10,8 +10,6 @@ use vivace_shards::dns::{Address, Resolver};
 use vivace_shards::time::{Instant, timeout};
 use vivace_shards::{Class, spawn};
 
-pub use vivace_shards::dns::host_of;
-
 /// Names in the cache of a shard.
 const NAMES_MOST: usize = 1024;
 /// A name is not looked up more often.

@@ -8,27 +8,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_live_store::{
-    Error as LiveError, METRICS_ROUTE, SEARCH_ROUTE, Snapshot, lagged_requests,
+use vivace_messages::{
+    LiveStoreError, METRICS_ROUTE, Message, SEARCH_ROUTE, Shortfalls, Snapshot, SourceError,
+    ask_error, block_error, http_status, lagged_requests, lookup_error, peer_status,
 };
-use vivace_live_store_io::{Message, Shortfalls};
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{
     BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Operation, Querier, RequestMetrics, RequestTimer};
-use vivace_query_frontend::SourceError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::memory::Charge;
 use vivace_shards::peer::Peers;
 
-use crate::cluster::refusal;
-use crate::errors::{ask_error, block_error, http_status, lookup_error};
-
-/// Answers that are there when the roles behind them have started; until then others are told to come again.
+/// Serves query frontends, in queriers and in live stores. Until it is connected, requests fail with `Unavailable`.
 #[derive(Clone, Default)]
-pub struct Answers(Rc<RefCell<Option<Rc<Inner>>>>);
+pub struct QueryService(Rc<RefCell<Option<Rc<Inner>>>>);
 
 struct Inner {
     shards: Peers<Message>,
@@ -44,7 +40,7 @@ struct Held {
     _charges: Vec<Charge>,
 }
 
-impl Answers {
+impl QueryService {
     pub fn connect(&self, shards: Peers<Message>, querier: Querier, shortfalls: Arc<Shortfalls>) {
         *self.0.borrow_mut() = Some(Rc::new(Inner {
             shards,
@@ -84,7 +80,7 @@ impl Answers {
             };
             let answer = inner.marked_answer(request, &timer).await;
             timer.end(http_status(&answer));
-            let answer = answer.map_err(|error| refusal(&error))?;
+            let answer = answer.map_err(|error| peer_status(&error))?;
             answer.map_err(|error| Status::new(Code::ResourceExhausted, error.to_string()))
         }
         .boxed_local()
@@ -255,7 +251,7 @@ impl Inner {
             });
             async move {
                 let taken = taken.await.map_err(ask_error)?;
-                if let Err(LiveError::Behind { .. }) = taken {
+                if let Err(LiveStoreError::Behind { .. }) = taken {
                     lagged_requests().with_label_values(&[route]).inc();
                 }
                 taken.map_err(|error| lookup_error(&error))

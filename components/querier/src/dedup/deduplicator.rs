@@ -4,17 +4,16 @@ use std::hash::BuildHasher;
 
 use foldhash::quality::FixedState;
 use vivace_boxed::boxed;
+use vivace_messages::LiveStoreError;
 use vivace_model::SpanBatch;
 
-use super::seen::{Piece, Seen};
-use super::{BatchOrigin, Stored, without_rows};
-use crate::error::Error;
-use crate::limits::REMEMBERED_SPANS;
+use super::seen::{BatchToCheck, SeenSpans};
+use super::{BatchOrigin, REMEMBERED_SPANS, Stored, without_rows};
 
 /// Leaves out the spans of a partition that repeat earlier ones.
 pub struct Deduplicator {
     partition: u32,
-    seen: Seen,
+    seen: SeenSpans,
     hasher: FixedState,
     /// Where the section begins that is not in blocks yet.
     first: u64,
@@ -25,7 +24,7 @@ impl Deduplicator {
     pub fn new(partition: u32, first: u64) -> Self {
         Self {
             partition,
-            seen: Seen::default(),
+            seen: SeenSpans::default(),
             hasher: FixedState::with_seed(vivace_shards::rand::u64()),
             first,
         }
@@ -39,17 +38,17 @@ impl Deduplicator {
         tenant: &str,
         batches: Vec<(u64, SpanBatch)>,
         stored: &dyn Stored,
-    ) -> Result<Vec<(u64, SpanBatch)>, Error> {
+    ) -> Result<Vec<(u64, SpanBatch)>, LiveStoreError> {
         let place = BatchOrigin {
             tenant,
             partition: self.partition,
             known_from: self.seen.known_from(self.first),
         };
         let in_blocks = stored.find(place, &batches).await;
-        let in_blocks = in_blocks.map_err(|source| Error::Stored { source })?;
+        let in_blocks = in_blocks.map_err(|source| LiveStoreError::Stored { source })?;
         let mut copies = Vec::new();
         for (number, (offset, batch)) in batches.iter().enumerate() {
-            let piece = Piece {
+            let piece = BatchToCheck {
                 tenant: self.hasher.hash_one(tenant),
                 offset: *offset,
                 view: &batch.view(),

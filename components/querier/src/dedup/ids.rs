@@ -2,7 +2,7 @@
 
 use hashbrown::HashTable;
 
-use crate::limits::ID_TABLES;
+use super::ID_TABLES;
 
 /// Hashes in many small tables. An empty set takes nothing.
 #[derive(Default)]

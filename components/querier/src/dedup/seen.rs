@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 
+use foldhash::quality::FixedState;
 use vivace_model::View;
 
+use super::SPANS_PER_BREATH;
 use super::ids::Ids;
-use crate::limits::SPANS_PER_BREATH;
 
 /// Hashes of spans that were looked at one after the other.
 #[derive(Default)]
@@ -25,7 +26,7 @@ struct Reached {
 
 /// The spans of one partition that were looked at lately, and which rows of which batches repeat others.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub struct SeenSpans {
     /// Every span that was looked at is remembered, if its offset is not below this one. None: nothing was looked at.
     known_from: Option<u64>,
     older: Generation,
@@ -43,7 +44,7 @@ pub(crate) struct Seen {
 }
 
 /// What may be looked at in one go.
-pub(crate) struct Piece<'v> {
+pub struct BatchToCheck<'v> {
     pub tenant: u64,
     pub offset: u64,
     pub view: &'v View<'v>,
@@ -53,7 +54,7 @@ pub(crate) struct Piece<'v> {
     pub first_live: u64,
 }
 
-impl Seen {
+impl SeenSpans {
     pub fn known_from(&self, first_live: u64) -> u64 {
         self.known_from.unwrap_or(first_live)
     }
@@ -79,8 +80,8 @@ impl Seen {
     }
 
     /// Looks at the next spans of a batch, all batches before it being known. True: there are no more.
-    pub fn look(&mut self, piece: &Piece<'_>, hasher: &impl BuildHasher) -> bool {
-        let Piece { offset, view, .. } = *piece;
+    pub fn look(&mut self, piece: &BatchToCheck<'_>, hasher: &FixedState) -> bool {
+        let BatchToCheck { offset, view, .. } = *piece;
         self.known_from.get_or_insert(piece.first_live);
         let reached = self.reached(piece.tenant, piece.first_live);
         let first = match offset.cmp(&reached.offset) {

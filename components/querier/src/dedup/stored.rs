@@ -5,9 +5,11 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
-use vivace_live_store::{BatchOrigin, BoxError, Stored};
 use vivace_model::SpanBatch;
-use vivace_querier::{Error as QuerierError, Querier};
+use vivace_shards::BoxError;
+
+use super::{BatchOrigin, Stored};
+use crate::{Error, Querier};
 
 /// Lists of blocks that are begun with at most, while blocks of them are being deleted.
 const LISTS_MAX: usize = 4;
@@ -25,7 +27,7 @@ impl StoredSpans {
         &self,
         place: BatchOrigin<'_>,
         batches: &[(u64, SpanBatch)],
-    ) -> Result<Vec<Vec<u32>>, QuerierError> {
+    ) -> Result<Vec<Vec<u32>>, Error> {
         let listed = self.querier.countable(place.tenant)?;
         let first_end = Querier::first_end(batches).await;
         let asked = |blocks: &[Arc<BlockMeta>]| {
@@ -61,7 +63,7 @@ impl Stored for StoredSpans {
             let mut lists = 1;
             loop {
                 match self.rows(place, batches).await {
-                    Err(QuerierError::Outdated { .. }) if lists < LISTS_MAX => lists += 1,
+                    Err(Error::Outdated { .. }) if lists < LISTS_MAX => lists += 1,
                     found => return Ok(found?),
                 }
             }

@@ -15,14 +15,14 @@ use vivace_protocol::trace::Fragment;
 use vivace_shards::breathe;
 use vivace_traceql::{Intrinsic, Query};
 
-use super::found::FoundMemory;
 use super::plan::QueryPlan;
 use super::room::chunk_spans;
 use super::rows::row_ranges;
 use super::search::pipeline_plan;
 use super::view::View;
 use super::walk::{VisitError, Visitor, live_error};
-use crate::error::Error;
+use crate::Error;
+use crate::FoundMemory;
 use crate::limits::{
     BLOCKS_AT_ONCE, FILTERS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN,
     JOINED_GROWTH, LISTED_TRACES, ROW_RANGES_AT_ONCE,

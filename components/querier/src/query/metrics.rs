@@ -9,11 +9,11 @@ use vivace_protocol::internal::{Cost, JobOutput, MetricsQuestion, Partial, Trace
 use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
 use vivace_traceql::parse;
 
-use super::found::FoundMemory;
 use super::masked::{InPlace, Shortcut};
-use super::run::Answer;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 
 pub(super) struct CountPlan {
     pub metrics: MetricsPlan,

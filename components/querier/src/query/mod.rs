@@ -1,7 +1,6 @@
 //! Queries over all spans of a tenant: live data and blocks as one.
 
 mod derived;
-mod found;
 mod gather;
 mod masked;
 mod masked_search;
@@ -29,13 +28,12 @@ mod view;
 mod walk;
 
 pub(crate) use derived::Derived;
-pub use found::FoundMemory;
 pub use gather::matching_spans;
 pub use overlap::Overlap;
 pub use plan::QueryPlan;
 pub(crate) use plans::Plans;
 pub(crate) use room::Gate;
-pub use run::Answer;
+pub use run::run_job;
 pub use sort_keys::{block_of_sort_key, with_sort_keys};
 pub(crate) use times::has_inverted_times;
 pub use view::{Unit, View};

@@ -16,11 +16,11 @@ use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
 
 use super::derived::Derived;
-use super::found::FoundMemory;
 use super::room::chunk_spans;
 use super::view::View;
 use super::walk::DataRanges;
-use crate::error::Error;
+use crate::Error;
+use crate::FoundMemory;
 use crate::limits::{
     BLOCKS_AT_ONCE, CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS,
 };

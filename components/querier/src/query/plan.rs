@@ -9,7 +9,7 @@ use super::metrics::CountPlan;
 use super::prune::Pruning;
 use super::search::SearchPlan;
 use super::tags::TagsPlan;
-use crate::error::Error;
+use crate::Error;
 
 /// What follows from a question. Shards that work on one query make the same plan, each its own.
 pub struct QueryPlan {

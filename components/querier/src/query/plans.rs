@@ -8,7 +8,7 @@ use vivace_engine::Dedicated;
 use vivace_protocol::internal::{Policy, QueryJob, Question};
 
 use super::plan::QueryPlan;
-use crate::error::Error;
+use crate::Error;
 use crate::limits::PLANS;
 use crate::lookup::Querier;
 

@@ -22,10 +22,10 @@ use vivace_boxed::boxed;
 use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::{Cost, Gaps};
 
-use super::found::FoundMemory;
 use super::times::has_inverted_times;
 use super::view::overlaps;
-use crate::error::Error;
+use crate::Error;
+use crate::FoundMemory;
 use crate::limits::{BLOCKS_AT_ONCE, COMPARED_TRACES, FILTERS_AT_ONCE, IDS_PER_BREATH};
 use crate::lookup::Querier;
 

@@ -13,10 +13,10 @@ use vivace_shards::breathe;
 use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summary, Tier};
 use vivace_traceql::{Field, Intrinsic};
 
-use super::found::FoundMemory;
 use super::metrics::CountPlan;
-use super::run::Answer;
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 

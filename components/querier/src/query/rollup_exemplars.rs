@@ -15,7 +15,7 @@ use super::metrics::Counting;
 use super::rollup::RollupQuery;
 use super::room::chunk_spans;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Error;
 use crate::limits::{EXEMPLAR_ROWS, EXEMPLAR_ROWS_GROWTH, EXEMPLAR_WINDOWS, ROW_RANGES_AT_ONCE};
 use crate::lookup::Querier;
 

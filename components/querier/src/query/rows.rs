@@ -12,12 +12,12 @@ use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, JobOutput, Partial};
 use vivace_shards::breathe;
 
-use super::found::FoundMemory;
 use super::room::chunk_spans;
-use super::run::Answer;
 use super::search::SearchPlan;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 use crate::limits::{ROW_RANGES_AT_ONCE, SPARSE_ROWS_SHARE, UNSPLIT_CHUNK_SPANS};
 use crate::lookup::Querier;
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use vivace_boxed::boxed;
-use vivace_protocol::internal::{Cost, Partial, QueryJob, Question, Source};
+use vivace_protocol::internal::{Cost, QueryJob, Question, Source};
+use vivace_shards::mailbox::Reply;
+use vivace_shards::{Class, spawn};
 
-use super::found::FoundMemory;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
@@ -15,13 +16,24 @@ use super::sort_keys::wants_sort_keys;
 use super::tags::Tags;
 use super::view::View;
 use super::walk::Visitor;
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
 use crate::lookup::Querier;
 
-/// What a job has found, and the memory that it takes on the shard which has found it.
-pub struct Answer {
-    pub partial: Partial,
-    pub memory: FoundMemory,
+/// Runs a job in a task of its own, which ends when the caller stops waiting.
+pub fn run_job(
+    querier: Querier,
+    job: Arc<QueryJob>,
+    source: Source,
+    mut reply: Reply<Result<Answer, Error>>,
+) {
+    spawn(Class::Query, async move {
+        if let Some(answer) = reply.work(querier.run(&job, source)).await {
+            // Whoever waited may have gone this very moment.
+            let _ = reply.send(answer);
+        }
+    })
+    .detach();
 }
 
 impl Querier {

@@ -11,13 +11,13 @@ use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, JobOutput, Partial, SearchQuestion, TraceSet};
 use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, Static, UnaryOp, parse};
 
-use super::found::FoundMemory;
 use super::masked::{InPlace, Shortcut};
 use super::masked_search;
 use super::probe::{Needed, Probes};
-use super::run::Answer;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 
 static WINDOW_COLUMNS: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 

@@ -16,13 +16,13 @@ use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
 use super::derived::Derived;
-use super::found::FoundMemory;
 use super::plan::QueryPlan;
 use super::prune::{Candidates, row_groups_of};
-use super::run::Answer;
 use super::search::SearchPlan;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 use crate::lookup::Querier;
 
 /// Begins a query that asks for sort keys. To queriers of earlier releases it is a comment: they return full results.

@@ -9,9 +9,9 @@ use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_traceql::Intrinsic;
 
-use super::found::FoundMemory;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Error;
+use crate::FoundMemory;
 use crate::lookup::Querier;
 
 /// The contents of spans without times are not read, so all of these with one ID and kind are equal.

@@ -9,12 +9,12 @@ use vivace_boxed::boxed;
 use vivace_columns::known_kind;
 use vivace_model::{Identity, SpanBatch, TraceId, View as Batch};
 
-use crate::error::Error;
+use crate::Error;
+use crate::StoreError;
 use crate::limits::{
     BATCHES_PER_BREATH, BLOCKS_AT_ONCE, BLOCKS_PER_LATE_TRACE, FILTERS_AT_ONCE, LATE_LOOKUPS,
 };
 use crate::lookup::Querier;
-use crate::source::StoreError;
 
 type Meta = Arc<BlockMeta>;
 

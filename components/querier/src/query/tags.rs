@@ -9,12 +9,12 @@ use vivace_protocol::internal::{
 };
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
-use super::found::FoundMemory;
 use super::masked::{InPlace, Shortcut};
-use super::run::Answer;
 use super::tags_of_block::sees_all_spans;
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Answer;
+use crate::Error;
+use crate::FoundMemory;
 use crate::lookup::Querier;
 
 /// Those that have attributes.

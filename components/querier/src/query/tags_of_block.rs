@@ -10,7 +10,7 @@ use vivace_protocol::internal::{Cost, QueryJob, WantedTags};
 use vivace_sidecar::tags::{NAMES, Names, VALUES, Values};
 
 use super::tags::TagsPlan;
-use crate::error::Error;
+use crate::Error;
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 

@@ -12,7 +12,7 @@ use vivace_columns::{Chunk, Column};
 use vivace_protocol::internal::Cost;
 
 use super::walk::{VisitError, Visitor};
-use crate::error::Error;
+use crate::Error;
 use crate::lookup::Querier;
 
 pub(crate) fn has_inverted_times(meta: &BlockMeta) -> bool {

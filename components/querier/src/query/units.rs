@@ -7,7 +7,7 @@ use vivace_boxed::boxed;
 use vivace_protocol::internal::QueryJob;
 
 use super::view::{Unit, View};
-use crate::error::Error;
+use crate::Error;
 use crate::limits::{SPLIT_BLOCK_BYTES, UNITS_PER_WORKER};
 use crate::lookup::Querier;
 

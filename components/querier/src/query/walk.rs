@@ -21,11 +21,11 @@ use vivace_shards::memory::{Charge, Kind, try_charge};
 
 use super::prune::{Candidates, row_groups_of};
 use super::room::ChunkRoom;
+use crate::Error;
 use crate::cache::{BlockPages, ChunkParts};
-use crate::error::Error;
 use crate::limits::CHUNK_BYTES;
 use crate::lookup::{Querier, total};
-use crate::source::{Part, StoreError};
+use crate::{Part, StoreError};
 
 /// Why a chunk could not be visited.
 pub(crate) enum VisitError {

@@ -13,7 +13,7 @@ use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_tenants::ShardLimits;
 
-use crate::late::{Late, Sources};
+use crate::late::{DeferredSources, Sources};
 use crate::queries::{Queries, Workers};
 use crate::samplers::Samplers;
 use crate::tenants::QueryTenants;
@@ -35,7 +35,7 @@ pub struct Deps {
 }
 
 /// From now on `late` answers queries.
-pub fn connect(late: &Late, deps: Deps) -> Queries {
+pub fn connect(late: &DeferredSources, deps: Deps) -> Queries {
     // In a cluster the queriers count their requests.
     let requests = matches!(deps.workers, Workers::Shards { .. })
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
@@ -62,7 +62,7 @@ pub fn connect(late: &Late, deps: Deps) -> Queries {
 /// sampling policies.
 pub fn frontend(
     limits: &Rc<ShardLimits>,
-    late: &Late,
+    late: &DeferredSources,
     is_sampled: impl Fn(&str) -> bool + 'static,
 ) -> Result<Frontend, BoxError> {
     let config = limits.config();

@@ -27,9 +27,9 @@ pub struct Sources {
 
 /// Sources that are connected when the live store has started; until then queries are told to come again.
 #[derive(Clone, Default)]
-pub struct Late(Rc<RefCell<Option<Sources>>>);
+pub struct DeferredSources(Rc<RefCell<Option<Sources>>>);
 
-impl Late {
+impl DeferredSources {
     /// Connects them.
     pub(crate) fn set(&self, sources: Sources) {
         *self.0.borrow_mut() = Some(sources);
@@ -41,7 +41,7 @@ impl Late {
     }
 }
 
-impl TraceSource for Late {
+impl TraceSource for DeferredSources {
     fn find_recent<'a>(
         &'a self,
         caller: &'a Caller,
@@ -70,7 +70,7 @@ impl TraceSource for Late {
     }
 }
 
-impl QuerySource for Late {
+impl QuerySource for DeferredSources {
     fn search<'a>(
         &'a self,
         caller: &'a Caller,

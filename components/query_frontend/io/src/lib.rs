@@ -1,9 +1,6 @@
 //! Query coordination: views, jobs, the result cache, the pool of queriers and failover between zones; see README.md.
 
-mod answers;
-mod blocks;
 mod cluster;
-mod errors;
 mod frontend;
 mod late;
 mod queries;
@@ -14,11 +11,15 @@ mod tests;
 mod timeout;
 mod traces;
 
-pub use answers::Answers;
-pub use blocks::{ListedBlocks, NoBlocks};
-pub use cluster::{Connections, JOIN, Joined, Joining, LiveStores, addresses_of, host_of, join};
-pub use errors::block_error;
+pub use cluster::{Connections, Joined, LiveStores};
 pub use frontend::{Deps, connect, frontend};
-pub use late::Late;
+pub use late::DeferredSources;
 pub use queries::{Others, Queries, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};
+
+pub use DeferredSources as Late;
+pub use vivace_messages::block_error;
+pub use vivace_querier_io::{
+    JOIN, Joining, ListedBlocks, NoBlocks, QueryService as Answers, addresses_of, join,
+};
+pub use vivace_shards::dns::host_of;

@@ -9,11 +9,13 @@ use futures_util::future::try_join_all;
 use vivace_config::Config;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_engine::AnswerOptions;
-use vivace_live_store_io::{Inboxes, Message, run_job};
+use vivace_messages::{Inboxes, Message};
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{BlockLookup, Caller, SearchQuestion};
+use vivace_querier::run_job;
 use vivace_querier::{Caches, Querier};
+use vivace_querier_io::ListedBlocks;
 use vivace_query_frontend::{QuerySource as _, SearchSpec, SourceError, TraceSource as _};
 use vivace_redaction::{ByTenant, Redaction, Redactions};
 use vivace_shards::BoxError;
@@ -22,13 +24,13 @@ use vivace_storage::sim::SimStore;
 use vivace_storage::{Blocklist, Poller, Storage};
 use vivace_tenants::{ShardLimits, SharedLimits};
 
-use crate::{Deps, Late, ListedBlocks, Queries, Workers, connect};
+use crate::{DeferredSources, Deps, Queries, Workers, connect};
 
 /// Needs whole traces, of which a block may have only a part.
 const STRUCTURAL: &str = "{ kind = server } >> { status = error }";
 
 struct World {
-    late: Late,
+    late: DeferredSources,
     queries: Queries,
     redactions: Arc<Redactions>,
 }
@@ -68,7 +70,7 @@ impl World {
             Message::Snapshot { reply, .. } => drop(reply.send(Ok(Default::default()))),
             _ => unreachable!("the tests send no other message"),
         });
-        let (late, redactions) = (Late::default(), Arc::<Redactions>::default());
+        let (late, redactions) = (DeferredSources::default(), Arc::<Redactions>::default());
         redactions.replace(ByTenant::new());
         let limits = Arc::new(SharedLimits::start(config, false)?);
         let deps = Deps {
@@ -101,7 +103,11 @@ impl World {
     }
 }
 
-async fn search(late: &Late, tenant: &str, query: &str) -> Result<BTreeSet<TraceId>, SourceError> {
+async fn search(
+    late: &DeferredSources,
+    tenant: &str,
+    query: &str,
+) -> Result<BTreeSet<TraceId>, SourceError> {
     let spec = SearchSpec {
         question: SearchQuestion {
             query: query.into(),
@@ -194,7 +200,7 @@ fn redacted_traces_are_in_no_search_and_no_lookup() {
 #[test]
 fn queries_before_the_start_can_be_retried() {
     simulate(|| async {
-        let error = search(&Late::default(), SINGLE_TENANT, "{}")
+        let error = search(&DeferredSources::default(), SINGLE_TENANT, "{}")
             .await
             .unwrap_err();
         assert_eq!(error.status(), 503);

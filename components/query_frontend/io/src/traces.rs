@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_live_store_io::Message;
+use vivace_messages::Message;
+use vivace_messages::{ask_error, block_error, http_status, lookup_error};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
 use vivace_protocol::trace::Fragment;
@@ -14,7 +15,6 @@ use vivace_query_frontend::{Coverage, Extent, LivePolicy, Need, Recent, SourceEr
 use vivace_redaction::{Redaction, Redactions};
 use vivace_shards::peer::Peers;
 
-use crate::errors::{ask_error, block_error, http_status, lookup_error};
 use crate::queries::{Others, Queries, Workers};
 use crate::timeout::JobTimeout;
 

@@ -9,15 +9,15 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::commit_names::Position;
 use vivace_block::{BlockMeta, LogIds, Origin, id};
 use vivace_follower::{Backoff, Partition};
-use vivace_live_store::Deduplicator;
 use vivace_model::SpanBatch;
+use vivace_querier::dedup::Deduplicator;
+use vivace_querier::dedup::{NothingStored, StoredSpans};
 use vivace_shards::{BoxError, breathe, rand};
 
 use super::Shard;
 use super::metrics::Metrics;
 use super::section::Section;
 use crate::partition::read_failures::{READ_TIMEOUT, ReadFailures};
-use crate::partition::stored::{NothingStored, StoredSpans};
 
 /// [`READ_TIMEOUT`] where whole records may be in blocks.
 const OVERLAP_READ_TIMEOUT: Duration = Duration::from_secs(600);

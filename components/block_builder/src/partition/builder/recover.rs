@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use vivace_block::LogIds;
 use vivace_block::commit_names::Position;
+use vivace_commits::{
+    AppendOutcome, CommitEntry, CommitHead, CommitLog, Mirror, PartitionProgress, has_other_log,
+};
 use vivace_follower::{Divergence, Partition, decode, records_lost};
-use vivace_live_store::{BatchOrigin, Stored as _};
+use vivace_querier::dedup::StoredSpans;
+use vivace_querier::dedup::{BatchOrigin, Stored as _};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
 use super::{CONSUMER, Shard};
-use crate::partition::commits::{CommitLog, Entry, Finished, Head, Mirror, Reached, has_other_log};
-use crate::partition::stored::StoredSpans;
 
 /// Each round adds an entry to the commit log. More are needed only beside another builder that keeps committing.
 const ROUNDS: usize = 8;
@@ -23,7 +25,7 @@ const PROBED_RECORDS: u64 = 8;
 /// A commit log whose last entry is committed, mirrored, and of the log that Kafka has now.
 pub struct Recovered {
     pub sequence: u64,
-    pub reached: Reached,
+    pub reached: PartitionProgress,
     /// Without any commit nobody knew which records up to this offset are in blocks.
     pub unknown_end: u64,
 }
@@ -38,8 +40,8 @@ impl Shard {
     }
 
     /// An entry that adds no blocks.
-    pub(super) fn entry(&self, reached: Reached) -> Entry {
-        Entry {
+    pub(super) fn entry(&self, reached: PartitionProgress) -> CommitEntry {
+        CommitEntry {
             writer: self.deps.identity.clone(),
             reached,
             blocks: Vec::new(),
@@ -100,7 +102,7 @@ impl Shard {
                 Some(next) => log.append(&head, &self.entry(next)).await?,
                 None => log.finish(&head).await?,
             };
-            if let Finished::Committed(entry) = finished {
+            if let AppendOutcome::Committed(entry) = finished {
                 // The next round tries again.
                 let _ = self.try_mirror(partition, &entry.reached).await;
                 self.committed(entry.blocks);
@@ -111,7 +113,12 @@ impl Shard {
 
     /// The group's offset is ahead of the bucket and about to be adopted. Whoever committed it has made blocks of the records before it,
     /// unless it was set by hand: then they are lost.
-    pub(super) async fn report_skip(&self, partition: &Partition, head: &Head, ahead: &Reached) {
+    pub(super) async fn report_skip(
+        &self,
+        partition: &Partition,
+        head: &CommitHead,
+        ahead: &PartitionProgress,
+    ) {
         let to = ahead.position.offset;
         let lost = async {
             let kept = partition.range().await?;
@@ -167,7 +174,7 @@ impl Shard {
     pub(super) async fn try_mirror(
         &self,
         partition: &Partition,
-        reached: &Reached,
+        reached: &PartitionProgress,
     ) -> Result<(), vivace_kafka::Error> {
         let mirrored = self.mirror(partition, reached).await;
         mirrored.inspect_err(|error| {
@@ -178,14 +185,17 @@ impl Shard {
     pub(super) async fn mirror(
         &self,
         partition: &Partition,
-        reached: &Reached,
+        reached: &PartitionProgress,
     ) -> Result<(), vivace_kafka::Error> {
         let (kafka, identity) = (&partition.kafka, &self.deps.identity);
         Mirror::write(kafka, partition.topic, partition.number, reached, identity).await
     }
 
     /// Where a partition without any commit begins, and where its log ends. It is new, or Kafka has expired the offset of an earlier release.
-    async fn first_commit(&self, partition: &Partition) -> Result<(Reached, u64), BoxError> {
+    async fn first_commit(
+        &self,
+        partition: &Partition,
+    ) -> Result<(PartitionProgress, u64), BoxError> {
         let kept = partition.range().await?;
         let is_in_blocks = match kept.is_empty() {
             true => None,
@@ -225,9 +235,9 @@ impl Shard {
             offset: kept.start,
             overlap_end: if overlaps { kept.end } else { 0 },
         };
-        let reached = Reached {
+        let reached = PartitionProgress {
             position,
-            ..Reached::default()
+            ..PartitionProgress::default()
         };
         Ok((reached, kept.end))
     }
@@ -273,8 +283,8 @@ pub async fn mirror_of(partition: &Partition) -> Result<Option<Mirror>, vivace_k
 pub async fn ahead_of(
     partition: &Partition,
     mirror: &Mirror,
-    head: &Head,
-) -> Result<Option<Reached>, vivace_kafka::Error> {
+    head: &CommitHead,
+) -> Result<Option<PartitionProgress>, vivace_kafka::Error> {
     let stored = head.reached.as_ref().map(|reached| reached.position);
     let Some(position) = mirror.ahead_of(stored) else {
         return Ok(None);
@@ -284,7 +294,7 @@ pub async fn ahead_of(
         None => partition.checkpoint_before(position.offset).await?,
     };
     let checkpoints = checkpoint.into();
-    Ok(Some(Reached {
+    Ok(Some(PartitionProgress {
         position,
         checkpoints,
     }))

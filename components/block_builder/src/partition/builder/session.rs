@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use vivace_commits::{AppendOutcome, CommitEntry, CommitHead, PartitionProgress, mirror_period};
 use vivace_follower::{Backoff, Divergence, Event, Follower, Partition, needs_operator};
 use vivace_kafka::Record;
 use vivace_shards::BoxError;
@@ -12,7 +13,6 @@ use super::metrics::Metrics;
 use super::recover::mirror_of;
 use super::section::Section;
 use super::{CONSUMER, Shard};
-use crate::partition::commits::{Entry, Finished, Head, Reached, mirror_period};
 use crate::partition::health::report;
 
 /// Where earlier releases note the end of the section whose blocks it has begun to upload.
@@ -33,7 +33,7 @@ pub struct Session<'s> {
     blocks: Blocks<'s>,
     /// The number of the next entry, and the last commit.
     sequence: u64,
-    reached: Reached,
+    reached: PartitionProgress,
     /// Fetched, and in no section yet.
     fetched: VecDeque<Record>,
     /// The first section ends exactly here, as an earlier release has planned.
@@ -246,7 +246,7 @@ impl<'s> Session<'s> {
         if let Some(Divergence::Truncated { resume, end }) = divergence {
             reached = reached.next_generation(resume, end);
         }
-        let entry = Entry {
+        let entry = CommitEntry {
             blocks,
             ..shard.entry(reached)
         };
@@ -267,10 +267,10 @@ impl<'s> Session<'s> {
     }
 
     /// Adds an entry to the commit log, and mirrors it. False: another one has its place.
-    async fn append(&mut self, entry: &Entry) -> bool {
+    async fn append(&mut self, entry: &CommitEntry) -> bool {
         let (shard, number) = (self.shard, self.partition.number);
         let log = shard.commit_log(&self.partition);
-        let head = Head {
+        let head = CommitHead {
             sequence: self.sequence,
             reached: Some(self.reached.clone()),
             is_pending: false,
@@ -281,7 +281,7 @@ impl<'s> Session<'s> {
             appended.inspect_err(|error| report(&shard.deps.health, error))
         });
         // It may be an attempt of this process that came through after all: the commit log tells.
-        let Finished::Committed(committed) = appended.await else {
+        let AppendOutcome::Committed(committed) = appended.await else {
             return false;
         };
         (shard.deps.health)(None);

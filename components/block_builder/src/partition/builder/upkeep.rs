@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
+use vivace_commits::{Mirror, names_of_log};
 use vivace_follower::Partition;
 use vivace_shards::BoxError;
 use vivace_shards::time::{sleep, unix_nanos};
 
 use super::Shard;
 use super::recover::ahead_of;
-use crate::partition::commits::{Mirror, names_of_log};
 
 /// The first round comes when this process has taken up its own partitions. It is also the pause after a failure.
 const SOON: Duration = Duration::from_secs(10);

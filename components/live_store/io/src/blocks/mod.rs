@@ -1,15 +1,15 @@
 //! The block builder of a single process, over its embedded log.
 
 mod border;
-mod bucket;
 mod sections;
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_block_builder::partition::{ReadFailures, StoredSpans};
+use vivace_block_builder::partition::ReadFailures;
 use vivace_block_builder::{BlockBuilder, Deps, Writer};
 use vivace_live_store::Store;
+use vivace_querier::dedup::StoredSpans;
 use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Pressure};
@@ -17,7 +17,6 @@ use vivace_storage::{Blocklist, Storage};
 
 use self::border::Border;
 pub use self::border::COMMIT_GROUP;
-use self::bucket::OwnBucket;
 use self::sections::LogSections;
 use crate::Log;
 
@@ -47,10 +46,8 @@ pub fn builder(
             target.redactions,
             ReadFailures::new(target.storage.clone()),
         )),
-        bucket: Rc::new(OwnBucket {
-            storage: target.storage,
-            blocklist: Arc::clone(&target.blocklist),
-        }),
+        storage: target.storage,
+        blocklist: Arc::clone(&target.blocklist),
         crowded: Box::new(move || memory::pressure() != Pressure::Normal || live.is_crowded()),
     };
     let blocks = BlockBuilder::new(target.writer, deps);

@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_block_builder::partition::{NothingStored, READ_TIMEOUT, ReadFailures, StoredSpans};
-use vivace_block_builder::{BoxError, Record, Records, Source};
+use vivace_block_builder::partition::{READ_TIMEOUT, ReadFailures};
+use vivace_block_builder::{Record, Records, Source};
 use vivace_config::tenant;
 use vivace_ingest_log::Entry;
 use vivace_live_store::{Error as LiveError, Loan, Store};
 use vivace_model::SpanBatch;
 use vivace_protocol::record;
+use vivace_querier::dedup::{NothingStored, StoredSpans};
 use vivace_redaction::Redactions;
+use vivace_shards::BoxError;
 
 use super::border::Border;
 use crate::log::Log;

@@ -9,13 +9,13 @@ use vivace_follower::{Backoff, DecodeError, Event, Follower, decode};
 use vivace_ingest_log::Error as LogError;
 use vivace_kafka::Record;
 use vivace_live_store::Admission;
+use vivace_messages::Shortfalls;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::record::{self, Header};
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
 
 use super::Owner;
-use super::Shortfalls;
 use super::replica::Ended;
 use crate::log::{LIMITED_GROUP, LIMITED_REACH};
 

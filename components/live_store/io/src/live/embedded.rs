@@ -2,14 +2,15 @@
 
 use std::rc::Rc;
 
-use vivace_block_builder::partition::StoredSpans;
+use vivace_messages::Message;
+use vivace_querier::dedup::StoredSpans;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, spawn};
 
 use super::lag::Lag;
 use super::{LiveDeps, Owner, replay};
+use crate::Log;
 use crate::blocks::{self, BlockDeps};
-use crate::{Log, Message};
 
 /// Serves a shard's partitions of the embedded log until it is dropped.
 pub struct Embedded {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use vivace_block::LogIds;
-use vivace_block_builder::partition::Mirror;
+use vivace_commits::Mirror;
 use vivace_follower::Partition;
 use vivace_kafka::{Error, Topic};
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use vivace_block_builder::partition::Mirror;
+use vivace_commits::Mirror;
 use vivace_config::Config;
 use vivace_follower::{Backoff, Partition};
 use vivace_live_store::Store;

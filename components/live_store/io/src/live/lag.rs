@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_kafka::Kafka;
+use vivace_messages::Shortfalls;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
-
-use super::Shortfalls;
 
 /// How long a query waits for records that others know already.
 pub const PATIENCE: Duration = Duration::from_secs(2);

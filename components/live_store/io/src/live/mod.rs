@@ -10,7 +10,6 @@ mod owner;
 mod progress;
 mod records;
 mod replica;
-mod shortfalls;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,7 +26,6 @@ use self::owner::Owner;
 pub use self::owner::{UnderWay, push_error};
 pub use self::records::{LogReader, LogRecords};
 pub use self::replica::{ReplicaDeps, Replicated};
-pub use self::shortfalls::Shortfalls;
 use crate::Log;
 
 /// What every live store needs.

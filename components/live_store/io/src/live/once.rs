@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use vivace_live_store::{Error as LiveError, LiveBatch, Snapshot, Store, Stored};
+use vivace_live_store::{Error as LiveError, LiveBatch, Snapshot, Store};
+use vivace_querier::dedup::Stored;
 
 /// How often live data is taken at most, while it moves into blocks faster than it can be looked at.
 const SNAPSHOTS_MAX: usize = 8;

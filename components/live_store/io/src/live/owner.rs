@@ -9,14 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use vivace_block::Commits;
 use vivace_block_builder::BlockBuilder;
-use vivace_distributor::{PushError, Pushed};
 use vivace_follower::{Follower, Verification};
 use vivace_ingest_log::{Error as LogError, Tail};
-use vivace_live_store::{Admission, Error as LiveError, Reason, Snapshot, Store, Stored};
+use vivace_live_store::{Admission, Error as LiveError, Reason, Snapshot, Store};
+use vivace_messages::Message;
+use vivace_messages::{PushError, Pushed};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::LiveData;
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
+use vivace_querier::dedup::Stored;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, spawn};
@@ -25,7 +27,6 @@ use super::generations::Generations;
 use super::lag::{Lag, PATIENCE};
 use super::once;
 use crate::Log;
-use crate::Message;
 use crate::run_job;
 
 /// The partitions of one shard; cheap to clone.

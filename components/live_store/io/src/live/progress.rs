@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use vivace_block_builder::partition::{Mirror, mirror_period};
+use vivace_commits::{Mirror, mirror_period};
 use vivace_config::Config;
 use vivace_shards::metrics::{counter, counter_vec, gauge_vec};
 use vivace_shards::time::Instant;

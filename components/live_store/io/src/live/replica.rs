@@ -9,21 +9,24 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::{Either, select};
-use vivace_block_builder::partition::{Mirror, NothingStored};
 use vivace_boxed::boxed;
+use vivace_commits::Mirror;
 use vivace_follower::{Backoff, Follower, Health, Partition, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
+use vivace_messages::Message;
+use vivace_messages::Shortfalls;
 use vivace_querier::Querier;
+use vivace_querier::dedup::NothingStored;
+use vivace_querier::run_job;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
 
 use super::generations::Generations;
 use super::kept::Kept;
 use super::lag::Lag;
-use super::{LiveDeps, Owner, Shortfalls, copy, replay};
+use super::{LiveDeps, Owner, copy, replay};
 use crate::log::{Stored, open_copy};
-use crate::{Message, run_job};
 
 const MODULE: &str = "live-store";
 

@@ -13,23 +13,6 @@ use vivace_shards::peer::RemoteError;
 const LAGS: &str = "cannot guarantee complete results";
 const OTHER_LOG: &str = "it has records of another ingest log";
 
-/// What the other process is told. Earlier releases take codes that they don't know for `Internal`.
-pub fn refusal(error: &SourceError) -> Status {
-    let code = match error {
-        SourceError::Busy(_) => Code::ResourceExhausted,
-        SourceError::Unavailable(_) => Code::Unavailable,
-        SourceError::Outdated(_) => Code::Aborted,
-        SourceError::Damaged { block, cause } => {
-            let block = Uuid::from_u128(*block);
-            return Status::new(Code::DataLoss, format!("{block}: {cause}"));
-        }
-        SourceError::Incomplete(_) => Code::FailedPrecondition,
-        SourceError::TimedOut(_) => Code::DeadlineExceeded,
-        SourceError::Failed(_) => Code::Internal,
-    };
-    Status::new(code, error.to_string())
-}
-
 /// An answer and what it lacks. One in messages of another release is none: somebody else may be asked.
 pub fn understood(peer: SocketAddr, answer: &Bytes) -> Result<(Bytes, Gaps), RemoteError> {
     wire::split_gaps(answer).map_err(|error| RemoteError::Failed {
@@ -81,6 +64,8 @@ fn damaged(message: &str) -> Option<SourceError> {
 
 #[cfg(test)]
 mod tests {
+    use vivace_messages::peer_status;
+
     use super::*;
 
     #[test]
@@ -88,12 +73,12 @@ mod tests {
         let peer = SocketAddr::from(([10, 0, 0, 1], 9095));
         let received = |status| remote_error(RemoteError::Failed { peer, status });
         let cause = "data.parquet: no Parquet file".to_owned();
-        let sent = refusal(&SourceError::Damaged { block: 7, cause });
+        let sent = peer_status(&SourceError::Damaged { block: 7, cause });
         assert!(matches!(
             received(sent),
             SourceError::Damaged { block: 7, cause } if cause == "data.parquet: no Parquet file"
         ));
-        let sent = refusal(&SourceError::Incomplete("it lags".into()));
+        let sent = peer_status(&SourceError::Incomplete("it lags".into()));
         assert!(matches!(received(sent), SourceError::Incomplete(_)));
         // As earlier releases send them.
         let old = |text: &str| received(Status::new(Code::Internal, text));

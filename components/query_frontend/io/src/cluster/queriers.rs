@@ -7,73 +7,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
+use vivace_querier_io::Joining;
 use vivace_shards::Class;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::{Connection, ConnectionOptions};
 use vivace_shards::time::Instant;
 use vivace_shards::tls::Client;
 
-/// The gRPC method that queriers call.
-pub const JOIN: &str = "/vivace.QueryFrontend/Join";
 /// Who has not been heard of for so long is asked no more. Queriers call three times as often.
 const SILENCE: Duration = Duration::from_secs(9);
 /// Queriers of one front end.
 const QUERIERS_MOST: usize = 1024;
-
-/// What a querier says of itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joining {
-    /// Where it is asked. The address is that which the call comes from, unless it names one.
-    pub address: Option<IpAddr>,
-    pub port: u16,
-    /// It stops: nobody should ask it any more.
-    pub leaves: bool,
-}
-
-impl Joining {
-    /// The version, what it is about to do, its port, and its address if it names one.
-    pub fn encode(&self) -> Bytes {
-        let mut bytes = vec![1, u8::from(self.leaves)];
-        bytes.extend(self.port.to_be_bytes());
-        match self.address {
-            Some(IpAddr::V4(address)) => bytes.extend(address.octets()),
-            Some(IpAddr::V6(address)) => bytes.extend(address.octets()),
-            None => {}
-        }
-        bytes.into()
-    }
-
-    pub fn decode(message: &[u8]) -> Result<Self, Status> {
-        let refused = |code, why: &str| Status::new(code, why);
-        let (&version, rest) = message
-            .split_first()
-            .ok_or_else(|| refused(Code::InvalidArgument, "empty querier registration message"))?;
-        if version != 1 {
-            let why =
-                format!("unsupported querier registration version {version}; supported: version 1");
-            return Err(refused(Code::Unimplemented, &why));
-        }
-        let damaged = || {
-            refused(
-                Code::InvalidArgument,
-                "malformed querier registration message",
-            )
-        };
-        let (head, address) = rest.split_at_checked(3).ok_or_else(damaged)?;
-        let address = match address.len() {
-            0 => None,
-            4 => <[u8; 4]>::try_from(address).ok().map(IpAddr::from),
-            16 => <[u8; 16]>::try_from(address).ok().map(IpAddr::from),
-            _ => return Err(damaged()),
-        };
-        Ok(Self {
-            address,
-            port: u16::from_be_bytes([head[1], head[2]]),
-            leaves: head[0] != 0,
-        })
-    }
-}
 
 /// Those that can be asked, for all shards of a front end.
 #[derive(Debug, Default)]
@@ -186,36 +130,103 @@ impl Connections {
 
 #[cfg(test)]
 mod tests {
+    use std::rc::Rc;
+
+    use vivace_config::Config;
+    use vivace_querier_io::{JOIN, join};
+    use vivace_shards::grpc::{Call, Server};
+    use vivace_shards::http::{Router, ServerOptions, serve};
+    use vivace_shards::net::{ListenOptions, TcpListener};
+    use vivace_shards::shutdown::Signal;
+    use vivace_shards::sim::Sim;
+    use vivace_shards::spawn;
+    use vivace_shards::time::sleep;
+
     use super::*;
 
+    /// Between two calls of a querier.
+    const PERIOD: Duration = Duration::from_secs(3);
+
+    /// A front end at an address of this machine; a deaf one never answers.
+    fn frontend(
+        address: SocketAddr,
+        joined: &Arc<Joined>,
+        is_deaf: bool,
+    ) -> Result<(), vivace_shards::BoxError> {
+        let joined = Arc::clone(joined);
+        let server = Server::new().unary(JOIN, async move |call: Call| {
+            if is_deaf {
+                std::future::pending::<()>().await;
+            }
+            joined.heard(call.peer.ip(), &Joining::decode(&call.message)?)?;
+            Ok(bytes::Bytes::new())
+        });
+        let listener = TcpListener::bind(address, ListenOptions::default())?;
+        let serving = serve(
+            listener,
+            Rc::new(Router::open().mount_grpc(server)),
+            ServerOptions::default(),
+            Signal::new(),
+        );
+        spawn(Class::Query, serving).detach();
+        Ok(())
+    }
+
     #[test]
-    fn what_a_querier_says_is_understood() {
-        for address in [None, Some([127, 0, 0, 1].into()), Some([7; 16].into())] {
-            let joining = Joining {
-                address,
-                port: 9095,
-                leaves: address.is_none(),
-            };
-            assert_eq!(Joining::decode(&joining.encode()).unwrap(), joining);
+    fn a_front_end_does_not_wait_for_those_that_are_silent() {
+        let run = Sim::new(1).run(|| async {
+            let joined = Arc::<Joined>::default();
+            let addresses: Vec<SocketAddr> =
+                (1..=6).map(|port| ([127, 0, 0, 1], port).into()).collect();
+            for address in &addresses {
+                frontend(*address, &joined, *address != addresses[0])?;
+            }
+            let stop = Signal::new();
+            let names: Vec<_> = addresses.iter().map(SocketAddr::to_string).collect();
+            let querier = spawn(Class::Background, {
+                let stop = stop.clone();
+                async move {
+                    let mut config = Config::default();
+                    config.querier.frontend_worker.frontend_address = names.join(",");
+                    join(&config, None, None, stop).await;
+                }
+            });
+            // Five rounds of calls, in each of which the silent ones time out.
+            for _ in 0..50 {
+                sleep(Duration::from_millis(500)).await;
+                // It has not been silent for too long.
+                assert_eq!(joined.now().len(), 1);
+            }
+            stop.trigger("the querier stops");
+            querier.await;
+            assert_eq!(joined.now().len(), 0);
+            Ok(())
+        });
+        run.unwrap();
+    }
+
+    #[test]
+    fn a_querier_announces_the_address_that_it_listens_on() {
+        for (listening, announced) in [
+            ([10, 1, 2, 3], Some([10, 1, 2, 3])),
+            ([127, 0, 0, 9], Some([127, 0, 0, 9])),
+            ([0, 0, 0, 0], None),
+        ] {
+            let run = Sim::new(1).run(move || async move {
+                let joined = Arc::<Joined>::default();
+                frontend(([127, 0, 0, 1], 1).into(), &joined, false)?;
+                let _joining = spawn(Class::Background, async move {
+                    let mut config = Config::default();
+                    config.querier.frontend_worker.frontend_address = "127.0.0.1:1".into();
+                    join(&config, Some(listening.into()), None, Signal::new()).await;
+                });
+                sleep(PERIOD).await;
+                let source = [127, 0, 0, 1];
+                let expected = SocketAddr::from((announced.unwrap_or(source), 9095));
+                assert_eq!(joined.now(), [expected]);
+                Ok(())
+            });
+            run.unwrap();
         }
-        // What a release has sent stays readable.
-        let stored = include_bytes!("../../../../../protocol/tests/wire/v1/joining");
-        let joining = Joining {
-            address: Some([127, 0, 0, 1].into()),
-            port: 9095,
-            leaves: true,
-        };
-        assert_eq!(Joining::decode(stored).unwrap(), joining);
-        let why = |message: &[u8]| Joining::decode(message).unwrap_err().message;
-        assert_eq!(why(&[]), "empty querier registration message");
-        assert_eq!(
-            why(&[2, 0, 0, 0]),
-            "unsupported querier registration version 2; supported: version 1"
-        );
-        assert_eq!(why(&[1, 0, 0]), "malformed querier registration message");
-        assert_eq!(
-            why(&[1, 0, 0, 0, 1]),
-            "malformed querier registration message"
-        );
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use vivace_engine::{AnswerOptions, Order};
+use vivace_messages::block_error;
 use vivace_protocol::internal::{
     Cost, Gaps, JobOutput, LiveData, Partial, QueryJob, Question, Source, TraceSet,
 };
@@ -15,7 +16,6 @@ use vivace_shards::trace::Span;
 use super::apart::Apart;
 use super::source::Inner;
 use super::view::Held;
-use crate::errors::block_error;
 use crate::traces::hidden;
 
 /// What a trace takes in a set.

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_engine::TraceResult;
+use vivace_messages::block_error;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, JobOutput, QueryJob, Question};
 use vivace_querier::{View, block_of_sort_key, with_sort_keys};
@@ -17,7 +18,6 @@ use super::jobs::{no_jobs, taken};
 use super::source::Inner;
 use super::unsampled::WholeTraces;
 use super::view::Held;
-use crate::errors::block_error;
 
 /// Jobs that run at once to complete the traces of one search.
 const COMPLETING_JOBS: usize = 8;

@@ -8,6 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
 use vivace_cache::{Caches, Role};
 use vivace_engine::{FoundTags, TraceResult};
+use vivace_messages::{block_error, http_status};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     Caller, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion, TraceSet,
@@ -22,7 +23,6 @@ use vivace_traceql::Query;
 
 use super::jobs::no_jobs;
 use super::workers::Workers;
-use crate::errors::{block_error, http_status};
 use crate::timeout::JobTimeout;
 use crate::{Deps, Samplers};
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
+use vivace_messages::block_error;
 use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
 use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
 use vivace_shards::time::unix_nanos;
@@ -18,7 +19,6 @@ use vivace_traceql::parse;
 use super::jobs::{Take, taken};
 use super::source::Inner;
 use super::workers::partial;
-use crate::errors::block_error;
 use crate::samplers::{RecentRange, Samplers};
 
 /// In a second.

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
-use vivace_live_store::Snapshot;
-use vivace_live_store_io::Message;
+use vivace_messages::Message;
+use vivace_messages::Snapshot;
+use vivace_messages::{ask_error, block_error, lookup_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob};
 use vivace_querier::{Answer, View};
@@ -17,7 +18,6 @@ use vivace_shards::memory::Charge;
 
 use super::source::Inner;
 use super::workers::Workers;
-use crate::errors::{ask_error, block_error, lookup_error};
 
 /// In a second.
 const NANOS: u64 = 1_000_000_000;

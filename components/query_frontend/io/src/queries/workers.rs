@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_live_store_io::Message;
+use vivace_messages::Message;
+use vivace_messages::{ask_error, block_error};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Gaps, Gathered, LiveData, QueryJob, Request, Source, wire};
 use vivace_querier::{Answer, FoundMemory, Querier};
@@ -19,7 +20,6 @@ use vivace_shards::time::{Instant, sleep};
 use crate::cluster::{
     Connections, Joined, LiveStores, is_of_other_release, remote_error, understood,
 };
-use crate::errors::{ask_error, block_error};
 
 /// Queriers that are tried for a job, if they can't be reached or are of another release.
 const QUERIERS_TRIED: usize = 4;
@@ -262,7 +262,7 @@ mod tests {
     use vivace_shards::{BoxError, Class, peer, shutdown};
 
     use super::*;
-    use crate::cluster::Joining;
+    use vivace_querier_io::Joining;
 
     const PORT: u16 = 9095;
 

@@ -21,7 +21,7 @@ use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_config::Config;
 use vivace_live_store::{LiveBatch, Snapshot};
-use vivace_live_store_io::{Inboxes, Message};
+use vivace_messages::{Inboxes, Message};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
@@ -32,7 +32,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
 use vivace_query_frontend::SourceError;
 use vivace_query_frontend_io::{
-    Deps, FromSamplers, Late, RecentRange, Samplers, Workers, connect, frontend,
+    DeferredSources, Deps, FromSamplers, RecentRange, Samplers, Workers, connect, frontend,
 };
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::http::client::{Client, Version};
@@ -334,7 +334,7 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
 
 pub struct Server {
     pub store: Rc<Store>,
-    pub late: Late,
+    pub late: DeferredSources,
     pub address: SocketAddr,
     client: Client,
 }
@@ -366,7 +366,7 @@ impl Server {
         let querier = Querier::new(store.clone(), Caches::new(cache_bytes));
         let (own_store, own_querier) = (Rc::clone(&store), querier.clone());
         let here = move |message| receive(&own_store, &own_querier, message);
-        let (late, redactions) = (Late::default(), Arc::<Redactions>::default());
+        let (late, redactions) = (DeferredSources::default(), Arc::<Redactions>::default());
         redactions.replace(ByTenant::new());
         let limits = SharedLimits::start(Arc::new(store.config.clone()), false)?;
         let limits = Rc::new(ShardLimits::new(Arc::new(limits)));

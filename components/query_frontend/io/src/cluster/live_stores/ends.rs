@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_block::Commits;
-use vivace_block_builder::partition::is_commit_of_log;
+use vivace_commits::is_commit_of_log;
 use vivace_kafka::{Error, Kafka};
 use vivace_query_frontend::Need;
 use vivace_shards::time::{sleep, timeout, unix_nanos};

@@ -17,14 +17,15 @@ use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_kafka::Kafka;
 use vivace_protocol::internal::{Gap, Gaps, LiveData, Request, wire};
+use vivace_querier_io::addresses_of;
 use vivace_query_frontend::{Coverage, Extent, SourceError};
 use vivace_ring::{PartitionState, Rings};
+use vivace_shards::dns::host_of;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_storage::Blocklist;
 
 use self::ends::Ends;
 use super::errors::{remote_error, understood};
-use super::names::{addresses_of, host_of};
 use super::queriers::Connections;
 
 /// How long a query waits for a new blocklist when its own does not fit a partition, and how often it looks.

@@ -1,0 +1,15 @@
+//! The querier's I/O: blocks in the bucket, requests of other processes, and registration with the query frontends; see ../README.md.
+
+mod join_message;
+mod joining;
+mod listed_blocks;
+mod names;
+mod no_blocks;
+mod service;
+
+pub use join_message::{JOIN, Joining};
+pub use joining::join;
+pub use listed_blocks::ListedBlocks;
+pub use names::addresses_of;
+pub use no_blocks::NoBlocks;
+pub use service::QueryService;
