@@ -38,3 +38,6 @@ pub const REMEMBERED_TRACES: usize = 1_000_000;
 /// Connections to the vulture's metrics, and how long each may last.
 pub const SCRAPES: usize = 16;
 pub const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The file of policies of `vivace sampling test`.
+pub const POLICY_FILE_BYTES: usize = 64 << 20;

@@ -1,21 +1,6 @@
-//! `vivace block`: blocks for operators; see README.md.
+//! The files that commands read: blocks in a bucket, and spans as people save them. See ../README.md.
 
-mod arguments;
-mod block;
-mod cat;
-mod folder;
-mod inspect;
-pub mod limits;
-mod list;
-mod parquet;
-mod run;
-mod sidecar;
-mod source;
-mod text;
+pub mod blocks;
+mod limits;
+pub mod text;
 pub mod traces;
-mod verify;
-
-pub use arguments::split as split_flags;
-pub use folder::Folder;
-pub use run::{Connect, FAILED, OK, UNREADABLE, run};
-pub use source::{ListedBlock, Source, SourceError};

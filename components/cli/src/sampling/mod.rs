@@ -3,7 +3,6 @@
 mod arguments;
 mod decisions;
 mod documents;
-mod limits;
 mod policies;
 mod run;
 mod text;

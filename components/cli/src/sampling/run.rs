@@ -9,9 +9,9 @@ use clap::Parser;
 use vivace_cli_files::traces::{InputError, read_all};
 use vivace_sampling::Rules;
 
+use crate::limits::POLICY_FILE_BYTES;
 use crate::sampling::arguments::{Command, Test};
 use crate::sampling::decisions::{self, Report};
-use crate::sampling::limits::POLICY_FILE_BYTES;
 use crate::sampling::policies::{self, Policies};
 use crate::sampling::text;
 use crate::sampling::traces::Traces;

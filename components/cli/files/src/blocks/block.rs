@@ -5,7 +5,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block::schema::Schema;
 use vivace_block::{BlockMeta, Format, dedicated};
 
-use crate::source::{Source, SourceError};
+use crate::blocks::source::{Source, SourceError};
 
 /// Where a block is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(crate) enum BlockError {
     #[error("{0}: object not found")]
     Missing(String),
     #[error(transparent)]
-    File(#[from] crate::parquet::FileError),
+    File(#[from] crate::blocks::parquet::FileError),
     #[error("{0}")]
     Read(String),
 }

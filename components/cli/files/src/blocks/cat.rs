@@ -14,8 +14,8 @@ use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::{block_on, never};
 use vivace_protocol::trace::{CombineOptions, Fragment, combine, to_json_v1};
 
-use crate::block::{self, BlockError, Found, Place};
-use crate::source::Source;
+use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::source::Source;
 
 /// What a command that writes much can come to.
 #[derive(Debug, thiserror::Error)]

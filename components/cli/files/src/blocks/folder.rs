@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use vivace_block::keys::{self, BlockObject};
 
+use crate::blocks::source::{ListedBlock, Source, SourceError};
 use crate::limits::MAX_OBJECT_BYTES;
-use crate::source::{ListedBlock, Source, SourceError};
 
 /// A local folder as `storage.trace.local.path` has it: `<tenant>/<block>/<object>`.
 #[derive(Clone, Debug)]

@@ -6,8 +6,8 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::json;
 use vivace_block::{BlockMeta, ZERO_TIME, keys};
 
-use crate::block::{self, BlockError, Found, Place};
-use crate::source::{Source, SourceError};
+use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::source::{Source, SourceError};
 use crate::text::{Side, Table, bytes};
 
 /// A block in the list.

@@ -9,12 +9,12 @@ use uuid::Uuid;
 use vivace_block::keys;
 use vivace_model::TraceId;
 
-use crate::arguments::{Arguments, Command, split};
-use crate::block::{BlockError, Place};
-use crate::cat::{self, CatError};
-use crate::folder::Folder;
-use crate::source::{Source, SourceError};
-use crate::{inspect, list, verify};
+use crate::blocks::arguments::{Arguments, Command, split};
+use crate::blocks::block::{BlockError, Place};
+use crate::blocks::cat::{self, CatError};
+use crate::blocks::folder::Folder;
+use crate::blocks::source::{Source, SourceError};
+use crate::blocks::{inspect, list, verify};
 
 /// All went well.
 pub const OK: u8 = 0;

@@ -8,8 +8,8 @@ use vivace_block::BlockMeta;
 use vivace_block::keys::BlockObject;
 use vivace_sidecar::{Directory, Entry};
 
-use crate::block::Place;
-use crate::source::{Source, SourceError};
+use crate::blocks::block::Place;
+use crate::blocks::source::{Source, SourceError};
 use crate::text::{Side, Table, bytes, percent};
 
 /// What `sidecar-0` says.

@@ -8,7 +8,7 @@ use std::io::BufRead;
 
 use vivace_protocol::otlp::json_to_protobuf;
 
-use crate::traces::limits::{JSON_WRAPPERS, RECORD_BYTES};
+use crate::limits::{JSON_WRAPPERS, RECORD_BYTES};
 use crate::traces::output::Output;
 use crate::traces::shape::{Kind, Shape};
 use crate::traces::{InputError, grafana};
@@ -56,7 +56,7 @@ impl Position {
     }
 
     fn error(self, what: impl Display) -> InputError {
-        InputError(format!(
+        InputError::new(format!(
             "line {}, column {}: {what}",
             self.line, self.column
         ))
@@ -115,7 +115,9 @@ impl Parser<'_, '_> {
             }
         }
         let skipped = format!("{error}; skipped to line {}", self.position.line);
-        self.output.invalid(InputError(skipped)).map_err(|_| error)
+        self.output
+            .invalid(InputError::new(skipped))
+            .map_err(|_| error)
     }
 
     /// The next byte that is no whitespace. It is not consumed.

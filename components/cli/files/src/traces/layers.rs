@@ -5,7 +5,7 @@ use std::io::{BufReader, Cursor, Read};
 use flate2::read::MultiGzDecoder;
 use vivace_formats::Format;
 
-use crate::traces::limits::{LAYERS, RECORD_BYTES, SNIFF_BYTES};
+use crate::limits::{LAYERS, RECORD_BYTES, SNIFF_BYTES};
 use crate::traces::output::Output;
 use crate::traces::utf16::Utf16;
 use crate::traces::{InputError, json, protobuf, read_all};
@@ -15,16 +15,18 @@ const UNKNOWN: &str = "unknown format: expected OTLP, Jaeger or Zipkin spans as 
 pub fn read(input: &mut dyn Read, output: &mut Output<'_>, depth: usize) -> Result<(), InputError> {
     if depth > LAYERS {
         let message = format!("more than {LAYERS} layers of compression and length prefixes");
-        return Err(InputError(message));
+        return Err(InputError::new(message));
     }
     let mut start = Vec::with_capacity(SNIFF_BYTES);
     input.take(SNIFF_BYTES as u64).read_to_end(&mut start)?;
     let start = start.strip_prefix(json::BOM).unwrap_or(&start);
     let mut whole = BufReader::new(Cursor::new(start).chain(input));
-    let refuse = |why: &str| Err(InputError(why.to_owned()));
+    let refuse = |why: &str| Err(InputError::new(why.to_owned()));
     if let Some(format) = single_message(start) {
         let message = read_all(&mut whole, RECORD_BYTES)?;
-        return output.translate(format, &message, |error, _| InputError(error.to_string()));
+        return output.translate(format, &message, |error, _| {
+            InputError::new(error.to_string())
+        });
     }
     match start {
         [0x1f, 0x8b, ..] => read(&mut MultiGzDecoder::new(whole), output, depth + 1),
@@ -139,7 +141,7 @@ fn read_records(
 }
 
 pub fn truncated() -> InputError {
-    InputError("unexpected end of file; it may be truncated".to_owned())
+    InputError::new("unexpected end of file; it may be truncated".to_owned())
 }
 
 /// Reads exactly `length` bytes, without trusting that number for an allocation.
@@ -147,7 +149,7 @@ pub fn append(input: &mut dyn Read, length: u64, out: &mut Vec<u8>) -> Result<()
     if length > RECORD_BYTES as u64 {
         let message =
             format!("a length of {length} bytes exceeds the limit of {RECORD_BYTES} bytes");
-        return Err(InputError(message));
+        return Err(InputError::new(message));
     }
     match input.take(length).read_to_end(out)? as u64 == length {
         true => Ok(()),

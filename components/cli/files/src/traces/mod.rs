@@ -3,7 +3,6 @@
 mod grafana;
 mod json;
 mod layers;
-pub mod limits;
 mod output;
 mod protobuf;
 mod shape;
@@ -38,12 +37,25 @@ pub enum SinkError {
 
 /// Where in the stream, and what is wrong there.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct InputError(String);
+#[error("{message}")]
+pub struct InputError {
+    message: String,
+    /// The message begins with the length-prefixed record that has the error.
+    names_record: bool,
+}
+
+impl InputError {
+    fn new(message: String) -> Self {
+        Self {
+            message,
+            names_record: false,
+        }
+    }
+}
 
 impl From<io::Error> for InputError {
     fn from(error: io::Error) -> Self {
-        Self(format!("failed to read: {error}"))
+        Self::new(format!("failed to read: {error}"))
     }
 }
 
@@ -56,7 +68,9 @@ pub fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> Result<(), InputError>
 pub fn read_all(input: &mut dyn Read, limit: usize) -> Result<Vec<u8>, InputError> {
     let mut bytes = Vec::new();
     match input.take(limit as u64 + 1).read_to_end(&mut bytes)? > limit {
-        true => Err(InputError(format!("exceeds the limit of {limit} bytes"))),
+        true => Err(InputError::new(format!(
+            "exceeds the limit of {limit} bytes"
+        ))),
         false => Ok(bytes),
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use vivace_formats::{Format, Options, Translator};
 use vivace_protocol::otlp::ScanError;
 
-use crate::traces::limits::RECORD_BYTES;
+use crate::limits::RECORD_BYTES;
 use crate::traces::{InputError, Sink, SinkError};
 
 pub struct Output<'s> {
@@ -34,7 +34,7 @@ impl<'s> Output<'s> {
         match self.sink.request(request) {
             Ok(()) => Ok(()),
             Err(SinkError::Invalid(error)) => self.invalid(locate(error)),
-            Err(SinkError::Stop) => Err(InputError("reading was stopped".to_owned())),
+            Err(SinkError::Stop) => Err(InputError::new("reading was stopped".to_owned())),
         }
     }
 
@@ -70,9 +70,10 @@ impl<'s> Output<'s> {
     /// Names the current record, unless the error does already.
     pub fn in_record(&self, error: InputError) -> InputError {
         match self.record {
-            Some((number, offset)) if !error.0.starts_with("record ") => {
-                InputError(format!("record {number} at byte {offset}: {error}"))
-            }
+            Some((number, offset)) if !error.names_record => InputError {
+                message: format!("record {number} at byte {offset}: {error}"),
+                names_record: true,
+            },
             _ => error,
         }
     }

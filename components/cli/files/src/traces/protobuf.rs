@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::Read;
 
 use vivace_formats::Format;
-use vivace_protocol::otlp::ScanError;
+use vivace_protocol::otlp::{ScanError, walk};
 
 use crate::traces::InputError;
 use crate::traces::layers::{append, truncated};
@@ -32,7 +32,7 @@ pub fn read(input: &mut dyn Read, output: &mut Output<'_>) -> Result<(), InputEr
     let (mut start, mut field, mut content) = (0, Vec::new(), Content::ResourceSpans);
     for index in 0u64.. {
         let at = |offset: usize, what: &dyn Display| {
-            InputError(format!(
+            InputError::new(format!(
                 "byte {}: invalid OTLP protobuf: {what}",
                 start + offset
             ))
@@ -58,7 +58,7 @@ pub fn read(input: &mut dyn Read, output: &mut Output<'_>) -> Result<(), InputEr
                 Content::ResourceSpans => output.otlp(&field, |error| locate(0, error))?,
                 Content::Trace => output.otlp(&field[head..], |error| locate(head, error))?,
                 Content::Other(format) => output.translate(format, &field, |error, _| {
-                    InputError(format!("the message at byte {start}: {error}"))
+                    InputError::new(format!("the message at byte {start}: {error}"))
                 })?,
             }
         }
@@ -91,14 +91,9 @@ pub fn is_jaeger_span(message: &[u8]) -> bool {
 }
 
 /// The leading length-delimited fields of a message.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    std::iter::from_fn(move || {
-        let (&tag, mut rest) = message.split_first().filter(|(tag, _)| *tag & 0x87 == 2)?;
-        let length = usize::try_from(read_length(&mut rest).ok()??).ok()?;
-        let (payload, after) = rest.split_at_checked(length)?;
-        message = after;
-        Some((tag, payload))
-    })
+fn fields(message: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+    let short_tags = walk::fields(message).take_while(|field| field.whole[0] < 0x80);
+    short_tags.map_while(|field| Some((field.whole[0], field.bytes?)))
 }
 
 /// Appends tag, length and content, and returns where the content begins. `None` at the end of the input.
@@ -112,7 +107,7 @@ fn read_field(
     }
     let tag = field[0];
     if tag != FIRST_FIELD && !(is_response && matches!(tag, METRICS | STATUS | MESSAGE)) {
-        return Err(InputError(format!(
+        return Err(InputError::new(format!(
             "expected resource_spans, found the tag {tag:#04x}"
         )));
     }
@@ -143,5 +138,5 @@ fn read_varint(input: &mut dyn Read, mut seen: impl FnMut(u8)) -> Result<Option<
             return Ok(Some(value));
         }
     }
-    Err(InputError("a length has too many bytes".to_owned()))
+    Err(InputError::new("a length has too many bytes".to_owned()))
 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, Cursor, ErrorKind, Read};
 
-use crate::traces::limits::UTF16_CHUNK_BYTES;
+use crate::limits::UTF16_CHUNK_BYTES;
 
 pub struct Utf16<R> {
     input: R,

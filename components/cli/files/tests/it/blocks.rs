@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use vivace_block::Format;
 use vivace_block::dedicated::default_columns;
 use vivace_block_writer::{Options, Sink, write_block};
-use vivace_cli_files::{Connect, Folder, ListedBlock, Source, SourceError, run};
+use vivace_cli_files::blocks::{Connect, Folder, ListedBlock, Source, SourceError, run};
 use vivace_model::Partitions;
 use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};

@@ -1,4 +1,4 @@
 //! The commands, as the binary calls them.
 
-mod commands;
+mod blocks;
 mod traces;

@@ -12,15 +12,15 @@ use vivace_block::keys::BlockObject;
 use vivace_block::schema::{Column, Leaf};
 use vivace_model::TraceId;
 
-use crate::block::{self, BlockError, Found, Place};
-use crate::limits::{DICTIONARY_HEADER_BYTES, MAX_BLOOM_SHARDS};
-use crate::parquet::{
+use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::parquet::{
     Bounds, Chunk, DataFile, FileLeaf, Header, Logical, RowGroup, codec_name, encoding_name,
     physical,
 };
-use crate::sidecar::Sidecar;
-use crate::source::Source;
-use crate::verify::{Order, widen};
+use crate::blocks::sidecar::Sidecar;
+use crate::blocks::source::Source;
+use crate::blocks::verify::{Order, widen};
+use crate::limits::{DICTIONARY_HEADER_BYTES, MAX_BLOOM_SHARDS};
 
 /// A column, over all row groups.
 #[derive(Clone, Debug, Default)]

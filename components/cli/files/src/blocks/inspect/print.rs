@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use serde_json::{Value as Json, json};
 
 use super::{BloomFacts, ColumnFacts, Facts};
-use crate::parquet::{FileLeaf, Logical, physical};
+use crate::blocks::parquet::{FileLeaf, Logical, physical};
 use crate::text::{Side, Table, bytes, percent, short};
 
 /// Characters of a bound.

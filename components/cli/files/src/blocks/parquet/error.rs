@@ -1,6 +1,6 @@
 //! What is wrong with a file.
 
-use crate::source::SourceError;
+use crate::blocks::source::SourceError;
 
 /// Why a part of `data.parquet` cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -5,8 +5,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::{Chunk, ColumnIndex, FileError, Footer, OffsetIndex};
+use crate::blocks::source::Source;
 use crate::limits::{MAX_CHUNK_BYTES, MAX_FOOTER_BYTES, MAX_PAGE_INDEX_BYTES};
-use crate::source::Source;
 
 const MAGIC: &[u8] = b"PAR1";
 /// Length and magic.

@@ -4,7 +4,7 @@ use vivace_block::schema::{Encoding, Leaf};
 
 use super::extremes::{self, Order};
 use super::report::{Check, Report};
-use crate::parquet::{
+use crate::blocks::parquet::{
     self, Bounds, Chunk, ColumnIndex, DataFile, Decoded, Decoder, FileError, Kind, OffsetIndex,
     Page, Pages, encoding_name,
 };

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use vivace_block::schema::{Leaf, Logical, Physical};
 
-use crate::parquet::{self, Bounds, FileLeaf, Values, physical};
+use crate::blocks::parquet::{self, Bounds, FileLeaf, Values, physical};
 
 /// How values of a leaf are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use vivace_block::schema::{self, Annotation, Leaf, Physical, Repetition, Schema};
 
 use super::report::{Check, Report};
-use crate::parquet::{Footer, Logical, Node, physical};
+use crate::blocks::parquet::{Footer, Logical, Node, physical};
 
 pub(super) fn check(footer: &Footer, schema: &Schema, report: &mut Report) {
     check_metadata(footer, report);

@@ -30,10 +30,10 @@ pub(crate) use self::report::Report;
 use self::rows::Buffer;
 use self::trace::Row;
 use self::tree::Tree;
-use crate::block::{self, BlockError, Found, Place};
+use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::parquet::{DataFile, FileError};
+use crate::blocks::source::Source;
 use crate::limits::ROWS_AT_A_TIME;
-use crate::parquet::{DataFile, FileError};
-use crate::source::Source;
 
 /// Looks at everything of a block. `check_tenant`: whether the tenant of the place is known, and not only that of the
 /// meta. Progress goes to `progress`, a line for each row group. An error: the block cannot be read.

@@ -8,11 +8,11 @@ use vivace_block::{BlockMeta, Format};
 use vivace_model::TraceId;
 
 use super::report::{Check, Report};
-use crate::block::Place;
+use crate::blocks::block::Place;
+use crate::blocks::parquet::Footer;
+use crate::blocks::sidecar::{Sidecar, check_section};
+use crate::blocks::source::{Source, SourceError};
 use crate::limits::MAX_BLOOM_SHARDS;
-use crate::parquet::Footer;
-use crate::sidecar::{Sidecar, check_section};
-use crate::source::{Source, SourceError};
 
 /// What follows from the meta alone, and from the sizes of the file.
 pub(super) fn check_meta(

@@ -3,7 +3,7 @@
 use parquet::data_type::ByteArray;
 use vivace_block::schema::Leaf;
 
-use crate::parquet::{Decoded, Values};
+use crate::blocks::parquet::{Decoded, Values};
 
 /// Slots and values of a column that are decoded and not used yet.
 pub(super) struct Buffer {

@@ -18,10 +18,10 @@ use vivace_model::Partitions;
 use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
-use crate::block::Place;
-use crate::source::{ListedBlock, Source, SourceError};
-use crate::verify::report::{Check, Report};
-use crate::verify::verify;
+use crate::blocks::block::Place;
+use crate::blocks::source::{ListedBlock, Source, SourceError};
+use crate::blocks::verify::report::{Check, Report};
+use crate::blocks::verify::verify;
 
 pub const TENANT: &str = "tenant";
 pub const BLOCK: Uuid = Uuid::from_u128(0x4017_42ca_c857_45ce_946e_1334_3cdd_9be8);

@@ -4,8 +4,8 @@ use vivace_block::Format;
 use vivace_block::schema::Column;
 
 use super::forge::{Forge, Part, field, insert, list, remove};
-use crate::parquet::{Decoded, Thrift, Values};
-use crate::verify::report::Check;
+use crate::blocks::parquet::{Decoded, Thrift, Values};
+use crate::blocks::verify::report::Check;
 
 /// The block with one structure changed, of a column in the second row group.
 fn tampered(

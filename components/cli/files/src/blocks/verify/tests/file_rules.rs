@@ -3,8 +3,8 @@
 use vivace_block::Format;
 
 use super::forge::{Forge, Part, field, insert, list, remove};
-use crate::parquet::Thrift;
-use crate::verify::report::Check;
+use crate::blocks::parquet::Thrift;
+use crate::blocks::verify::report::Check;
 
 fn footer(tamper: impl Fn(&mut Thrift) + 'static) -> Vec<Check> {
     let mut forge = Forge::new(Format::VParquet5);

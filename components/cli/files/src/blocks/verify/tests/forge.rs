@@ -9,8 +9,8 @@ use vivace_block::schema::{Column, Encoding, Schema};
 use vivace_block::{BlockMeta, Format};
 
 use super::base::{Objects, place, written};
-use crate::parquet::{Bounds, DataFile, Decoded, Decoder, Pages, Thrift, Values};
-use crate::verify::extremes::{self, Order};
+use crate::blocks::parquet::{Bounds, DataFile, Decoded, Decoder, Pages, Thrift, Values};
+use crate::blocks::verify::extremes::{self, Order};
 
 /// A structure on its way into the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,9 +14,9 @@ use vivace_model::TraceId;
 use vivace_pause::never;
 
 use super::base::{Objects, now, place, written};
-use crate::inspect::inspect;
-use crate::verify::report::Check;
-use crate::verify::verify;
+use crate::blocks::inspect::inspect;
+use crate::blocks::verify::report::Check;
+use crate::blocks::verify::verify;
 
 fn broken(breaks: impl FnOnce(&mut Objects)) -> Vec<Check> {
     let mut objects = written(Format::VParquet5);

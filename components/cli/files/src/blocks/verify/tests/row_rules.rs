@@ -5,7 +5,7 @@ use vivace_block::Format;
 use vivace_block::schema::{AttributeLeaf, AttributeOwner, Column};
 
 use super::forge::Forge;
-use crate::verify::report::Check;
+use crate::blocks::verify::report::Check;
 
 fn broken(breaks: impl FnOnce(&mut Forge)) -> Vec<Check> {
     let mut forge = Forge::new(Format::VParquet5);
@@ -162,7 +162,7 @@ fn attribute_values() {
         let before = page.def[..at].iter().filter(|def| **def == 5).count();
         page.def[at] = 5;
         match &mut page.values {
-            crate::parquet::Values::F64(values) => values.insert(before, 1.0),
+            crate::blocks::parquet::Values::F64(values) => values.insert(before, 1.0),
             other => panic!("{other:?}"),
         }
     });

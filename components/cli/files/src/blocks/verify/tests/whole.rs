@@ -8,12 +8,12 @@ use vivace_testkit::fuzz_iterations;
 
 use super::base::{Objects, place, written};
 use super::forge::Forge;
-use crate::block::{BlockError, Place};
-use crate::folder::Folder;
-use crate::parquet::{DataFile, Pages};
-use crate::source::Source;
-use crate::verify::report::Check;
-use crate::verify::verify;
+use crate::blocks::block::{BlockError, Place};
+use crate::blocks::folder::Folder;
+use crate::blocks::parquet::{DataFile, Pages};
+use crate::blocks::source::Source;
+use crate::blocks::verify::report::Check;
+use crate::blocks::verify::verify;
 
 const FORMATS: [Format; 2] = [Format::VParquet4, Format::VParquet5];
 

@@ -1,0 +1,18 @@
+//! `vivace block`: blocks for operators; see README.md.
+
+mod arguments;
+mod block;
+mod cat;
+mod folder;
+mod inspect;
+mod list;
+mod parquet;
+mod run;
+mod sidecar;
+mod source;
+mod verify;
+
+pub use arguments::split as split_flags;
+pub use folder::Folder;
+pub use run::{Connect, FAILED, OK, UNREADABLE, run};
+pub use source::{ListedBlock, Source, SourceError};
