@@ -10,6 +10,7 @@ use http_body_util::{BodyExt, Limited};
 use prost::Message;
 use reqwest::{ClientBuilder, Url};
 use vivace_protocol::access::table::OTLP_GRPC;
+use vivace_protocol::otlp::RefusalKind;
 use vivace_protocol::tempopb::{ExportTracePartialSuccess, ExportTraceServiceResponse};
 
 use crate::limits::{EXPORT_RESPONSE_BYTES, REQUEST_TIMEOUT};
@@ -177,14 +178,12 @@ fn grpc_status(headers: &HeaderMap) -> (StatusCode, String) {
 
 /// Some refusals have the status of backpressure although no retry can help.
 fn kind_of(status: StatusCode, message: &str, retry_after: Option<Duration>) -> Kind {
-    let says = |phrases: &[&str]| phrases.iter().any(|phrase| message.contains(phrase));
-    match status.as_u16() {
-        _ if says(&["no org id", "is 0 for this tenant"]) => Kind::Fatal,
-        413 => Kind::TooLarge,
-        429 if says(&["RATE_LIMITED: batch size", "larger than max"]) => Kind::TooLarge,
-        400 if says(&["body too large", "body larger than"]) => Kind::TooLarge,
-        400 => Kind::Invalid,
-        408 | 429 | 502..=504 => Kind::Retry(retry_after),
+    let status = status.as_u16();
+    match (RefusalKind::of_http_status(status).refine(message), status) {
+        (RefusalKind::Misconfigured | RefusalKind::ZeroLimit, _) => Kind::Fatal,
+        (RefusalKind::TooLarge | RefusalKind::LargerThanBurst, _) => Kind::TooLarge,
+        (_, 400) => Kind::Invalid,
+        (_, 408 | 429 | 502..=504) => Kind::Retry(retry_after),
         _ => Kind::Fatal,
     }
 }

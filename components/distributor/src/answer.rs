@@ -12,6 +12,8 @@ pub struct Accepted {
     pub rejected_spans: u64,
     /// The reasons, for a person. Empty when nothing was rejected.
     pub message: String,
+    /// The limit of live traces is among the reasons, so a retry can help.
+    pub is_at_trace_limit: bool,
     /// The traces that a retry needs after the limit of live traces was reached. Only an upstream that is Vivace names them.
     pub rejected_traces: Vec<TraceId>,
 }

@@ -35,9 +35,8 @@ impl HttpReceiver {
             None => reading.await,
         };
         let body = body.map_err(|error| match error {
-            BodyError::TooLarge { .. } | BodyError::Malformed(_) => {
-                Refusal::invalid(error.to_string())
-            }
+            BodyError::TooLarge { .. } => Refusal::too_large(error.to_string()),
+            BodyError::Malformed(_) => Refusal::invalid(error.to_string()),
             BodyError::OverBudget => out_of_memory(),
             BodyError::Timeout => Refusal::new(Code::DeadlineExceeded, error.to_string()),
             BodyError::Disconnected(_) => Refusal::new(Code::Cancelled, error.to_string()),
@@ -46,7 +45,7 @@ impl HttpReceiver {
         body.map_err(|error| match error {
             // The same words as for a body that is too large as it comes.
             DecodeError::TooLarge { limit } => {
-                Refusal::invalid(BodyError::TooLarge { limit }.to_string())
+                Refusal::too_large(BodyError::TooLarge { limit }.to_string())
             }
             DecodeError::Corrupt { .. } => Refusal::invalid(error.to_string()),
             DecodeError::OverBudget => out_of_memory(),

@@ -3,6 +3,7 @@
 mod answer;
 mod body;
 mod config;
+pub mod forwarders;
 mod grpc;
 mod http;
 mod intake;
@@ -10,7 +11,7 @@ pub mod jaeger;
 pub mod kafka_receiver;
 mod limits;
 mod metrics;
-pub mod observers;
+mod proxy;
 mod receiver;
 mod refusal;
 mod service;
@@ -21,7 +22,7 @@ mod split;
 mod tenants;
 mod translate;
 mod translated_http;
-mod walk;
+pub mod usage;
 pub mod zipkin;
 
 pub use answer::Accepted;

@@ -4,12 +4,19 @@
 use crate::limits::{MAX_MESSAGE_BYTES, MEMORY_RETRY};
 use prost::Message;
 use std::time::Duration;
+use vivace_limits::{Refused, RefusedBecause};
+use vivace_protocol::otlp::RefusalKind;
 use vivace_shards::grpc::{Code, RpcStatus, Status};
+
+const ZERO_LIMIT: &str = " ingestion.rate_limit_bytes or ingestion.burst_size_bytes is 0 for this tenant, which refuses every span. \
+    An entry in the per-tenant overrides does not inherit the defaults: it must set both.";
 
 /// Why a whole request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
+    /// What callers decide by. It is not sent: clients get the code and the message.
+    pub kind: RefusalKind,
     pub code: Code,
     pub message: String,
     /// When the client should try again.
@@ -17,6 +24,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// Of the kind that the code stands for.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         let mut message = message.into();
         if message.len() > MAX_MESSAGE_BYTES {
@@ -24,20 +32,49 @@ impl Refusal {
             message.push('…');
         }
         Self {
+            kind: RefusalKind::of_grpc_code(code.number()),
             code,
             message,
             retry_after: None,
         }
     }
 
+    /// Another server's refusal.
+    pub fn of_response(code: Code, message: String) -> Self {
+        let kind = RefusalKind::of_grpc_code(code.number()).refine(&message);
+        Self::new(code, message).with_kind(kind)
+    }
+
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(Code::InvalidArgument, message)
+    }
+
+    pub fn too_large(message: impl Into<String>) -> Self {
+        Self::invalid(message).with_kind(RefusalKind::TooLarge)
+    }
+
+    pub(crate) fn rate_limited(refused: &Refused, tenant: &str) -> Self {
+        let mut message = refused.message(tenant);
+        let kind = if refused.limit.bytes_per_second == 0 || refused.limit.burst_bytes == 0 {
+            message.push_str(ZERO_LIMIT);
+            RefusalKind::ZeroLimit
+        } else if refused.because == RefusedBecause::LargerThanBurst {
+            RefusalKind::LargerThanBurst
+        } else {
+            RefusalKind::Throttled
+        };
+        Self::new(Code::ResourceExhausted, message).with_kind(kind)
     }
 
     /// The shard's memory budget is used up.
     pub fn out_of_memory() -> Self {
         let text = "memory: this shard is over its memory limit; pushes are rejected until in-flight requests finish";
         Self::new(Code::ResourceExhausted, text).with_retry(Some(MEMORY_RETRY))
+    }
+
+    pub(crate) fn with_kind(mut self, kind: RefusalKind) -> Self {
+        self.kind = kind;
+        self
     }
 
     pub fn with_retry(mut self, after: Option<Duration>) -> Self {

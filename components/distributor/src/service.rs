@@ -14,7 +14,6 @@ use crate::source::Source;
 use crate::spans::SpanWatch;
 use crate::split::split;
 use crate::tenants::{Distance, Distances, Known, RATE_LIMITED, SPAN_TOO_LARGE, Shared, Tenants};
-use crate::walk::count_spans;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::cell::RefCell;
@@ -24,15 +23,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use vivace_limits::{RateLimit, Throttle};
 use vivace_model::SpanBatch;
-use vivace_protocol::otlp::{ScanOptions, Scanned, Scanner, WriteAttributes};
+use vivace_protocol::otlp::walk::count_spans;
+use vivace_protocol::otlp::{LIVE_TRACES_EXCEEDED, ScanOptions, Scanned, Scanner, WriteAttributes};
 use vivace_shards::grpc::Code;
 use vivace_shards::http::charged_bytes;
 use vivace_shards::memory::{Charge, Kind, Pressure, pressure, try_charge};
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
-
-const ZERO_LIMIT: &str = " ingestion.rate_limit_bytes or ingestion.burst_size_bytes is 0 for this tenant, which refuses every span. \
-    An entry in the per-tenant overrides does not inherit the defaults: it must set both.";
 
 /// The distributor of one shard; cheap to clone.
 #[derive(Clone)]
@@ -167,11 +164,7 @@ impl Service {
             known.shared.discard(RATE_LIMITED, spans);
             inner.metrics.refused(arrival.source, spans);
             let hint = inner.config.retry_hint(limits);
-            let mut message = refused.message(tenant);
-            if rate.bytes_per_second == 0 || rate.burst_bytes == 0 {
-                message.push_str(ZERO_LIMIT);
-            }
-            return Err(Refusal::new(Code::ResourceExhausted, message).with_retry(hint));
+            return Err(Refusal::rate_limited(&refused, tenant).with_retry(hint));
         }
         let observed = self.observed(tenant, &request, arrival).await?;
         let (spans, result) = match (inner.route)(tenant) {
@@ -349,12 +342,7 @@ impl Service {
                 .watch
                 .discarded(known, &scanned.rejected.first_message, rejected);
             if scanned.accepted_spans == 0 {
-                return (
-                    spans,
-                    Err(Refusal::invalid(reason_only(
-                        &scanned.rejected.first_message,
-                    ))),
-                );
+                return (spans, Err(Refusal::invalid(scanned.rejected.first_reason)));
             }
         }
         let received_unix_nano = unix_nanos();
@@ -402,6 +390,7 @@ impl Service {
                 Ok(pushed) => {
                     for (reason, spans) in pushed.discarded {
                         accepted.reject(spans, reason);
+                        accepted.is_at_trace_limit |= spans > 0 && reason == LIVE_TRACES_EXCEEDED;
                     }
                     accepted.rejected_traces.extend(pushed.rejected_traces);
                 }
@@ -455,7 +444,7 @@ impl Service {
             PushError::Unavailable(_) | PushError::Timeout(_) => {
                 Refusal::new(Code::Unavailable, text).with_retry(hint)
             }
-            PushError::TooLarge(_) => Refusal::invalid(text),
+            PushError::TooLarge(_) => Refusal::too_large(text),
             PushError::Other(_) => Refusal::new(Code::Internal, text),
         }
     }
@@ -488,11 +477,6 @@ impl Service {
         metrics::added_latency(tenant).observe(wait.as_secs_f64());
         sleep(wait).await;
     }
-}
-
-/// A rejected span's reason without the place in the request: the text that upstream's clients know.
-fn reason_only(message: &str) -> &str {
-    message.split(" (span ").next().unwrap_or(message)
 }
 
 fn measure_distances(batch: &SpanBatch, now: u64, (past, future): (&Distance, &Distance)) {

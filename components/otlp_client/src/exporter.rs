@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use vivace_boxed::boxed;
 use vivace_limits::Throttle;
 use vivace_model::{SpanBatch, View};
-use vivace_protocol::otlp::write_request;
+use vivace_protocol::otlp::{RefusalKind, write_request};
 use vivace_shards::breathe;
 use vivace_shards::grpc::Code;
 use vivace_shards::memory::{Kind, charge};
@@ -19,7 +19,7 @@ use crate::limits::{
     IN_FLIGHT_BYTES, IN_FLIGHT_REQUESTS, LOG_LINES_PER_SECOND, SMALL_REQUEST_BYTES,
 };
 use crate::metrics::{Dropped, Metrics};
-use crate::outcome::{Cause, ExportError, Exported, Failure, Outcome};
+use crate::outcome::{ExportError, Exported, Failure, Outcome};
 use crate::parts::{self, Part, Parts, Unfinished};
 use crate::settings::{NO_METRICS, SAMPLED, Settings, TENANT};
 use crate::transport::Transport;
@@ -99,6 +99,7 @@ impl Inner {
         let mut headers = self.transport.settings.headers.clone();
         if self.multitenancy && !headers.contains_key(TENANT) {
             let tenant = HeaderValue::try_from(tenant).map_err(|_| ExportError {
+                kind: RefusalKind::Invalid,
                 code: Code::InvalidArgument,
                 message: format!("tenant {tenant:?} is not a valid header value"),
                 retry_after: None,
@@ -125,19 +126,21 @@ impl Inner {
                 }
                 Err(failure) => failure,
             };
-            match (failure.cause, part.halves()) {
-                (Cause::Invalid, _) => {
+            match part.halves() {
+                _ if failure.kind == RefusalKind::Invalid => {
                     self.dropped(tenant, Dropped::Invalid, spans, &failure.message);
                 }
-                (Cause::TooLarge | Cause::AboveBurst, None) => {
+                None if failure.is_too_large() => {
                     self.dropped(tenant, Dropped::TooLarge, spans, &failure.message);
                 }
-                (Cause::TooLarge | Cause::AboveBurst, Some([first, second])) => {
+                Some([first, second]) if failure.is_too_large() => {
                     parts.push_front(second);
                     parts.push_front(first);
                 }
                 // A proxy may reset the connection of a large request before its 413 is read, and a slow link may never carry it in time.
-                (Cause::NoResponse, Some([first, second])) if part.bytes > SMALL_REQUEST_BYTES => {
+                Some([first, second])
+                    if failure.is_unanswered && part.bytes > SMALL_REQUEST_BYTES =>
+                {
                     parts.push_front(second);
                     parts.push_front(first);
                     return Err(failure);
@@ -183,7 +186,7 @@ impl Inner {
                 let why = format!(
                     "too many requests in flight (limits for each shard: {IN_FLIGHT_REQUESTS} requests, {IN_FLIGHT_BYTES} bytes)"
                 );
-                Err(Failure::new(Cause::Unavailable, why))
+                Err(Failure::new(RefusalKind::Unavailable, why))
             }
         };
         self.metrics.request(&outcome);

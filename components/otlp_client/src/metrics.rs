@@ -1,9 +1,10 @@
 //! `at_forward_*`.
 
 use prometheus::{Histogram, IntCounter, IntCounterVec};
+use vivace_protocol::otlp::RefusalKind;
 use vivace_shards::metrics::{DURATION_BUCKETS, counter, counter_vec, histogram};
 
-use crate::outcome::{Cause, Outcome};
+use crate::outcome::Outcome;
 
 /// Why kept spans were not delivered.
 #[derive(Clone, Copy)]
@@ -65,12 +66,14 @@ impl Metrics {
         let result = match outcome {
             Ok(exported) if exported.rejected_spans == 0 => "success",
             Ok(_) => "partial_success",
-            Err(failure) => match failure.cause {
-                Cause::Invalid => "invalid",
-                Cause::TooLarge | Cause::AboveBurst => "too_large",
-                Cause::Throttled => "throttled",
-                Cause::Misconfigured => "misconfigured",
-                Cause::Unavailable | Cause::NoResponse => "unavailable",
+            Err(failure) => match failure.kind {
+                RefusalKind::Invalid => "invalid",
+                RefusalKind::TooLarge
+                | RefusalKind::ProbablyTooLarge
+                | RefusalKind::LargerThanBurst => "too_large",
+                RefusalKind::ZeroLimit | RefusalKind::Throttled => "throttled",
+                RefusalKind::Misconfigured => "misconfigured",
+                RefusalKind::Unavailable => "unavailable",
             },
         };
         self.requests.with_label_values(&[result]).inc();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri};
+use vivace_protocol::otlp::RefusalKind;
 use vivace_shards::grpc::client::{self as grpc, CallOptions};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::http::Body;
@@ -13,7 +14,7 @@ use vivace_shards::http::compression::{Encoding, compress};
 use vivace_shards::time::{Instant, timeout};
 
 use crate::limits::{RESPONSE_BYTES, SMALL_REQUEST_BYTES};
-use crate::outcome::{self, Cause, Failure, Outcome};
+use crate::outcome::{self, Failure, Outcome};
 use crate::pool::{Backend, Pool};
 use crate::settings::{Settings, Target};
 
@@ -45,7 +46,7 @@ impl Transport {
         mut body: Bytes,
         deadline: Instant,
     ) -> Outcome {
-        let unavailable = |why: String| Failure::new(Cause::Unavailable, why);
+        let unavailable = |why: String| Failure::new(RefusalKind::Unavailable, why);
         if let Target::Http(_) = self.settings.target {
             let encoding = self.settings.encoding;
             let protobuf = HeaderValue::from_static("application/x-protobuf");
@@ -117,7 +118,7 @@ impl Transport {
                 Reply::Unsent => backend.disconnect(),
                 Reply::Lost(why) => {
                     backend.failed(&why);
-                    return Ok(Err(Failure::new(Cause::NoResponse, why)));
+                    return Ok(Err(Failure::unanswered(why)));
                 }
             }
         }

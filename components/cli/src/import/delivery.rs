@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::runtime::Runtime;
+use vivace_protocol::otlp::reports_trace_limit;
 use vivace_protocol::tempopb::ExportTracePartialSuccess;
 
 use super::pace::Pace;
@@ -15,9 +16,6 @@ use crate::limits::{
     BATCH_BYTES, BATCH_SPANS, FIRST_BACKOFF, LONGEST_BACKOFF, LONGEST_RETRY_AFTER,
 };
 use crate::push::{Kind, PushFailure, Receiver};
-
-/// In a partial success. It is backpressure for an import: traces stop counting as live after some seconds.
-const TOO_MANY_TRACES: &str = "live_traces_exceeded";
 
 pub struct Delivery<'d> {
     receiver: Receiver,
@@ -96,12 +94,8 @@ impl<'d> Delivery<'d> {
                 })
             );
             let (why, hint) = match outcome {
-                Ok(partial)
-                    if partial
-                        .error_message
-                        .to_lowercase()
-                        .contains(TOO_MANY_TRACES) =>
-                {
+                // Backpressure for an import.
+                Ok(partial) if reports_trace_limit(&partial.error_message) => {
                     report.has_met_trace_limit = true;
                     // Sending a stored trace again keeps it live, and counts toward its size limit.
                     if keep_rejected(&mut spans, &partial, report) {
@@ -182,9 +176,7 @@ fn keep_rejected(
     let rejected = (partial.rejected_spans.max(0) as u64).clamp(left, sent);
     report.imported += sent - rejected;
     let reasons = partial.error_message.split("; ");
-    let others: Vec<_> = reasons
-        .filter(|why| !why.contains(TOO_MANY_TRACES))
-        .collect();
+    let others: Vec<_> = reasons.filter(|why| !reports_trace_limit(why)).collect();
     report.reject(rejected - left, &others.join("; "));
     true
 }

@@ -3,21 +3,11 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use prost::encoding::{
-    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+use vivace_protocol::otlp::walk::number::{
+    CHILDREN, EVENT_TIME, FIRST, LIBRARY_SPANS, SPAN_END, SPAN_EVENTS, SPAN_LINKS, SPAN_START,
+    TRACE_ID,
 };
-
-/// Field numbers of OTLP.
-const RESOURCE_SPANS: u32 = 1;
-const SCOPE_SPANS: u32 = 2;
-const LIBRARY_SPANS: u32 = 1000;
-const SPANS: u32 = 2;
-const TRACE_ID: u32 = 1;
-const START: u32 = 7;
-const END: u32 = 8;
-const EVENTS: u32 = 11;
-const EVENT_TIME: u32 = 1;
-const LINKS: u32 = 13;
+use vivace_protocol::otlp::walk::{fields, repeated, scopes, write_field};
 
 pub struct Span {
     /// The fields of its `ResourceSpans` and of its `ScopeSpans`, without their spans.
@@ -34,63 +24,31 @@ pub struct Edit {
     pub id_mask: [u8; 16],
 }
 
-struct Field {
-    number: u32,
-    kind: WireType,
-    whole: Range<usize>,
-    value: Range<usize>,
+/// The number of each field, and where its value is.
+fn value_ranges(message: &[u8]) -> Vec<(u64, Range<usize>)> {
+    let mut end = 0;
+    let ranges = fields(message).map(|field| {
+        end += field.whole.len();
+        (field.number, end - field.value.len()..end)
+    });
+    ranges.collect()
 }
 
-/// The message has passed the receiver's scanner.
-fn fields(message: &[u8]) -> impl Iterator<Item = Field> {
-    let mut rest = message;
-    std::iter::from_fn(move || {
-        let start = message.len() - rest.len();
-        let (number, kind) = decode_key(&mut rest).ok()?;
-        let mut value = rest;
-        skip_field(kind, number, &mut rest, DecodeContext::default()).ok()?;
-        if kind == WireType::LengthDelimited {
-            decode_varint(&mut value).ok()?;
-        }
-        let end = message.len() - rest.len();
-        Some(Field {
-            number,
-            kind,
-            whole: start..end,
-            value: message.len() - value.len()..end,
-        })
-    })
-}
-
-fn nested(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
-    let wanted =
-        move |field: &Field| field.number == number && field.kind == WireType::LengthDelimited;
-    fields(message)
-        .filter(wanted)
-        .map(|field| &message[field.value])
-}
-
-fn without(message: &[u8], numbers: &[u32]) -> Rc<[u8]> {
+fn without(message: &[u8], numbers: &[u64]) -> Rc<[u8]> {
     let kept = fields(message).filter(|field| !numbers.contains(&field.number));
-    kept.map(|field| &message[field.whole])
+    kept.map(|field| field.whole)
         .collect::<Vec<_>>()
         .concat()
         .into()
 }
 
-/// The spans of an `ExportTraceServiceRequest`.
+/// The spans of an `ExportTraceServiceRequest` that has passed the receiver's scanner.
 pub fn of_request(request: &[u8]) -> impl Iterator<Item = Span> {
-    nested(request, RESOURCE_SPANS).flat_map(|group| {
-        let resource = without(group, &[SCOPE_SPANS, LIBRARY_SPANS]);
-        // Exporters of OTLP's transition wrote both.
-        let number = if nested(group, SCOPE_SPANS).next().is_some() {
-            SCOPE_SPANS
-        } else {
-            LIBRARY_SPANS
-        };
-        nested(group, number).flat_map(move |group| {
-            let (resource, scope) = (Rc::clone(&resource), without(group, &[SPANS]));
-            nested(group, SPANS).map(move |bytes| Span {
+    repeated(request, FIRST).flat_map(|group| {
+        let resource = without(group, &[CHILDREN, LIBRARY_SPANS]);
+        scopes(group).flat_map(move |group| {
+            let (resource, scope) = (Rc::clone(&resource), without(group, &[CHILDREN]));
+            repeated(group, CHILDREN).map(move |bytes| Span {
                 resource: Rc::clone(&resource),
                 scope: Rc::clone(&scope),
                 bytes: bytes.to_vec(),
@@ -101,11 +59,6 @@ pub fn of_request(request: &[u8]) -> impl Iterator<Item = Span> {
 
 /// A request in which neighbors share their resource and scope where these are equal.
 pub fn to_request(spans: &[Span]) -> Vec<u8> {
-    let put = |number, payload: &[u8], out: &mut Vec<u8>| {
-        encode_key(number, WireType::LengthDelimited, out);
-        encode_varint(payload.len() as u64, out);
-        out.extend_from_slice(payload);
-    };
     let mut request = Vec::new();
     for of_resource in spans.chunk_by(|a, b| a.resource == b.resource) {
         let mut resource = of_resource[0].resource.to_vec();
@@ -113,27 +66,27 @@ pub fn to_request(spans: &[Span]) -> Vec<u8> {
             let mut scope = of_scope[0].scope.to_vec();
             of_scope
                 .iter()
-                .for_each(|span| put(SPANS, &span.bytes, &mut scope));
-            put(SCOPE_SPANS, &scope, &mut resource);
+                .for_each(|span| write_field(CHILDREN, &span.bytes, &mut scope));
+            write_field(CHILDREN, &scope, &mut resource);
         }
-        put(RESOURCE_SPANS, &resource, &mut request);
+        write_field(FIRST, &resource, &mut request);
     }
     request
 }
 
 impl Span {
     pub fn trace_id(&self) -> &[u8] {
-        nested(&self.bytes, TRACE_ID).next().unwrap_or_default()
+        repeated(&self.bytes, TRACE_ID).next().unwrap_or_default()
     }
 
     /// Start and end, unless it has no start time.
     pub fn times(&self) -> Option<(u64, u64)> {
         let time = |number| {
             let field = fields(&self.bytes).find(|field| field.number == number)?;
-            Some(u64::from_le_bytes(self.bytes[field.value].try_into().ok()?))
+            Some(u64::from_le_bytes(field.value.try_into().ok()?))
         };
-        let start = time(START).filter(|start| *start > 0)?;
-        Some((start, time(END).unwrap_or(0).max(start)))
+        let start = time(SPAN_START).filter(|start| *start > 0)?;
+        Some((start, time(SPAN_END).unwrap_or(0).max(start)))
     }
 
     /// At most this is added to a request whose last span is `previous`.
@@ -148,16 +101,16 @@ impl Span {
     }
 
     pub fn apply(&mut self, edit: Edit) {
-        for field in fields(&self.bytes).collect::<Vec<_>>() {
-            let value = &mut self.bytes[field.value];
-            match field.number {
+        for (number, range) in value_ranges(&self.bytes) {
+            let value = &mut self.bytes[range];
+            match number {
                 TRACE_ID => edit.mask(value),
-                START | END => edit.shift(value),
-                EVENTS | LINKS => {
-                    for inner in fields(value).collect::<Vec<_>>() {
-                        match (field.number, inner.number) {
-                            (EVENTS, EVENT_TIME) => edit.shift(&mut value[inner.value]),
-                            (LINKS, TRACE_ID) => edit.mask(&mut value[inner.value]),
+                SPAN_START | SPAN_END => edit.shift(value),
+                SPAN_EVENTS | SPAN_LINKS => {
+                    for (inner, range) in value_ranges(value) {
+                        match (number, inner) {
+                            (SPAN_EVENTS, EVENT_TIME) => edit.shift(&mut value[range]),
+                            (SPAN_LINKS, TRACE_ID) => edit.mask(&mut value[range]),
                             _ => {}
                         }
                     }

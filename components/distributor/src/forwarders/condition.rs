@@ -8,7 +8,7 @@ use vivace_traceql::{
     BinaryOp, Compare, Expr, Field, Intrinsic, Kind, Matcher, Scope, Static, Status, UnaryOp,
 };
 
-use crate::observers::wire::{self, number};
+use vivace_protocol::otlp::walk::{self, number};
 
 /// The encoded messages around a span. Protobuf merges a resource or scope that occurs several times.
 #[derive(Default)]
@@ -195,20 +195,20 @@ impl Operand {
                 _ => Self::Attribute(one.scope, Arc::clone(&one.key)),
             },
             Expr::Field(Field::Intrinsic(field)) => Self::Intrinsic(match field {
-                Intrinsic::TraceId => |of| Value::Text(id(wire::text(of.span, 1))),
-                Intrinsic::SpanId => |of| Value::Text(id(wire::text(of.span, 2))),
-                Intrinsic::ParentId => |of| Value::Text(id(wire::text(of.span, 4))),
-                Intrinsic::Name => |of| Value::Text(wire::text(of.span, 5)),
-                Intrinsic::Kind => |of| Value::Int(wire::bits(of.span, 6) as i64),
+                Intrinsic::TraceId => |of| Value::Text(id(walk::text(of.span, 1))),
+                Intrinsic::SpanId => |of| Value::Text(id(walk::text(of.span, 2))),
+                Intrinsic::ParentId => |of| Value::Text(id(walk::text(of.span, 4))),
+                Intrinsic::Name => |of| Value::Text(walk::text(of.span, 5)),
+                Intrinsic::Kind => |of| Value::Int(walk::bits(of.span, 6) as i64),
                 Intrinsic::Duration => |of| {
-                    let [start, end] = [7, 8].map(|number| wire::bits(of.span, number));
+                    let [start, end] = [7, 8].map(|number| walk::bits(of.span, number));
                     Value::Int(end.wrapping_sub(start) as i64)
                 },
-                Intrinsic::Status => |of| Value::Int(wire::bits(wire::text(of.span, 15), 3) as i64),
+                Intrinsic::Status => |of| Value::Int(walk::bits(walk::text(of.span, 15), 3) as i64),
                 Intrinsic::StatusMessage => {
-                    |of| Value::Text(wire::text(wire::text(of.span, 15), 2))
+                    |of| Value::Text(walk::text(walk::text(of.span, 15), 2))
                 }
-                Intrinsic::EventName => |of| Value::Text(wire::text(of.event, 2)),
+                Intrinsic::EventName => |of| Value::Text(walk::text(of.event, 2)),
                 Intrinsic::InstrumentationName => |of| merged_text(&of.scope, 1),
                 Intrinsic::InstrumentationVersion => |of| merged_text(&of.scope, 2),
                 _ => return unsupported(),
@@ -240,7 +240,7 @@ impl Operand {
 }
 
 fn merged_text<'a>(messages: &[&'a [u8]], number: u64) -> Value<'a> {
-    let texts = messages.iter().flat_map(|one| wire::repeated(one, number));
+    let texts = messages.iter().flat_map(|one| walk::repeated(one, number));
     Value::Text(texts.last().unwrap_or_default())
 }
 
@@ -248,9 +248,9 @@ fn merged_text<'a>(messages: &[&'a [u8]], number: u64) -> Value<'a> {
 fn attribute<'a>(messages: &[&'a [u8]], number: u64, key: &str) -> Value<'a> {
     let mut all = messages
         .iter()
-        .flat_map(|one| wire::attributes(one, number));
+        .flat_map(|one| walk::attributes(one, number));
     let found = all.find(|(name, _)| *name == key.as_bytes());
-    let Some(value) = found.and_then(|(_, value)| wire::fields(value).last()) else {
+    let Some(value) = found.and_then(|(_, value)| walk::fields(value).last()) else {
         return Value::Nil;
     };
     match (value.number, value.bytes) {

@@ -5,8 +5,8 @@ use vivace_sampling::{OttlContext, ottl_condition};
 use vivace_shards::breathe;
 
 use super::condition::{Condition, Subject};
-use crate::observers::limits::SPANS_AT_ONCE;
-use crate::observers::wire::{self, Field, number};
+use crate::forwarders::limits::SPANS_AT_ONCE;
+use vivace_protocol::otlp::walk::{self, Field, number};
 
 /// `filter.traces` of a forwarder.
 pub struct Filter {
@@ -40,18 +40,18 @@ impl Filter {
     pub async fn apply(&self, request: &[u8]) -> Vec<u8> {
         let (mut out, mut seen) = (Vec::with_capacity(request.len()), 0);
         let mut subject = Subject::default();
-        for batch in wire::repeated(request, number::FIRST) {
+        for batch in walk::repeated(request, number::FIRST) {
             subject.resource.clear();
-            (subject.resource).extend(wire::repeated(batch, number::FIRST));
+            (subject.resource).extend(walk::repeated(batch, number::FIRST));
             let (opened, mut has_scopes) = (Open::new(number::FIRST, batch, &mut out), false);
-            for field in wire::fields(batch) {
+            for field in walk::fields(batch) {
                 let Some(scope) = child(field, number::CHILDREN, &mut out) else {
                     continue;
                 };
                 subject.scope.clear();
-                subject.scope.extend(wire::repeated(scope, number::FIRST));
+                subject.scope.extend(walk::repeated(scope, number::FIRST));
                 let (opened, mut has_spans) = (Open::new(number::CHILDREN, scope, &mut out), false);
-                for field in wire::fields(scope) {
+                for field in walk::fields(scope) {
                     let Some(span) = child(field, number::CHILDREN, &mut out) else {
                         continue;
                     };
@@ -80,7 +80,7 @@ impl Filter {
             return true;
         }
         let opened = Open::new(number::CHILDREN, subject.span, out);
-        for field in wire::fields(subject.span) {
+        for field in walk::fields(subject.span) {
             if let Some(event) = child(field, number::SPAN_EVENTS, out) {
                 subject.event = event;
                 if !self.events.iter().any(|one| one.holds(subject)) {

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{counter_vec, gauge_vec};
 
-use crate::observers::limits::TENANTS;
+use crate::forwarders::limits::TENANTS;
 
 /// Of one shard.
 pub struct Metrics {

@@ -2,6 +2,7 @@
 
 mod condition;
 mod filter;
+pub mod limits;
 mod metrics;
 mod queue;
 mod settings;
@@ -22,7 +23,7 @@ pub use self::filter::Filter;
 use self::metrics::Metrics;
 use self::queue::ForwarderQueue;
 pub use self::settings::{ForwarderError, ForwarderSettings};
-use crate::observers::limits::{DRAIN_TIMEOUT, LOG_LINES_PER_SECOND, QUEUED_BYTES, QUEUED_SHARE};
+use crate::forwarders::limits::{DRAIN_TIMEOUT, LOG_LINES_PER_SECOND, QUEUED_BYTES, QUEUED_SHARE};
 
 const DRAIN_STEP: Duration = Duration::from_millis(10);
 

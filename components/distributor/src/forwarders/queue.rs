@@ -16,7 +16,7 @@ use vivace_shards::{Class, breathe, spawn};
 use super::filter::Filter;
 use super::metrics::{Metrics, QueueMetrics};
 use super::settings::ForwarderSettings;
-use crate::observers::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
+use crate::forwarders::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
 
 pub struct ForwarderQueue {
     pub name: String,

@@ -9,7 +9,7 @@ use vivace_config::types::secs;
 use vivace_otlp_client::Settings;
 
 use super::filter::Filter;
-use crate::observers::limits::SEND_TIMEOUT_SECONDS;
+use crate::forwarders::limits::SEND_TIMEOUT_SECONDS;
 
 /// A forwarder that cannot be used.
 #[derive(Debug, thiserror::Error)]

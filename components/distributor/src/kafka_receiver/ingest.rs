@@ -13,7 +13,7 @@ use vivace_config::blocks::kafka_receiver::KafkaEncoding;
 use vivace_formats::Format;
 use vivace_model::TraceId;
 use vivace_protocol::access::Grant;
-use vivace_protocol::otlp::json_to_protobuf;
+use vivace_protocol::otlp::{RefusalKind, json_to_protobuf};
 use vivace_shards::grpc::Code;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{http, side};
@@ -23,11 +23,6 @@ use crate::kafka_receiver::job::{Failure, Job, Record};
 use crate::kafka_receiver::limits::{HEADER_GROWTH_BYTES, ON_SHARD_BYTES};
 use crate::kafka_receiver::select::{has_any, select};
 use crate::kafka_receiver::settings::Settings;
-
-// Texts of the OTLP API. A gateway has only these to go by.
-const LARGER_THAN_BURST: &str = "RATE_LIMITED: batch size";
-const NO_BURST: &str = "burst: 0 bytes";
-const TOO_MANY_TRACES: &str = "spans rejected: live_traces_exceeded";
 
 pub struct Writer {
     pub settings: Arc<Settings>,
@@ -136,7 +131,7 @@ impl Writer {
                 let traces = accepted.rejected_traces.into_iter().collect();
                 Outcome::Partial(Arc::new(traces), accepted.message)
             }
-            Ok(accepted) if accepted.message.contains(TOO_MANY_TRACES) => {
+            Ok(accepted) if accepted.is_at_trace_limit => {
                 Outcome::Failed(Failure::Backpressure(accepted.message))
             }
             Ok(_) => Outcome::Stored,
@@ -201,12 +196,10 @@ fn unauthorized(refusal: http::Refusal) -> Failure {
 /// Of the write path. An internal error is retried too: it says nothing about the record.
 fn failure(refusal: Refusal) -> Failure {
     let text = refusal.message;
-    match refusal.code {
-        Code::InvalidArgument => Failure::Undecodable(text),
-        // A burst of 0 refuses every record, and is usually a mistake in the overrides.
-        Code::ResourceExhausted if text.contains(LARGER_THAN_BURST) && !text.contains(NO_BURST) => {
-            Failure::Refused(text)
-        }
+    match (refusal.code, refusal.kind) {
+        (Code::InvalidArgument, _) => Failure::Undecodable(text),
+        (_, RefusalKind::LargerThanBurst) => Failure::Refused(text),
+        // Also a limit of 0: it refuses every record, and is usually a mistake in the overrides.
         _ => Failure::Backpressure(text),
     }
 }
@@ -226,7 +219,10 @@ mod tests {
             };
             let bucket = Bucket::default();
             let refused = (0..3).find_map(|_| bucket.take(0, 100, limit).err());
-            let refusal = Refusal::new(Code::ResourceExhausted, refused.unwrap().message("a"));
+            let refusal = Refusal::rate_limited(&refused.unwrap(), "a");
+            // A gateway has only the response to go by.
+            let relayed = Refusal::of_response(refusal.code, refusal.message.clone());
+            assert_eq!(relayed, refusal);
             matches!(failure(refusal), Failure::Backpressure(_))
         };
         assert!(is_retried(10, 100) && is_retried(0, 100) && is_retried(10, 0));

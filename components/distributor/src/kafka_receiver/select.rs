@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use prost::encoding::{
-    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
-};
 use vivace_model::TraceId;
+use vivace_protocol::otlp::walk::number::{CHILDREN, FIRST, LIBRARY_SPANS, TRACE_ID};
+use vivace_protocol::otlp::walk::{fields, write_field};
 
-/// The field numbers that lead from a request to its spans. 1000 is the former number of `scope_spans`.
-const PATH: [&[u32]; 3] = [&[1], &[2, 1000], &[2]];
-const TRACE_ID: u32 = 1;
+/// The field numbers that lead from a request to its spans.
+const PATH: [&[u64]; 3] = [&[FIRST], &[CHILDREN, LIBRARY_SPANS], &[CHILDREN]];
 
 /// The request without the spans of other traces. Whatever cannot be read stays in it.
 pub fn select(request: &[u8], traces: &BTreeSet<TraceId>) -> Vec<u8> {
@@ -25,59 +23,33 @@ pub fn has_any(request: &[u8], traces: &BTreeSet<TraceId>) -> bool {
         .any(|trace| traces.contains(&trace))
 }
 
-fn nested<'a>(mut message: &'a [u8], numbers: &'static [u32]) -> impl Iterator<Item = &'a [u8]> {
-    let fields = std::iter::from_fn(move || next_field(&mut message));
-    fields.filter_map(move |field| field.payload.filter(|_| numbers.contains(&field.number)))
+fn nested<'a>(message: &'a [u8], numbers: &'static [u64]) -> impl Iterator<Item = &'a [u8]> {
+    fields(message).filter_map(move |field| field.bytes.filter(|_| numbers.contains(&field.number)))
 }
 
-fn within(mut message: &[u8], path: &[&[u32]], traces: &BTreeSet<TraceId>) -> Vec<u8> {
-    let mut out = Vec::new();
-    while let Some(field) = next_field(&mut message) {
+fn within(message: &[u8], path: &[&[u64]], traces: &BTreeSet<TraceId>) -> Vec<u8> {
+    let (mut out, mut read) = (Vec::new(), 0);
+    for field in fields(message) {
+        read += field.whole.len();
         let is_on_path = path[0].contains(&field.number);
-        match field.payload.filter(|_| is_on_path) {
+        match field.bytes.filter(|_| is_on_path) {
             Some(group) if path.len() > 1 => {
-                let group = within(group, &path[1..], traces);
-                encode_key(field.number, WireType::LengthDelimited, &mut out);
-                encode_varint(group.len() as u64, &mut out);
-                out.extend(group);
+                write_field(field.number, &within(group, &path[1..], traces), &mut out);
             }
             Some(span) if trace_of(span).is_some_and(|trace| !traces.contains(&trace)) => {}
             _ => out.extend_from_slice(field.whole),
         }
     }
-    out.extend_from_slice(message);
+    out.extend_from_slice(&message[read..]);
     out
 }
 
 /// The last value of a field counts.
-fn trace_of(mut span: &[u8]) -> Option<TraceId> {
-    let fields = std::iter::from_fn(|| next_field(&mut span));
-    let id = fields.filter(|field| field.number == TRACE_ID).last()?;
-    id.payload?.try_into().ok().map(TraceId)
-}
-
-struct Field<'a> {
-    number: u32,
-    whole: &'a [u8],
-    /// Of a length-delimited field.
-    payload: Option<&'a [u8]>,
-}
-
-/// Leaves `message` as it is if it does not begin with a whole field.
-fn next_field<'a>(message: &mut &'a [u8]) -> Option<Field<'a>> {
-    let mut rest = Some(*message).filter(|rest| !rest.is_empty())?;
-    let (number, kind) = decode_key(&mut rest).ok()?;
-    let mut value = rest;
-    skip_field(kind, number, &mut rest, DecodeContext::default()).ok()?;
-    let has_payload = kind == WireType::LengthDelimited && decode_varint(&mut value).is_ok();
-    let payload = has_payload.then(|| &value[..value.len() - rest.len()]);
-    let whole = &message[..message.len() - rest.len()];
-    *message = rest;
-    Some(Field {
-        number,
-        whole,
-        payload,
-    })
+fn trace_of(span: &[u8]) -> Option<TraceId> {
+    let id = fields(span)
+        .filter(|field| field.number == TRACE_ID)
+        .last()?;
+    id.bytes?.try_into().ok().map(TraceId)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The usage tracker: received bytes by tenant and cost attribution dimensions.
 
+mod limits;
 mod plan;
 mod series;
 mod tracker;

@@ -16,7 +16,7 @@ use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{breathe, side};
 
 use super::plan::{OVERFLOW, Plan};
-use crate::observers::limits::{PURGE_INTERVALS, SERIES_OVERHEAD, TENANTS, USAGE_BYTES};
+use crate::usage::limits::{PURGE_INTERVALS, SERIES_OVERHEAD, TENANTS, USAGE_BYTES};
 
 const METRIC: &str = "tempo_usage_tracker_bytes_received_total";
 

@@ -15,8 +15,8 @@ use vivace_tenants::{Dimension, ShardLimits};
 
 use super::plan::Plan;
 use super::series::Usage;
-use crate::observers::limits::{CACHED_PLANS, LABEL_VALUE_BYTES, PENDING_BYTES};
-use crate::observers::wire::{self, number};
+use crate::usage::limits::{CACHED_PLANS, LABEL_VALUE_BYTES, PENDING_BYTES};
+use vivace_protocol::otlp::walk::{self, number};
 
 /// The usage tracker of one shard.
 pub struct Tracker {
@@ -120,7 +120,7 @@ impl Observer for Tracker {
         let looks_at_spans = plan.dimensions.iter().any(|(one, _)| one.is_of_span);
         let mut values: Vec<&[u8]> = vec![&[]; 2 * plan.values];
         let (of_resource, of_span) = values.split_at_mut(plan.values);
-        for batch in wire::repeated(otlp, number::FIRST) {
+        for batch in walk::repeated(otlp, number::FIRST) {
             let (count, own) = spans(batch).fold((0, 0), |(count, bytes), (_, size)| {
                 (count + 1, bytes + size)
             });
@@ -128,7 +128,7 @@ impl Observer for Tracker {
                 continue;
             }
             of_resource.fill(&[]);
-            let attributes = wire::attributes_of_first(batch, number::RESOURCE_ATTRIBUTES);
+            let attributes = walk::attributes_of_first(batch, number::RESOURCE_ATTRIBUTES);
             look_up(&plan, |one| one.is_of_resource, attributes, of_resource);
             let mut add = |values: &[&[u8]], bytes: i64| {
                 if pending.keys.len() >= PENDING_BYTES {
@@ -146,7 +146,7 @@ impl Observer for Tracker {
             let mut remainder = shared - share * count;
             for (span, size) in spans(batch) {
                 of_span.copy_from_slice(of_resource);
-                let attributes = wire::attributes(span, number::SPAN_ATTRIBUTES);
+                let attributes = walk::attributes(span, number::SPAN_ATTRIBUTES);
                 look_up(&plan, |one| one.is_of_span, attributes, of_span);
                 // A negative remainder that is larger than the span goes on to the next.
                 let bytes = size + share + remainder;
@@ -160,7 +160,7 @@ impl Observer for Tracker {
 
 /// The spans of `ResourceSpans`, each with its size in the request.
 fn spans(batch: &[u8]) -> impl Iterator<Item = (&[u8], i64)> {
-    let fields = wire::repeated(batch, number::CHILDREN).flat_map(wire::fields);
+    let fields = walk::repeated(batch, number::CHILDREN).flat_map(walk::fields);
     let spans = fields.filter(|field| field.number == number::CHILDREN);
     spans.filter_map(|field| Some((field.bytes?, field.whole.len() as i64)))
 }
@@ -175,7 +175,7 @@ fn look_up<'a>(
     for (key, value) in attributes {
         for (dimension, index) in &plan.dimensions {
             if dimension.attribute.as_bytes() == key && applies(dimension) {
-                match wire::text(value, 1) {
+                match walk::text(value, 1) {
                     [] => {}
                     text => values[*index] = truncated(text),
                 }

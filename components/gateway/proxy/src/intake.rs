@@ -9,6 +9,7 @@ use http::{HeaderMap, Request, StatusCode, Uri};
 use prost::Message;
 use vivace_distributor::{Accepted, Intake, Origin, Refusal, Source};
 use vivace_protocol::access::{ENDPOINTS, Endpoint, Grant, Need, table};
+use vivace_protocol::otlp::{RefusalKind, reports_trace_limit};
 use vivace_protocol::tempopb::ExportTraceServiceResponse;
 use vivace_shards::grpc::{Code, RpcStatus, Status};
 use vivace_shards::http::{Body, charged_bytes};
@@ -105,6 +106,7 @@ impl ReverseProxy {
             .map_or_else(Accepted::default, |partial| Accepted {
                 rejected_spans: partial.rejected_spans.try_into().unwrap_or_default(),
                 rejected_traces: partial.rejected_traces(),
+                is_at_trace_limit: reports_trace_limit(&partial.error_message),
                 message: partial.error_message,
             }))
     }
@@ -117,7 +119,7 @@ fn endpoint(path: &str) -> &'static Endpoint {
 
 fn framed(message: Bytes) -> Result<Bytes, Refusal> {
     let length = u32::try_from(message.len())
-        .map_err(|_| Refusal::invalid("the request is too large for gRPC"))?;
+        .map_err(|_| Refusal::too_large("the request is too large for gRPC"))?;
     let bytes = FRAME_HEAD_BYTES + message.len();
     let charge = try_charge(bytes as u64, Kind::Ingest).map_err(|_| Refusal::out_of_memory())?;
     let mut frame = Vec::with_capacity(bytes);
@@ -136,7 +138,7 @@ fn http_message(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Result<
         .and_then(|value| value.to_str().ok()?.parse().ok());
     let refusal = match RpcStatus::decode(body) {
         Ok(RpcStatus { code, message, .. }) if code != 0 => {
-            Refusal::new(Code::from_number(code.into()), message)
+            Refusal::of_response(Code::from_number(code.into()), message)
         }
         // No OTLP receiver has answered. The spans are not to blame, so they must not be dropped.
         _ => Refusal::new(Code::Unavailable, format!("the upstream answered {status}")),
@@ -147,13 +149,15 @@ fn http_message(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Result<
 fn grpc_message(headers: &HeaderMap, body: &Body, bytes: &Bytes) -> Result<Bytes, Refusal> {
     match Status::read_from(headers).or_else(|| Status::read_from(body.trailers()?)) {
         Some(Ok(())) => Ok(bytes.slice(FRAME_HEAD_BYTES.min(bytes.len())..)),
-        Some(Err(status)) => Err(match (status.code, status.retry_delay()) {
-            // Without a hint, gRPC means a message over the size limit. No retry helps that.
-            (Code::ResourceExhausted, None) if status.message.contains("larger than max") => {
-                Refusal::invalid(status.message)
-            }
-            (code, after) => Refusal::new(code, status.message).with_retry(after),
-        }),
+        Some(Err(status)) => {
+            let after = status.retry_delay();
+            let refusal = Refusal::of_response(status.code, status.message);
+            Err(match (refusal.kind, after) {
+                // Without a hint, gRPC means a message over the size limit. No retry helps that.
+                (RefusalKind::TooLarge, None) => Refusal::too_large(refusal.message),
+                _ => refusal.with_retry(after),
+            })
+        }
         None => Err(Refusal::new(
             Code::Unavailable,
             "the upstream's response has no gRPC status",

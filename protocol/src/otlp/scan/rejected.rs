@@ -49,6 +49,8 @@ pub struct Rejected {
     pub span_too_large: u64,
     /// Why the first of these in the request was rejected, and which one it is. Empty when there are none.
     pub first_message: String,
+    /// The same without the span's name and place: the text that upstream's clients know.
+    pub first_reason: String,
 }
 
 impl Rejected {
@@ -91,6 +93,7 @@ impl Rejections {
             // The byte before the span's own belongs to its field, and to no field inside.
             let path = locate::path(request, (span.start as usize).saturating_sub(1));
             rejected.first_message = format!("{reason} (span {:?}, {path})", name(request, span));
+            rejected.first_reason = reason.to_string();
         }
         rejected
     }

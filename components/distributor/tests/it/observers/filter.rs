@@ -3,7 +3,7 @@
 use futures_util::FutureExt as _;
 use prost::Message;
 use serde_json::{Value, json};
-use vivace_distributor::observers::Filter;
+use vivace_distributor::forwarders::Filter;
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_testkit::fuzz_iterations;
 

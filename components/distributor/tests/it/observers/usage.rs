@@ -7,7 +7,7 @@ use prost::Message;
 use serde_json::{Value, json};
 use vivace_allocations::measure;
 use vivace_distributor::Observer;
-use vivace_distributor::observers::{Tracker, Usage};
+use vivace_distributor::usage::{Tracker, Usage};
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_shards::time::sleep;
 use vivace_shards::{Class, spawn};
