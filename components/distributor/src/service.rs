@@ -81,8 +81,8 @@ impl Service {
                 scanners: RefCell::default(),
                 watch,
                 observers: RefCell::default(),
-                failures: RefCell::new(Throttle::new(FAILURE_LINES_PER_SECOND)),
-                truncations: RefCell::new(Throttle::new(TRUNCATION_LINES_PER_SECOND)),
+                failures: RefCell::new(Throttle::per_second(FAILURE_LINES_PER_SECOND)),
+                truncations: RefCell::new(Throttle::per_second(TRUNCATION_LINES_PER_SECOND)),
             }),
         }
     }

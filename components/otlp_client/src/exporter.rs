@@ -49,7 +49,7 @@ impl Exporter {
             in_flight: Semaphore::new(IN_FLIGHT_BYTES as usize),
             unfinished: RefCell::default(),
             metrics: Metrics::new(),
-            log: RefCell::new(Throttle::new(LOG_LINES_PER_SECOND)),
+            log: RefCell::new(Throttle::per_second(LOG_LINES_PER_SECOND)),
         }))
     }
 

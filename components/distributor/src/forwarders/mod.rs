@@ -45,7 +45,7 @@ impl Forwarders {
             all: settings.iter().map(forwarder).collect(),
             limits,
             metrics: Metrics::register(),
-            log: RefCell::new(Throttle::new(LOG_LINES_PER_SECOND)),
+            log: RefCell::new(Throttle::per_second(LOG_LINES_PER_SECOND)),
         }
     }
 

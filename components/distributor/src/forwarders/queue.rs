@@ -53,7 +53,7 @@ impl ForwarderQueue {
             room,
             bytes: Cell::new(0),
             queues: RefCell::default(),
-            log: RefCell::new(Throttle::new(LOG_LINES_PER_SECOND)),
+            log: RefCell::new(Throttle::per_second(LOG_LINES_PER_SECOND)),
         }
     }
 

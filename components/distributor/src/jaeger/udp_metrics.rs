@@ -57,7 +57,7 @@ impl Packets {
             transport,
             received: received.with_label_values(&[transport]),
             dropped: REASONS.map(|reason| dropped.with_label_values(&[transport, reason])),
-            lines: RefCell::new(Throttle::new(LOST_PACKET_LINES_PER_SECOND)),
+            lines: RefCell::new(Throttle::per_second(LOST_PACKET_LINES_PER_SECOND)),
         }
     }
 

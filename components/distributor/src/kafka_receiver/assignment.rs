@@ -75,8 +75,8 @@ impl Assignment {
             held: 0,
             held_up_since: None,
             is_commit_failing: false,
-            skip_lines: Throttle::new(LINES_PER_SECOND),
-            retry_lines: Throttle::new(1),
+            skip_lines: Throttle::per_second(LINES_PER_SECOND),
+            retry_lines: Throttle::per_second(1),
             began: Instant::now(),
         }
     }

@@ -69,7 +69,7 @@ impl ReverseProxy {
                 "Attempts to forward a request, by component and result.",
                 &["upstream", "result"],
             ),
-            failures: RefCell::new(Throttle::new(FAILURE_LINES_PER_SECOND)),
+            failures: RefCell::new(Throttle::per_second(FAILURE_LINES_PER_SECOND)),
         }))
     }
 
