@@ -7,19 +7,13 @@ use futures_util::{StreamExt as _, stream};
 use vivace_boxed::boxed;
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
-use vivace_storage::{Error, Fetched, ObjectInfo};
+use vivace_storage::{DocumentPollError, Fetched, ObjectInfo};
 
 use crate::limits::{
     ERROR_LOG_INTERVAL, FIRST_POLL_RETRY, MIN_POLL_INTERVAL, POLL_CONCURRENCY, POLL_REQUEST_TIMEOUT,
 };
 use crate::object;
 use crate::overrides::{Entry, Overrides};
-
-async fn in_time<T>(request: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    let result = timeout(POLL_REQUEST_TIMEOUT, request).await;
-    let result = result.map_err(|_| format!("no response within {POLL_REQUEST_TIMEOUT:?}"))?;
-    result.map_err(|error| error.to_string())
-}
 
 impl Overrides {
     /// Polls until it is dropped. Runs on one shard.
@@ -65,7 +59,11 @@ impl Overrides {
         let known = self.state().clone();
         let (writes, mut totals) = (known.writes, known.totals());
         metrics.lists.inc();
-        let objects = in_time(async { self.storage()?.list(object::FOLDER).await }).await?;
+        let list = async { self.storage()?.list(object::FOLDER).await };
+        let objects = timeout(POLL_REQUEST_TIMEOUT, list).await;
+        let objects =
+            objects.map_err(|_| DocumentPollError::TimedOut(POLL_REQUEST_TIMEOUT).to_string())?;
+        let objects = objects.map_err(|error| error.to_string())?;
         let objects = objects.iter();
         let objects: Vec<_> = objects
             .filter_map(|(key, info)| Some((object::tenant_of(key)?, info)))
@@ -137,20 +135,19 @@ impl Overrides {
     ) -> Result<Option<Option<Entry>>, String> {
         object::too_large(info.size).map_or(Ok(()), Err)?;
         let (key, known) = (object::key(tenant), before.map(|entry| &entry.version));
-        let fetched = in_time(async { self.storage()?.get_if_changed(&key, known).await });
-        let (object, version) = match fetched.await? {
-            Fetched::Unchanged => return Ok(None),
-            Fetched::Absent => return Ok(Some(None)),
-            Fetched::Changed(object, version) => (object, version),
-        };
-        let bytes = object.len();
-        let decoded = side::blocking(move || object::decode(&object)).await;
-        let document = decoded.map_err(|error| error.to_string())??;
-        Ok(Some(Some(Entry {
-            version,
-            document: document.map(Arc::new),
-            bytes,
-            write: 0,
-        })))
+        let storage = self.storage().map_err(|error| error.to_string())?;
+        let fetched = storage.poll_document(&key, known, POLL_REQUEST_TIMEOUT, |object| {
+            (object::decode(&object), object.len())
+        });
+        Ok(match fetched.await.map_err(|error| error.to_string())? {
+            Fetched::Unchanged => None,
+            Fetched::Absent => Some(None),
+            Fetched::Changed((document, bytes), version) => Some(Some(Entry {
+                version,
+                document: document?.map(Arc::new),
+                bytes,
+                write: 0,
+            })),
+        })
     }
 }

@@ -1,19 +1,29 @@
 //! Reads and conditional writes of one tenant's object.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::StatusCode;
 use serde_json::Value;
-use vivace_shards::time::sleep;
 use vivace_shards::{rand, side};
-use vivace_storage::Version;
+use vivace_storage::{
+    ConflictRetry, DocumentUpdate, UpdateError, VerifiedWrite, Version, WriteAttempt,
+};
 
 use crate::check::check;
 use crate::document::Document;
 use crate::limits::{WRITE_ATTEMPTS, WRITE_BACKOFF};
 use crate::object;
 use crate::overrides::{Entry, Overrides};
+
+const RETRY: ConflictRetry = ConflictRetry {
+    attempts: WRITE_ATTEMPTS,
+    pause: |storage, attempt| {
+        let longest = WRITE_BACKOFF / (1 << 6_u32.saturating_sub(attempt));
+        longest * rand::below(1024) as u32 / 1024 + storage.write_interval()
+    },
+};
 
 /// The status and the text of a response.
 pub struct OverridesApiError(pub StatusCode, pub String);
@@ -104,18 +114,79 @@ impl Change {
     }
 }
 
+/// A change of a tenant's object. It is recognized by its bytes, which have a random revision.
+struct TenantUpdate<'a> {
+    overrides: &'a Overrides,
+    tenant: &'a str,
+    change: Arc<Change>,
+}
+
+impl DocumentUpdate for TenantUpdate<'_> {
+    type Stored = Option<Stored>;
+    type Output = (Option<Arc<Document>>, String);
+    type Error = OverridesApiError;
+    type WriteError = Infallible;
+
+    async fn read(&mut self) -> Result<Option<Stored>, OverridesApiError> {
+        self.overrides.read(self.tenant).await
+    }
+
+    async fn write(
+        &mut self,
+        stored: Option<Stored>,
+    ) -> Result<WriteAttempt<Self::Output, Infallible>, OverridesApiError> {
+        let (overrides, tenant) = (self.overrides, self.tenant);
+        let before = stored.as_ref().map(|stored| stored.version.clone());
+        let (own, change, name) = (
+            overrides.clone(),
+            Arc::clone(&self.change),
+            tenant.to_owned(),
+        );
+        let prepare = move || own.prepare(&name, &change, stored.as_ref());
+        let document = side::blocking(prepare).await??;
+        let (key, bytes) = (object::key(tenant), object::encode(document.as_deref()));
+        let output = (document.clone(), object::etag(&bytes));
+        let written = overrides
+            .storage()?
+            .put_if_verified(&key, bytes.clone(), before.as_ref());
+        let VerifiedWrite::Stored(version) = written.await? else {
+            return Ok(WriteAttempt::Conflict(output));
+        };
+        let mut entry = Entry {
+            version,
+            document,
+            bytes: bytes.len(),
+            write: 0,
+        };
+        let (own, name) = (overrides.clone(), tenant.to_owned());
+        let install = move || {
+            let mut state = own.state();
+            state.writes += 1;
+            entry.write = state.writes;
+            own.install(&mut state, vec![(name, Some(entry))]);
+        };
+        side::blocking(install).await?;
+        Ok(WriteAttempt::Done(output))
+    }
+
+    /// `write` has compared the bytes already. After the pause another writer could have replaced them.
+    fn is_applied(&self, _: &Option<Stored>) -> bool {
+        false
+    }
+}
+
 impl Overrides {
     pub(crate) async fn read(&self, tenant: &str) -> Result<Option<Stored>, OverridesApiError> {
-        let read = self.storage()?.get_versioned(&object::key(tenant)).await?;
-        let Some((bytes, version)) = read else {
-            return Ok(None);
-        };
-        let decode = move || Stored {
-            document: object::decode(&bytes),
+        let key = object::key(tenant);
+        let decode = |bytes: Bytes| (object::decode(&bytes), bytes);
+        let read = self
+            .storage()?
+            .read_document::<_, OverridesApiError>(&key, decode);
+        Ok(read.await?.map(|((document, bytes), version)| Stored {
             bytes,
             version,
-        };
-        Ok(Some(side::blocking(decode).await?))
+            document,
+        }))
     }
 
     /// The new document with its entity tag. It is durable, and in force in this process.
@@ -124,46 +195,17 @@ impl Overrides {
         tenant: &str,
         change: Change,
     ) -> Result<(Option<Arc<Document>>, String), OverridesApiError> {
-        let (change, key) = (Arc::new(change), object::key(tenant));
-        let mut stored = self.read(tenant).await?;
-        for attempt in 0..WRITE_ATTEMPTS {
-            let before = stored.as_ref().map(|stored| stored.version.clone());
-            let (own, change, name) = (self.clone(), Arc::clone(&change), tenant.to_owned());
-            let prepare = move || own.prepare(&name, &change, stored.as_ref());
-            let document = side::blocking(prepare).await??;
-            let bytes = object::encode(document.as_deref());
-            let storage = self.storage()?;
-            let version = match storage.put_if(&key, bytes.clone(), before.as_ref()).await? {
-                Some(version) => version,
-                // Another writer was first, or a retry met its own first attempt.
-                None => match self.read(tenant).await? {
-                    Some(found) if found.bytes == bytes => found.version,
-                    _ => {
-                        let longest = WRITE_BACKOFF / (1 << 6_u32.saturating_sub(attempt));
-                        let share = rand::below(1024) as u32;
-                        sleep(longest * share / 1024 + storage.write_interval()).await;
-                        stored = self.read(tenant).await?;
-                        continue;
-                    }
-                },
-            };
-            let mut entry = Entry {
-                version,
-                document: document.clone(),
-                bytes: bytes.len(),
-                write: 0,
-            };
-            let (own, name) = (self.clone(), tenant.to_owned());
-            let install = move || {
-                let mut state = own.state();
-                state.writes += 1;
-                entry.write = state.writes;
-                own.install(&mut state, vec![(name, Some(entry))]);
-            };
-            side::blocking(install).await?;
-            return Ok((document, object::etag(&bytes)));
-        }
-        Err(OverridesApiError::mismatch())
+        let update = TenantUpdate {
+            overrides: self,
+            tenant,
+            change: Arc::new(change),
+        };
+        let updated = self.storage()?.update_document(RETRY, update).await;
+        updated.map_err(|error| match error {
+            UpdateError::Aborted(error) | UpdateError::Unverified { read: error, .. } => error,
+            UpdateError::Write(never) => match never {},
+            UpdateError::Contended => OverridesApiError::mismatch(),
+        })
     }
 
     /// Runs beside the shards.

@@ -3,13 +3,11 @@
 //! A version is archived before it is replaced, so the history holds only versions that were in force, and lacks none after a crash.
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 use vivace_shards::side;
-use vivace_storage::{Storage, Version};
+use vivace_storage::{Modification, Storage, Version};
 
-use crate::limits::{ATTEMPTS, VERSIONS};
-use crate::object::{self, Entry, Revision, StoreError, Unreadable};
-use crate::write::pause;
+use crate::limits::VERSIONS;
+use crate::object::{self, Entry, RETRY, Revision, StoreError};
 
 #[derive(Serialize, Deserialize)]
 struct History {
@@ -19,10 +17,8 @@ struct History {
     versions: Vec<Revision>,
 }
 
-/// At the root, since a folder would be taken for a tenant. No tenant has a `=`; the hash suits every store and file system.
 fn key(tenant: &str) -> String {
-    let hash = Uuid::new_v5(&Uuid::NAMESPACE_OID, tenant.as_bytes());
-    format!("vivace_policies={}.json", hash.simple())
+    object::tenant_key("vivace_policies", tenant)
 }
 
 async fn read(
@@ -31,24 +27,18 @@ async fn read(
     lineage: &str,
 ) -> Result<(Vec<Revision>, Option<Version>), StoreError> {
     let key = key(tenant);
-    let Some((bytes, version)) = storage.get_versioned(&key).await? else {
-        return Ok((Vec::new(), None));
+    let warn = |why: String| {
+        tracing::warn!(
+            tenant,
+            object = key,
+            why,
+            "failed to parse the history of sampling policies; earlier versions cannot be restored"
+        );
     };
-    let versions = match side::blocking(move || object::parse::<History>(&bytes)).await? {
-        Ok(history) if history.lineage == lineage => history.versions,
-        Ok(_) => Vec::new(),
-        Err(why @ Unreadable::Newer(_)) => return Err(StoreError::Unreadable { key, why }),
-        Err(Unreadable::Damaged(why)) => {
-            tracing::warn!(
-                tenant,
-                object = key,
-                why,
-                "failed to parse the history of sampling policies; earlier versions cannot be restored"
-            );
-            Vec::new()
-        }
-    };
-    Ok((versions, Some(version)))
+    let (history, version) = object::read_replaceable::<History>(storage, &key, warn).await?;
+    let history = history.filter(|history| history.lineage == lineage);
+    let versions = history.map(|history| history.versions);
+    Ok((versions.unwrap_or_default(), version))
 }
 
 /// The current version and those before it, newest first.
@@ -66,10 +56,10 @@ pub async fn list(
 
 /// Adds the version that is about to be replaced.
 pub async fn archive(storage: &Storage, tenant: &str, current: &Entry) -> Result<(), StoreError> {
-    for attempt in 0..ATTEMPTS {
+    let add = async || -> Result<Modification<()>, StoreError> {
         let (mut versions, stored) = read(storage, tenant, &current.lineage).await?;
         if versions.contains(&current.revision) {
-            return Ok(());
+            return Ok(Modification::Unchanged(()));
         }
         versions.retain(|other| other.version != current.revision.version);
         versions.push(current.revision.clone());
@@ -87,14 +77,9 @@ pub async fn archive(storage: &Storage, tenant: &str, current: &Entry) -> Result
             versions,
         };
         let bytes = side::blocking(move || object::print(&history)).await?;
-        if storage
-            .put_if(&key(tenant), bytes, stored.as_ref())
-            .await?
-            .is_some()
-        {
-            return Ok(());
-        }
-        pause(storage, attempt).await;
-    }
-    Err(StoreError::Contended(key(tenant)))
+        Ok(Modification::Changed((), bytes, stored))
+    };
+    let key = key(tenant);
+    let modified = storage.modify_document(&key, RETRY, add).await?;
+    modified.map_err(|error| StoreError::of_modification(key, error))
 }

@@ -6,14 +6,25 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use vivace_shards::side;
+use uuid::Uuid;
+use vivace_shards::{rand, side};
+use vivace_storage::{ConflictRetry, ModifyError, Storage, Version};
 
-use crate::limits::ATTEMPTS;
+use crate::limits::{ATTEMPTS, RETRY_PAUSE};
 
 /// At the root of the bucket. `vivace-config` reserves the name.
 pub const KEY: &str = "vivace_policies.json";
 /// Of this object and of the histories. It only grows when older releases must not write them any more.
 pub const FORMAT: u64 = 1;
+
+/// The pause is random, grows with the attempts, and is no shorter than the store wants between two writes.
+pub const RETRY: ConflictRetry = ConflictRetry {
+    attempts: ATTEMPTS,
+    pause: |storage, attempt| {
+        let most = RETRY_PAUSE * (attempt + 1) / ATTEMPTS;
+        storage.write_interval() + most.mul_f64(rand::below(1000) as f64 / 1000.0)
+    },
+};
 
 /// Why the policies could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +37,15 @@ pub enum StoreError {
     Unreadable { key: String, why: Unreadable },
     #[error("failed to update {0}: other writers were faster {ATTEMPTS} times; retry")]
     Contended(String),
+}
+
+impl StoreError {
+    pub(crate) fn of_modification(key: String, error: ModifyError) -> Self {
+        match error {
+            ModifyError::Write(error) => Self::Storage(error),
+            ModifyError::Contended => Self::Contended(key),
+        }
+    }
 }
 
 /// Why an object cannot be used.
@@ -115,6 +135,34 @@ impl Object {
             entry["version"].as_u64().unwrap_or(0),
             Some(set).filter(|set| !set.is_null()),
         )
+    }
+}
+
+/// Of a tenant's own object. At the root, since a folder would be taken for a tenant. No tenant has a `=`; the hash suits every store
+/// and file system.
+pub fn tenant_key(name: &str, tenant: &str) -> String {
+    let hash = Uuid::new_v5(&Uuid::NAMESPACE_OID, tenant.as_bytes());
+    format!("{name}={}.json", hash.simple())
+}
+
+/// Reads an object that may be replaced if it is damaged: that is passed to `on_damage`, and gives a version without content.
+pub async fn read_replaceable<T: DeserializeOwned + Send + 'static>(
+    storage: &Storage,
+    key: &str,
+    on_damage: impl FnOnce(String),
+) -> Result<(Option<T>, Option<Version>), StoreError> {
+    let read = storage.read_document::<_, StoreError>(key, |bytes| parse::<T>(&bytes));
+    match read.await? {
+        None => Ok((None, None)),
+        Some((Ok(content), version)) => Ok((Some(content), Some(version))),
+        Some((Err(Unreadable::Damaged(why)), version)) => {
+            on_damage(why);
+            Ok((None, Some(version)))
+        }
+        Some((Err(why @ Unreadable::Newer(_)), _)) => Err(StoreError::Unreadable {
+            key: key.to_owned(),
+            why,
+        }),
     }
 }
 

@@ -6,25 +6,18 @@ use bytes::Bytes;
 use http::StatusCode;
 use serde_json::json;
 use vivace_sampling::PolicySet;
-use vivace_shards::time::sleep;
-use vivace_shards::{rand, side};
-use vivace_storage::Storage;
+use vivace_shards::side;
+use vivace_storage::{DocumentUpdate, Storage, UpdateError, WriteAttempt};
 
 use crate::current::Current;
 use crate::edit::{Change, Edited, timestamp};
 use crate::effective::{Source, unix_seconds};
 use crate::history;
-use crate::limits::{ATTEMPTS, OBJECT_BYTES, RETRY_PAUSE, TENANTS, WRITE_IDS};
-use crate::object::{self, Entry, KEY, Object, Revision, StoreError, Unreadable};
+use crate::limits::{OBJECT_BYTES, TENANTS, WRITE_IDS};
+use crate::object::{self, Entry, KEY, Object, RETRY, Revision, StoreError, Unreadable};
 use crate::policies::Policies;
 use crate::refusal::PolicyApiError;
 use crate::snapshot::Stored;
-
-/// A random pause that grows with the attempts, and is no shorter than the store wants between two writes.
-pub async fn pause(storage: &Storage, attempt: u32) {
-    let most = RETRY_PAUSE * (attempt + 1) / ATTEMPTS;
-    sleep(storage.write_interval() + most.mul_f64(rand::below(1000) as f64 / 1000.0)).await;
-}
 
 fn write_id(change: &Change) -> String {
     format!("{:016x}", change.id.as_u64_pair().1)
@@ -52,6 +45,53 @@ struct Prepared {
     write: Option<(Object, Bytes)>,
 }
 
+/// A change of a tenant's set. It is recognized by its write ID in the tenant's entry.
+struct SetUpdate<'a> {
+    policies: &'a Policies,
+    storage: &'a Storage,
+    change: Arc<Change>,
+}
+
+impl DocumentUpdate for SetUpdate<'_> {
+    type Stored = (Stored, Arc<Object>);
+    type Output = Edited;
+    type Error = PolicyApiError;
+    type WriteError = StoreError;
+
+    async fn read(&mut self) -> Result<Self::Stored, PolicyApiError> {
+        let stored = self.policies.read(self.storage).await?;
+        let object = stored.usable()?;
+        Ok((stored, object))
+    }
+
+    async fn write(
+        &mut self,
+        (stored, object): Self::Stored,
+    ) -> Result<WriteAttempt<Edited, StoreError>, PolicyApiError> {
+        let (policies, storage) = (self.policies, self.storage);
+        let (own, change) = (policies.clone(), Arc::clone(&self.change));
+        let prepared = side::blocking(move || own.prepare(&object, &change)).await??;
+        let Some((object, bytes)) = prepared.write else {
+            return Ok(WriteAttempt::Done(prepared.edited));
+        };
+        if let Some(replaced) = &prepared.replaced {
+            let archived = history::archive(storage, &self.change.tenant, replaced).await;
+            archived.inspect_err(|_| policies.0.metrics.failed_writes.inc())?;
+        }
+        let written = policies.write(storage, &stored, object, bytes).await;
+        Ok(match written {
+            Ok(true) => WriteAttempt::Done(prepared.edited),
+            Ok(false) => WriteAttempt::Conflict(prepared.edited),
+            Err(error) => WriteAttempt::Failed(prepared.edited, error),
+        })
+    }
+
+    fn is_applied(&self, (_, object): &Self::Stored) -> bool {
+        let entry = object.entry(&self.change.tenant);
+        entry.is_some_and(|entry| entry.writes.contains(&write_id(&self.change)))
+    }
+}
+
 impl Policies {
     /// Applies a change to a tenant's set, durably. It is in force in this process when this returns.
     pub(crate) async fn change(
@@ -60,45 +100,20 @@ impl Policies {
         change: Change,
     ) -> Result<Edited, PolicyApiError> {
         let _turn = self.0.writing.lock().await;
-        let change = Arc::new(change);
-        // The last attempt may have been written although the store did not say so.
-        let mut attempted: Option<(Edited, Option<StoreError>)> = None;
-        for attempt in 0..=ATTEMPTS {
-            let stored = self.read(storage).await?;
-            let object = stored.usable()?;
-            if let Some((edited, error)) = attempted.take() {
-                let entry = object.entry(&change.tenant);
-                if entry.is_some_and(|entry| entry.writes.contains(&write_id(&change))) {
-                    return Ok(edited);
-                }
-                if let Some(error) = error {
-                    return Err(error.into());
-                }
+        let update = SetUpdate {
+            policies: self,
+            storage,
+            change: Arc::new(change),
+        };
+        let updated = storage.update_document(RETRY, update).await;
+        updated.map_err(|error| match error {
+            UpdateError::Aborted(error) | UpdateError::Unverified { read: error, .. } => error,
+            UpdateError::Write(error) => error.into(),
+            UpdateError::Contended => {
+                self.0.metrics.failed_writes.inc();
+                StoreError::Contended(KEY.to_owned()).into()
             }
-            if attempt == ATTEMPTS {
-                break;
-            }
-            let (this, wanted) = (self.clone(), Arc::clone(&change));
-            let prepared = side::blocking(move || this.prepare(&object, &wanted)).await??;
-            let Some((object, bytes)) = prepared.write else {
-                return Ok(prepared.edited);
-            };
-            if let Some(replaced) = &prepared.replaced {
-                let archived = history::archive(storage, &change.tenant, replaced).await;
-                archived.inspect_err(|_| self.0.metrics.failed_writes.inc())?;
-            }
-            match self.write(storage, &stored, object, bytes).await {
-                Ok(true) => return Ok(prepared.edited),
-                Ok(false) => pause(storage, attempt).await,
-                Err(error) => {
-                    attempted = Some((prepared.edited, Some(error)));
-                    continue;
-                }
-            }
-            attempted = Some((prepared.edited, None));
-        }
-        self.0.metrics.failed_writes.inc();
-        Err(StoreError::Contended(KEY.to_owned()).into())
+        })
     }
 
     fn prepare(&self, object: &Object, change: &Change) -> Result<Prepared, PolicyApiError> {

@@ -16,10 +16,10 @@ use vivace_access::{Lineage, Problem, Succession};
 use vivace_config::Config;
 use vivace_config::blocks::gateway::StateBackend;
 use vivace_config::blocks::object_stores::StoreKind;
+use vivace_shards::BoxError;
 use vivace_shards::mailbox::{Reply, oneshot};
 use vivace_shards::time::{sleep, timeout, unix_nanos};
-use vivace_shards::{BoxError, side};
-use vivace_storage::{Fetched, Storage, Version};
+use vivace_storage::{DocumentPollError, Fetched, Storage, Version};
 
 use self::copy::LocalCopy;
 pub use self::snapshot::Snapshot;
@@ -141,20 +141,21 @@ impl Store {
     }
 
     async fn refresh(&self, seen: &mut Seen) -> Result<(), String> {
-        let (store, known) = (
-            self.storage.name(),
-            seen.as_ref().map(|(version, _)| version),
-        );
-        let fetched = timeout(STORE_TIMEOUT, self.storage.get_if_changed(KEY, known)).await;
-        let fetched = fetched
-            .map_err(|_| format!("{store}: reading {KEY} timed out after {STORE_TIMEOUT:?}"))?;
-        match fetched.map_err(|error| error.to_string())? {
+        let known = seen.as_ref().map(|(version, _)| version);
+        let poll = self
+            .storage
+            .poll_document(KEY, known, STORE_TIMEOUT, Snapshot::parse);
+        let fetched = poll.await.map_err(|error| match error {
+            DocumentPollError::TimedOut(limit) => {
+                let store = self.storage.name();
+                format!("{store}: reading {KEY} timed out after {limit:?}")
+            }
+            error => error.to_string(),
+        })?;
+        match fetched {
             Fetched::Unchanged => {}
             Fetched::Absent => *seen = None,
-            Fetched::Changed(bytes, version) => {
-                let parsed = side::blocking(move || Snapshot::parse(bytes)).await;
-                *seen = Some((version, parsed.map_err(|error| error.to_string())?));
-            }
+            Fetched::Changed(parsed, version) => *seen = Some((version, parsed)),
         }
         Ok(())
     }

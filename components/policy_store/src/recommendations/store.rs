@@ -1,42 +1,29 @@
 //! `vivace_recommendations=<hash of the tenant>.json`.
 
-use uuid::Uuid;
-use vivace_shards::side;
-use vivace_storage::{Storage, Version};
+use vivace_storage::{Modification, Storage, Version};
 
 use super::list::List;
-use crate::limits::ATTEMPTS;
-use crate::object::{self, StoreError, Unreadable};
+use crate::object::{self, RETRY, StoreError};
 use crate::policies::Policies;
 use crate::refusal::PolicyApiError;
-use crate::write::pause;
 
-/// At the root and with a `=`, like the history of policies.
 fn key(tenant: &str) -> String {
-    let hash = Uuid::new_v5(&Uuid::NAMESPACE_OID, tenant.as_bytes());
-    format!("vivace_recommendations={}.json", hash.simple())
+    object::tenant_key("vivace_recommendations", tenant)
 }
 
 /// Without a version there is no object.
 pub async fn read(storage: &Storage, tenant: &str) -> Result<(List, Option<Version>), StoreError> {
     let key = key(tenant);
-    let Some((bytes, version)) = storage.get_versioned(&key).await? else {
-        return Ok((List::new(tenant), None));
+    let warn = |why: String| {
+        tracing::warn!(
+            tenant,
+            object = key,
+            why,
+            "failed to parse the sampling recommendations; dismissed ones may come back"
+        );
     };
-    let list = match side::blocking(move || object::parse::<List>(&bytes)).await? {
-        Ok(list) => list,
-        Err(why @ Unreadable::Newer(_)) => return Err(StoreError::Unreadable { key, why }),
-        Err(Unreadable::Damaged(why)) => {
-            tracing::warn!(
-                tenant,
-                object = key,
-                why,
-                "failed to parse the sampling recommendations; dismissed ones may come back"
-            );
-            List::new(tenant)
-        }
-    };
-    Ok((list, Some(version)))
+    let (list, version) = object::read_replaceable::<List>(storage, &key, warn).await?;
+    Ok((list.unwrap_or_else(|| List::new(tenant)), version))
 }
 
 impl Policies {
@@ -48,23 +35,21 @@ impl Policies {
         change: impl Fn(&mut List) -> Result<(), PolicyApiError>,
     ) -> Result<List, PolicyApiError> {
         let _turn = self.0.writing.lock().await;
-        for attempt in 0..ATTEMPTS {
+        let modify = async || -> Result<Modification<List>, PolicyApiError> {
             let (before, version) = read(storage, tenant).await?;
             let mut list = before.clone();
             change(&mut list)?;
             if list == before {
-                return Ok(list);
+                return Ok(Modification::Unchanged(list));
             }
-            let written = storage
-                .put_if(&key(tenant), object::print(&list), version.as_ref())
-                .await;
-            let written = written.inspect_err(|_| self.0.metrics.failed_writes.inc());
-            if written.map_err(StoreError::from)?.is_some() {
-                return Ok(list);
-            }
-            pause(storage, attempt).await;
-        }
-        self.0.metrics.failed_writes.inc();
-        Err(StoreError::Contended(key(tenant)).into())
+            let bytes = object::print(&list);
+            Ok(Modification::Changed(list, bytes, version))
+        };
+        let key = key(tenant);
+        let modified = storage.modify_document(&key, RETRY, modify).await?;
+        modified.map_err(|error| {
+            self.0.metrics.failed_writes.inc();
+            StoreError::of_modification(key, error).into()
+        })
     }
 }

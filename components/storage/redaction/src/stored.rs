@@ -9,18 +9,18 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use vivace_model::TraceId;
-use vivace_shards::time::sleep;
 use vivace_shards::{BoxError, side};
-use vivace_storage::{Storage, Version};
+use vivace_storage::{ConflictRetry, Modification, ModifyError, Storage, Version};
 
 use super::{ByTenant, Redaction};
 
 /// Beside the folders of tenants.
 const KEY: &str = "vivace_redactions.json";
 
-/// How often the object is read again at most, while others write it.
-const RACES: usize = 8;
-const RACE_PAUSE: Duration = Duration::from_millis(200);
+const RETRY: ConflictRetry = ConflictRetry {
+    attempts: 8,
+    pause: |_, _| Duration::from_millis(200),
+};
 
 #[derive(Serialize, Deserialize)]
 struct List {
@@ -43,35 +43,34 @@ pub async fn read(storage: &Storage) -> Result<ByTenant, BoxError> {
     Ok(read_versioned(storage).await?.0)
 }
 
-/// Changes what the store has, durably. Returns what it has then.
+/// Changes what the store has, durably. Returns what it has then. `what` must be idempotent.
 pub async fn change(storage: &Storage, what: impl Fn(&mut ByTenant)) -> Result<ByTenant, BoxError> {
-    for _ in 0..RACES {
+    let modify = async || -> Result<Modification<ByTenant>, BoxError> {
         let (mut all, version) = read_versioned(storage).await?;
         let before = all.clone();
         what(&mut all);
         if all == before {
-            return Ok(all);
+            return Ok(Modification::Unchanged(all));
         }
         let written = all.clone();
         let bytes = side::blocking(move || print(&written)).await??;
-        if storage
-            .put_if(KEY, bytes, version.as_ref())
-            .await?
-            .is_some()
-        {
-            return Ok(all);
+        Ok(Modification::Changed(all, bytes, version))
+    };
+    match storage.modify_document(KEY, RETRY, modify).await? {
+        Ok(all) => Ok(all),
+        Err(ModifyError::Write(error)) => Err(error.into()),
+        Err(ModifyError::Contended) => {
+            Err(format!("failed to update {KEY}: too many concurrent writes").into())
         }
-        sleep(RACE_PAUSE).await;
     }
-    Err(format!("failed to update {KEY}: too many concurrent writes").into())
 }
 
 async fn read_versioned(storage: &Storage) -> Result<(ByTenant, Option<Version>), BoxError> {
-    let Some((bytes, version)) = storage.get_versioned(KEY).await? else {
+    let read = storage.read_document::<_, BoxError>(KEY, |bytes| (parse(&bytes), bytes));
+    let Some(((parsed, bytes), version)) = read.await? else {
         return Ok((ByTenant::new(), None));
     };
-    let text = bytes.clone();
-    let all = match side::blocking(move || parse(&text)).await? {
+    let all = match parsed {
         Ok(all) => all,
         Err(why) => {
             let aside = format!("{KEY}.unreadable");
