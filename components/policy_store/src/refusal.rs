@@ -3,6 +3,7 @@
 use http::StatusCode;
 use serde::Serialize;
 use vivace_sampling::{Code, Problem};
+use vivace_shards::http::Rejection;
 use vivace_shards::side;
 
 use crate::object::StoreError;
@@ -63,8 +64,8 @@ impl PolicyApiError {
     }
 }
 
-impl From<vivace_shards::http::PolicyApiError> for PolicyApiError {
-    fn from(refusal: vivace_shards::http::PolicyApiError) -> Self {
+impl From<Rejection> for PolicyApiError {
+    fn from(refusal: Rejection) -> Self {
         Self::new(refusal.status, refusal.reason, refusal.text)
     }
 }
