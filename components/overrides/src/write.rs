@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::StatusCode;
 use serde_json::Value;
+use vivace_limits::Backoff;
 use vivace_shards::{rand, side};
 use vivace_storage::{
     ConflictRetry, DocumentUpdate, UpdateError, VerifiedWrite, Version, WriteAttempt,
@@ -20,7 +21,7 @@ use crate::overrides::{Entry, Overrides};
 const RETRY: ConflictRetry = ConflictRetry {
     attempts: WRITE_ATTEMPTS,
     pause: |storage, attempt| {
-        let longest = WRITE_BACKOFF / (1 << 6_u32.saturating_sub(attempt));
+        let longest = Backoff::new(WRITE_BACKOFF / 64, WRITE_BACKOFF).delay_after(attempt + 1);
         longest * rand::below(1024) as u32 / 1024 + storage.write_interval()
     },
 };

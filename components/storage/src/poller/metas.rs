@@ -1,11 +1,13 @@
 //! Reading the metas of blocks that a listing has found. One that is damaged harms only its block.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::BlockObject;
+use vivace_limits::Backoff;
 use vivace_shards::time::sleep;
 
 use super::Poller;
@@ -64,13 +66,12 @@ impl Poller {
         block: Uuid,
         name: BlockObject,
     ) -> Result<BlockMeta, Error> {
-        let mut pause = META_RETRY;
+        let mut backoff = Backoff::new(META_RETRY, Duration::MAX);
         for _ in 1..META_ATTEMPTS {
             match self.storage.meta(tenant, block, name).await {
-                Err(error) if error.is_retryable() => sleep(pause).await,
+                Err(error) if error.is_retryable() => sleep(backoff.next_delay()).await,
                 outcome => return outcome,
             }
-            pause *= 2;
         }
         self.storage.meta(tenant, block, name).await
     }

@@ -28,6 +28,7 @@ use futures_util::stream::{self, StreamExt};
 use uuid::Uuid;
 use vivace_boxed::boxed;
 use vivace_config::blocks::storage::TraceStorage;
+use vivace_limits::Backoff;
 use vivace_shards::{rand, time};
 
 use crate::blocklist::{self, Blocklist};
@@ -111,7 +112,7 @@ impl Poller {
             return stop.await;
         }
         let mut stop = pin!(stop);
-        let mut retry = POLL_RETRY_MIN;
+        let mut backoff = Backoff::new(POLL_RETRY_MIN, POLL_RETRY_MAX);
         // What a crash has left unpublished is too young for the first poll of a quick restart: the second one comes when it is old enough.
         let mut second = self.duties.publish_after;
         loop {
@@ -119,15 +120,11 @@ impl Poller {
             let poll = pin!(self.poll_once());
             let pause = match select(poll, stop.as_mut()).await {
                 Either::Left((Ok(_), _)) => {
-                    retry = POLL_RETRY_MIN;
+                    backoff.reset();
                     let soon = second.take().filter(|_| self.has_met_fresh.get());
                     soon.unwrap_or(Duration::MAX).min(self.config.period)
                 }
-                Either::Left((Err(_), _)) => {
-                    let pause = retry.min(self.config.period);
-                    retry = retry.saturating_mul(2).min(POLL_RETRY_MAX);
-                    pause
-                }
+                Either::Left((Err(_), _)) => backoff.next_delay().min(self.config.period),
                 Either::Right(_) => return,
             };
             let pause = pin!(self.wait_for_next_poll(spread(pause), began.elapsed()));
