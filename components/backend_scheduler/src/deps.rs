@@ -1,85 +1,54 @@
-//! What the scheduler needs of others.
+//! What the scheduler reads and writes: the blocklist, the overrides, the bucket and the pending redactions.
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use vivace_block::BlockMeta;
 use vivace_protocol::backend_work::Criteria;
+use vivace_shards::BoxError;
+use vivace_storage::Blocklist;
+use vivace_tenants::ShardLimits;
 
-use crate::Refused;
-
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
-
-/// What is known of blocks.
-pub trait Blocks {
-    /// All tenants that have blocks, replaced ones included. None: blocks are not listed yet.
-    fn tenants(&self) -> Option<Vec<String>>;
-
-    /// Live blocks that nobody has replaced.
-    fn live(&self, tenant: &str) -> Arc<[Arc<BlockMeta>]>;
-}
+use crate::{Refused, StateStore};
 
 /// What a tenant's overrides say about its blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TenantLimits {
+pub struct CompactionOverrides {
     /// `compaction.compaction_window`; zero: that of the scheduler's configuration.
     pub compaction_window: Duration,
     /// `compaction.compaction_disabled`; it stops retention, too.
     pub compaction_disabled: bool,
 }
 
-/// The overrides, as they are now.
-pub trait Tenants {
-    fn limits(&self, tenant: &str) -> TenantLimits;
+impl CompactionOverrides {
+    /// Returns a tenant's current overrides.
+    pub fn of(limits: &ShardLimits, tenant: &str) -> Self {
+        let limits = limits.of(tenant);
+        let compaction = &limits.limits.compaction;
+        Self {
+            compaction_window: compaction.compaction_window.as_std(),
+            compaction_disabled: compaction.compaction_disabled,
+        }
+    }
 }
 
-/// Tells the states of an object apart: the store's own text.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version(pub String);
-
-/// Small objects beside the blocks, by key.
-pub trait Store {
-    /// An object and its version; none if there is none.
-    fn get<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> LocalBoxFuture<'a, Result<Option<(Bytes, Version)>, BoxError>>;
-
-    /// Writes an object, whatever is there.
-    fn put<'a>(&'a self, key: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, Result<(), BoxError>>;
-
-    /// Writes an object if it still has this version, or if there is none and none is given. None: somebody else was first, or this very
-    /// write has come through before and its answer was lost.
-    fn put_if<'a>(
-        &'a self,
-        key: &'a str,
-        bytes: Bytes,
-        version: Option<Version>,
-    ) -> LocalBoxFuture<'a, Result<Option<Version>, BoxError>>;
-
-    /// Whether a write has just failed for lack of space.
-    fn is_full(&self) -> bool;
-
-    /// The least time between two writes of one object.
-    fn write_interval(&self) -> Duration;
-}
-
-/// What [`Hidden::hide`] has found.
+/// What [`TraceHider::hide`] has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hiding {
     /// Traces that match the query. None for trace IDs, and where only workers run the query.
     pub matched: Option<usize>,
     /// Some of their spans may not be in blocks yet.
     pub is_live: bool,
-    /// The end of the ingest log is not known: the redaction must not finish before [`Hidden::cover_log`] has succeeded.
+    /// The end of the ingest log is not known: the redaction must not finish before [`TraceHider::cover_log`] has succeeded.
     pub awaits_log: bool,
 }
 
-/// Traces that are being removed: nobody finds them any more, wherever they still are.
-pub trait Hidden {
+/// Hides the traces of a redaction from all queries until they are removed.
+///
+/// A trait, because the real one needs a query frontend, live stores and Kafka: the scheduler's tests set the number of matches and
+/// Kafka's outages directly.
+pub trait TraceHider {
     /// How many of the traces that are asked for exist. None: that cannot be found out now.
     fn count<'a>(
         &'a self,
@@ -108,8 +77,16 @@ pub trait Hidden {
 /// What the scheduler is connected to.
 #[derive(Clone)]
 pub struct Deps {
-    pub blocks: Rc<dyn Blocks>,
-    pub tenants: Rc<dyn Tenants>,
-    pub store: Rc<dyn Store>,
-    pub hidden: Rc<dyn Hidden>,
+    pub blocklist: Arc<Blocklist>,
+    pub limits: Rc<ShardLimits>,
+    pub store: Rc<StateStore>,
+    pub hider: Rc<dyn TraceHider>,
+}
+
+impl Deps {
+    /// Returns all tenants that have blocks, compacted ones included. None: the first poll has not finished.
+    pub(crate) fn tenants(&self) -> Option<Vec<String>> {
+        let list = &self.blocklist;
+        list.is_complete().then(|| list.tenants())
+    }
 }

@@ -12,6 +12,7 @@ use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::{interval, sleep};
 use vivace_shards::{breathe, side};
 
+use crate::deps::CompactionOverrides;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, SHARDS, Stage, Task, nanos};
 use crate::lease::Held;
@@ -110,7 +111,7 @@ impl Inner {
 
     /// Gives new tenants their time for retention. None: blocks are not listed yet.
     fn note_tenants(&self) -> Option<BTreeSet<Arc<str>>> {
-        let tenants = self.deps.blocks.tenants()?;
+        let tenants = self.deps.tenants()?;
         let tenants = tenants.into_iter().map(Arc::from).collect();
         let interval = nanos(self.config.settings.provider.retention.interval.as_std());
         let first = self.opened.get().saturating_add(interval);
@@ -151,7 +152,7 @@ impl Inner {
     }
 
     async fn choose(&self, tenant: &str, arrivals: Option<Arrivals>) -> (Selection, Arrivals) {
-        let limits = self.deps.tenants.limits(tenant);
+        let limits = CompactionOverrides::of(&self.deps.limits, tenant);
         if limits.compaction_disabled || self.state.borrow().batches.applies_to(tenant) {
             return (Selection::default(), arrivals.unwrap_or_default());
         }
@@ -162,7 +163,7 @@ impl Inner {
         if is_narrow {
             rules = rules.narrow();
         }
-        let live = self.deps.blocks.live(tenant);
+        let live = self.deps.blocklist.for_queries(tenant).live;
         let taken = self.state.borrow().jobs.taken(tenant);
         let is_short = live.len() <= BLOCKS_IN_PLACE;
         let choose = move || {
@@ -197,7 +198,7 @@ impl Inner {
         };
         for tenant in waiting {
             let tenant = &*tenant;
-            if let Err(error) = self.deps.hidden.cover_log(tenant).await {
+            if let Err(error) = self.deps.hider.cover_log(tenant).await {
                 tracing::warn!(tenant, %error, "a redaction is waiting for Kafka; its traces stay hidden");
             } else if let Some(batch) = self.state.borrow_mut().batches.get_mut(tenant) {
                 batch.quiet_until = 0;
@@ -212,8 +213,8 @@ impl Inner {
         let due = self.state.borrow().batches.due(now());
         for tenant in &due {
             // First: what is in blocks then is among those that are listed after it.
-            let is_in_blocks = self.deps.hidden.is_in_blocks(tenant);
-            let live = self.deps.blocks.live(tenant);
+            let is_in_blocks = self.deps.hider.is_in_blocks(tenant);
+            let live = self.deps.blocklist.for_queries(tenant).live;
             let state = &mut *self.state.borrow_mut();
             state.batches.go_on(
                 tenant,
@@ -231,7 +232,7 @@ impl Inner {
             let state = self.state.borrow();
             state.batches.iter().map(|one| one.id.to_string()).collect()
         };
-        if let Err(error) = self.deps.hidden.keep(&under_way).await {
+        if let Err(error) = self.deps.hider.keep(&under_way).await {
             tracing::warn!(%error, "failed to release the traces hidden by a finished redaction; retrying");
         }
     }
@@ -327,7 +328,7 @@ impl Inner {
 
     /// The blocks of a tenant that are listed and that some job holds.
     async fn listed(&self, tenant: &str) -> HashSet<Uuid> {
-        let live = self.deps.blocks.live(tenant);
+        let live = self.deps.blocklist.for_queries(tenant).live;
         let mut listed = HashSet::new();
         for some in live.chunks(BLOCKS_PER_BREATH) {
             {

@@ -4,16 +4,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use vivace_backend_scheduler::{Refused, Status, grpc};
+use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::grpc::{Code, Server, Status as Rejection};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender, oneshot};
 
-/// Questions that may wait.
+use crate::{Refused, Status, grpc};
+
+/// Capacity of the mailbox.
 const WAITING_MAX: usize = 256;
 
-/// What the scheduler is asked by workers and pages of all shards.
-pub enum Question {
+/// A request to the scheduler from any shard.
+pub(crate) enum Request {
     /// A job for a worker.
     Next {
         worker: String,
@@ -30,36 +32,58 @@ pub enum Question {
         request: grpc::Request,
         reply: Reply<Result<Bytes, Rejection>>,
     },
-    /// For people.
+    /// The content of the status page.
     Status { reply: Reply<Status> },
 }
 
-/// The way to the scheduler of this process; made before the shards start.
-pub struct Desk {
-    questions: Sender<Question>,
+/// The mailbox of this process's scheduler. Created before the shards start.
+pub struct SchedulerHandle {
+    requests: Sender<Request>,
     /// The scheduler takes it.
-    received: Mutex<Option<Receiver<Question>>>,
+    received: Mutex<Option<Receiver<Request>>>,
 }
 
-impl Default for Desk {
+impl Default for SchedulerHandle {
     fn default() -> Self {
-        let (questions, received) = mailbox::named("backend-scheduler", WAITING_MAX);
+        let (requests, received) = mailbox::named("backend-scheduler", WAITING_MAX);
         Self {
-            questions,
+            requests,
             received: Mutex::new(Some(received)),
         }
     }
 }
 
-impl Desk {
-    /// None: the process stops.
-    pub async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Question) -> Option<T> {
+impl SchedulerHandle {
+    /// Waits for a job for this worker; see [`crate::Scheduler::next`]. None: the process is stopping.
+    #[boxed]
+    pub async fn next_job(&self, worker: String) -> Option<Result<Option<Assigned>, Refused>> {
+        self.ask(|reply| Request::Next { worker, reply }).await
+    }
+
+    /// Reports the outcome of a job. None: the process is stopping.
+    #[boxed]
+    pub async fn update(&self, job: String, outcome: Outcome) -> Option<Result<(), Refused>> {
+        let update = |reply| Request::Update {
+            job,
+            outcome,
+            reply,
+        };
+        self.ask(update).await
+    }
+
+    /// None: the process is stopping.
+    #[boxed]
+    pub async fn status(&self) -> Option<Status> {
+        self.ask(|reply| Request::Status { reply }).await
+    }
+
+    async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Option<T> {
         let (reply, answer) = oneshot();
-        self.questions.send(question(reply)).await.ok()?;
+        self.requests.send(request(reply)).await.ok()?;
         answer.await.ok()
     }
 
-    pub(super) fn take(&self) -> Option<Receiver<Question>> {
+    pub(crate) fn take(&self) -> Option<Receiver<Request>> {
         // Nothing in here can panic half-way.
         let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
         received.take()
@@ -67,12 +91,12 @@ impl Desk {
 }
 
 /// Adds the methods that Tempo's workers and command line call, on every shard.
-pub fn add_methods(desk: &Arc<Desk>, server: Server) -> Server {
-    let desk = Arc::clone(desk);
+pub fn add_methods(handle: &Arc<SchedulerHandle>, server: Server) -> Server {
+    let handle = Arc::clone(handle);
     grpc::add_with(server, move |request| {
-        let desk = Arc::clone(&desk);
+        let handle = Arc::clone(&handle);
         async move {
-            let answer = desk.ask(|reply| Question::Call { request, reply });
+            let answer = handle.ask(|reply| Request::Call { request, reply });
             let stopping = || Rejection::new(Code::Unavailable, "the server is stopping");
             answer.await.ok_or_else(stopping)?
         }

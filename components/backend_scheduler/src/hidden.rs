@@ -8,24 +8,23 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use uuid::Uuid;
-use vivace_backend_scheduler::{BoxError, Criteria, Hidden, Hiding, Refused};
-use vivace_live_store_io::Message;
+use vivace_messages::{Message, SourceError};
 use vivace_model::TraceId;
 use vivace_protocol::internal::TraceSet;
-use vivace_query_frontend::SourceError;
 use vivace_query_frontend_io::Queries;
 use vivace_redaction::{Redaction, VALID_FOR};
+use vivace_shards::BoxError;
 use vivace_shards::peer::Peers;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_storage::Blocklist;
 
-use crate::Context;
+use crate::{Criteria, Hiding, Refused, SchedulerContext, TraceHider};
 
 /// How long traces are counted. A redaction goes on without the count.
 const COUNT_PATIENCE: Duration = Duration::from_secs(20);
 
-pub struct HiddenTraces {
-    context: Context,
+pub(crate) struct HiddenTraces {
+    context: SchedulerContext,
     queries: Queries,
     /// None: the ingest log is at Kafka, which deletes records by their age.
     shards: Option<Peers<Message>>,
@@ -40,7 +39,11 @@ pub struct HiddenTraces {
 }
 
 impl HiddenTraces {
-    pub fn new(context: Context, queries: Queries, shards: Option<Peers<Message>>) -> Self {
+    pub fn new(
+        context: SchedulerContext,
+        queries: Queries,
+        shards: Option<Peers<Message>>,
+    ) -> Self {
         Self {
             context,
             queries,
@@ -54,7 +57,7 @@ impl HiddenTraces {
 
     /// Whether this process can search live data and blocks.
     fn can_search(&self) -> bool {
-        self.shards.is_some() || !self.context.config().ingest.kafka.topic.is_empty()
+        self.shards.is_some() || !self.context.limits.config().ingest.kafka.topic.is_empty()
     }
 
     fn has_live_stores(&self) -> bool {
@@ -66,6 +69,7 @@ impl HiddenTraces {
     fn is_past_live_stores(&self, batch: &str) -> bool {
         let stay = self
             .context
+            .limits
             .config()
             .live_store
             .complete_block_timeout
@@ -178,7 +182,7 @@ impl HiddenTraces {
     }
 }
 
-impl Hidden for HiddenTraces {
+impl TraceHider for HiddenTraces {
     fn count<'a>(
         &'a self,
         tenant: &'a str,

@@ -8,7 +8,7 @@ use futures_util::future::join;
 use tokio::sync::Notify;
 use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::{timeout, unix_nanos};
-use vivace_shards::{breathe, rand};
+use vivace_shards::{BoxError, breathe, rand};
 
 use crate::commits::{Commits, NotCommitted};
 use crate::compactors::worker_label;
@@ -17,7 +17,6 @@ use crate::jobs::{Job, SHARDS, Stage, Task, shard_of};
 use crate::lease::Held;
 use crate::limits::STOP_PATIENCE;
 use crate::metrics::{Counts, Metrics, label};
-use crate::needs::BoxError;
 use crate::state::{Asking, State};
 use crate::status::Role;
 use crate::unrecorded::Unrecorded;
@@ -169,7 +168,7 @@ impl Inner {
             }
             return Some(id);
         }
-        let id = state.give(asking, &*self.deps.tenants, now())?;
+        let id = state.give(asking, &self.deps.limits, now())?;
         let is_new = |job: &&Job| job.failures == 0 && job.why.is_empty();
         if let Some(job) = state.jobs.get(&id).filter(is_new) {
             Metrics::job(&self.metrics.created, job);

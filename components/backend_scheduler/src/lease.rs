@@ -9,16 +9,18 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
+use vivace_shards::BoxError;
 use vivace_shards::event::Lock;
 use vivace_shards::time::{Instant, sleep};
+use vivace_storage::Version;
 
 use crate::commits::Commits;
 use crate::inner::{Inner, now};
 use crate::jobs::json::JobJson;
 use crate::jobs::nanos;
 use crate::limits::{IDLE_RENEWAL, LEASE, LEASE_LOOK, RETRY_FIRST, RETRY_MOST};
-use crate::needs::{BoxError, Store, Version};
 use crate::renewal::{Requests, request_renewal};
+use crate::store::StateStore;
 
 /// Name of the object.
 pub(crate) const KEY: &str = "vivace_scheduler_lease.json";
@@ -71,7 +73,7 @@ pub(crate) enum Written {
 
 /// Writes an object if it still has this version, and finds out what a lost answer has said.
 pub(crate) async fn write(
-    store: &dyn Store,
+    store: &StateStore,
     key: &str,
     bytes: Bytes,
     version: Option<Version>,
@@ -87,7 +89,7 @@ pub(crate) async fn write(
 
 /// Writes an object over the version that this process knows, or over an earlier write of its own whose answer was lost.
 pub(crate) async fn overwrite_own(
-    store: &dyn Store,
+    store: &StateStore,
     key: &str,
     bytes: Bytes,
     mut version: Option<Version>,

@@ -1,4 +1,4 @@
-//! The lease in the hands of a command: while it works on blocks, no scheduler gives out jobs.
+//! The lease held by an offline command: while it works on blocks, no scheduler assigns jobs.
 
 use std::time::Duration;
 
@@ -6,19 +6,20 @@ use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat, Utc};
 use thiserror::Error;
 use vivace_boxed::boxed;
-use vivace_shards::rand;
 use vivace_shards::time::{Instant, sleep};
+use vivace_shards::{BoxError, rand};
+use vivace_storage::Version;
 
 use crate::inner::now;
 use crate::jobs::nanos;
 use crate::lease::{KEY, LeaseJson, Written, overwrite_own, write};
 use crate::limits::{IDLE_RENEWAL, LEASE, LEASE_RENEWAL, RETRY_FIRST};
-use crate::needs::{BoxError, Store, Version};
 use crate::renewal::request_renewal;
+use crate::store::StateStore;
 
-/// Why a command may not work on blocks.
+/// Why a command cannot acquire or keep the lease.
 #[derive(Debug, Error)]
-pub enum NotNow {
+pub enum LeaseError {
     #[error(
         "{holder} is the active backend-scheduler of this bucket (it holds the lease {KEY} until {until}): stop that server and try again, or leave the work to it"
     )]
@@ -29,29 +30,30 @@ pub enum NotNow {
     Store(BoxError),
 }
 
-/// The lease, taken for a command.
-pub struct Turn<'s> {
-    store: &'s dyn Store,
+/// The lease, held by a command. Dropping it does not release it: call [`Self::release`].
+pub struct LeaseGuard<'s> {
+    store: &'s StateStore,
     lease: LeaseJson,
     /// Tells this command from others.
     run: String,
     version: Version,
 }
 
-/// Who gives out jobs at this moment, as far as clocks agree.
+/// Fails if a scheduler holds the lease, judged by the local clock.
 #[boxed]
-pub async fn check_free(store: &dyn Store) -> Result<(), NotNow> {
+pub async fn check_free(store: &StateStore) -> Result<(), LeaseError> {
     free_lease(store).await.map(drop)
 }
 
-/// A lease that is renewed on request is among these once it is as old as others are when they run out: its holder has to be asked.
-async fn free_lease(store: &dyn Store) -> Result<(LeaseJson, Option<Version>), NotNow> {
-    let Some((bytes, version)) = store.get(KEY).await.map_err(NotNow::Store)? else {
+/// Returns the lease if it is free or expired. An idle holder renews only on request, so the caller must ask it before taking over.
+async fn free_lease(store: &StateStore) -> Result<(LeaseJson, Option<Version>), LeaseError> {
+    let Some((bytes, version)) = store.get(KEY).await.map_err(LeaseError::Store)? else {
         return Ok((LeaseJson::default(), None));
     };
-    let lease: LeaseJson = serde_json::from_slice(&bytes).map_err(|error| NotNow::Unreadable {
-        why: error.to_string(),
-    })?;
+    let lease: LeaseJson =
+        serde_json::from_slice(&bytes).map_err(|error| LeaseError::Unreadable {
+            why: error.to_string(),
+        })?;
     let until = lease.until.parse::<DateTime<Utc>>();
     let lasts_longer = match lease.on_request {
         true => nanos(IDLE_RENEWAL),
@@ -61,21 +63,21 @@ async fn free_lease(store: &dyn Store) -> Result<(LeaseJson, Option<Version>), N
     let is_over = until.is_some_and(|until| until.saturating_sub(lasts_longer) < now());
     match lease.holder.is_empty() || is_over {
         true => Ok((lease, Some(version))),
-        false => Err(NotNow::Held {
+        false => Err(LeaseError::Held {
             holder: lease.holder,
             until: lease.until,
         }),
     }
 }
 
-impl<'s> Turn<'s> {
-    /// `holder`: for those who meet the lease.
+impl<'s> LeaseGuard<'s> {
+    /// Acquires the lease. `holder` is the name that other processes report.
     #[boxed]
-    pub async fn take(store: &'s dyn Store, holder: String) -> Result<Self, NotNow> {
+    pub async fn acquire(store: &'s StateStore, holder: String) -> Result<Self, LeaseError> {
         let (mut lease, mut version) = free_lease(store).await?;
         if lease.on_request {
             let asked = request_renewal(store, &lease).await;
-            asked.map_err(NotNow::Store)?;
+            asked.map_err(LeaseError::Store)?;
             let asked = Instant::now();
             while asked.elapsed() < LEASE_RENEWAL * 2 {
                 sleep(RETRY_FIRST).await;
@@ -83,7 +85,7 @@ impl<'s> Turn<'s> {
             }
             lease.on_request = false;
         }
-        // Jobs that stand there are those of whoever comes after.
+        // The jobs in the lease are left for the next scheduler.
         let run = format!("{:016x}", rand::u64());
         (lease.holder, lease.run) = (holder, run.clone());
         let bytes = print(&mut lease, LEASE);
@@ -94,47 +96,47 @@ impl<'s> Turn<'s> {
                 run,
                 version,
             }),
-            Ok(Written::No(_)) => Err(NotNow::Held {
+            Ok(Written::No(_)) => Err(LeaseError::Held {
                 holder: "another process".to_owned(),
                 until: "it is released".to_owned(),
             }),
-            Err(error) => Err(NotNow::Store(error)),
+            Err(error) => Err(LeaseError::Store(error)),
         }
     }
 
-    /// Keeps the lease until it is lost; says why.
+    /// Renews the lease until it is lost, and returns the reason.
     #[boxed]
-    pub async fn keep(&mut self) -> NotNow {
+    pub async fn keep(&mut self) -> LeaseError {
         let mut written = Instant::now();
         loop {
             sleep(LEASE_RENEWAL / 2).await;
             match self.write(LEASE).await {
                 Ok(()) => written = Instant::now(),
                 // There is time for another try.
-                Err(NotNow::Store(_)) if written.elapsed() < LEASE / 2 => {}
+                Err(LeaseError::Store(_)) if written.elapsed() < LEASE / 2 => {}
                 Err(lost) => return lost,
             }
         }
     }
 
-    /// Lets others have it at once.
+    /// Releases the lease, so that a scheduler need not wait for it to expire.
     #[boxed]
-    pub async fn end(mut self) -> Result<(), NotNow> {
+    pub async fn release(mut self) -> Result<(), LeaseError> {
         (self.lease.holder, self.lease.run) = (String::new(), String::new());
         self.write(Duration::ZERO).await
     }
 
-    async fn write(&mut self, lasts: Duration) -> Result<(), NotNow> {
+    async fn write(&mut self, lasts: Duration) -> Result<(), LeaseError> {
         let bytes = print(&mut self.lease, lasts);
         let is_own = |there: &[u8]| LeaseJson::is_of(there, &self.run);
         let version = Some(self.version.clone());
         let written = overwrite_own(self.store, KEY, bytes, version, is_own).await;
-        match written.map_err(NotNow::Store)? {
+        match written.map_err(LeaseError::Store)? {
             Written::Yes(version) => {
                 self.version = version;
                 Ok(())
             }
-            Written::No(_) => Err(NotNow::Held {
+            Written::No(_) => Err(LeaseError::Held {
                 holder: "another process".to_owned(),
                 until: "it is released".to_owned(),
             }),

@@ -1,26 +1,34 @@
 //! Runs the backend scheduler, which hands out jobs on blocks.
 
-mod desk;
-mod hidden;
-mod needs;
-
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_backend_scheduler::{Config, Deps, Scheduler, grpc};
 use vivace_boxed::boxed;
-use vivace_live_store_io::Message;
+use vivace_messages::Message;
 use vivace_query_frontend_io::Queries;
+use vivace_redaction::Redactions;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::peer::Peers;
 use vivace_shards::{Class, Task, shutdown, spawn};
+use vivace_storage::{Blocklist, Storage};
+use vivace_tenants::ShardLimits;
 
-pub use self::desk::{Desk, Question, add_methods};
-use self::hidden::HiddenTraces;
-pub use self::needs::BucketObjects;
-use self::needs::{ListedBlocks, Overrides};
-use crate::Context;
+use crate::handle::{Request, SchedulerHandle};
+use crate::hidden::HiddenTraces;
+use crate::limits::PATIENCE;
+use crate::{Config, Deps, Scheduler, StateStore, grpc};
+
+/// The bucket and the settings for its blocks, on the scheduler's shard. Clones share everything.
+#[derive(Clone)]
+pub struct SchedulerContext {
+    pub limits: Rc<ShardLimits>,
+    pub storage: Storage,
+    pub blocklist: Arc<Blocklist>,
+    /// What queries see. A cluster's scheduler has fresh blocks only here: workers get no jobs on them until they are published.
+    pub query_blocklist: Arc<Blocklist>,
+    pub redactions: Arc<Redactions>,
+}
 
 /// The scheduler of a process. It runs until the process is told to stop.
 pub struct RunningScheduler {
@@ -29,34 +37,40 @@ pub struct RunningScheduler {
 }
 
 impl RunningScheduler {
-    /// Starts the scheduler behind a desk. None: the desk has one already.
+    /// Starts the scheduler behind a handle. None: the handle has one already.
     ///
     /// `instance` names it in the lease. `shards`: whose embedded log may have redacted traces; None: the log is in Kafka.
     pub fn start(
-        context: &Context,
-        desk: &Desk,
+        context: &SchedulerContext,
+        handle: &SchedulerHandle,
         instance: String,
         queries: Queries,
         shards: Option<Peers<Message>>,
     ) -> Option<Self> {
-        let questions = desk.take()?;
+        let requests = handle.take()?;
         let config = Config {
             instance,
-            patience: vivace_backend_scheduler::limits::PATIENCE,
+            patience: PATIENCE,
             list_age: match shards {
                 Some(_) => Duration::ZERO,
-                None => context.config().storage.trace.blocklist_poll.as_std(),
+                None => context
+                    .limits
+                    .config()
+                    .storage
+                    .trace
+                    .blocklist_poll
+                    .as_std(),
             },
-            settings: context.config().backend_scheduler.clone(),
+            settings: context.limits.config().backend_scheduler.clone(),
         };
         let deps = Deps {
-            blocks: Rc::new(ListedBlocks(Arc::clone(&context.blocklist))),
-            tenants: Rc::new(Overrides(Rc::clone(&context.limits))),
-            store: Rc::new(BucketObjects::new(context.storage.clone())),
-            hidden: Rc::new(HiddenTraces::new(context.clone(), queries, shards)),
+            blocklist: Arc::clone(&context.blocklist),
+            limits: Rc::clone(&context.limits),
+            store: Rc::new(StateStore::new(context.storage.clone())),
+            hider: Rc::new(HiddenTraces::new(context.clone(), queries, shards)),
         };
         let scheduler = Scheduler::new(config, deps);
-        let answers = spawn(Class::Background, answer(scheduler.clone(), questions));
+        let answers = spawn(Class::Background, answer(scheduler.clone(), requests));
         let run = async move { scheduler.run(shutdown::signal().wait()).await };
         let run = spawn(Class::Background, run);
         Some(Self { answers, run })
@@ -70,33 +84,33 @@ impl RunningScheduler {
     }
 }
 
-/// Answers each question for as long as somebody waits for the answer.
-async fn answer(scheduler: Scheduler, questions: Receiver<Question>) {
+/// Answers each request for as long as somebody waits for the answer.
+async fn answer(scheduler: Scheduler, requests: Receiver<Request>) {
     let mut answers: Vec<Task<()>> = Vec::new();
-    while let Some(question) = questions.recv().await {
+    while let Some(request) = requests.recv().await {
         answers.retain(|answer| !answer.is_finished());
         let scheduler = scheduler.clone();
         answers.push(spawn(Class::Background, async move {
-            match question {
-                Question::Next { worker, mut reply } => {
+            match request {
+                Request::Next { worker, mut reply } => {
                     if let Some(next) = reply.work(scheduler.next(&worker)).await {
                         let _ = reply.send(next);
                     }
                 }
-                Question::Update {
+                Request::Update {
                     job,
                     outcome,
                     reply,
                 } => {
                     let _ = reply.send(scheduler.update(&job, outcome).await);
                 }
-                Question::Call { request, mut reply } => {
+                Request::Call { request, mut reply } => {
                     let answer = grpc::answer(&scheduler, &request);
                     if let Some(answer) = reply.work(answer).await {
                         let _ = reply.send(answer);
                     }
                 }
-                Question::Status { reply } => {
+                Request::Status { reply } => {
                     let _ = reply.send(scheduler.status());
                 }
             }

@@ -6,13 +6,14 @@ use uuid::Uuid;
 use vivace_config::blocks::backend_work::BackendScheduler;
 use vivace_protocol::backend_work::Outcome;
 use vivace_protocol::tempopb::backend_scheduler::JobType;
+use vivace_tenants::ShardLimits;
 
 use crate::compaction::Plans;
 use crate::compactors::{Heard, is_compactor};
+use crate::deps::CompactionOverrides;
 use crate::jobs::{Job, Jobs, Stage, Task, nanos};
 use crate::limits::{NARROW_WORKER_LASTS, REASON_BYTES, RETENTION_LATER};
 use crate::looks::Looks;
-use crate::needs::Tenants;
 use crate::redaction::Batches;
 use crate::refused::Refused;
 use crate::retention::Due;
@@ -53,14 +54,14 @@ impl State {
     pub(crate) fn give(
         &mut self,
         asking: Asking<'_>,
-        tenants: &dyn Tenants,
+        limits: &ShardLimits,
         now: i64,
     ) -> Option<String> {
         if !asking.merges_wide {
             self.narrow_until = now.saturating_add(nanos(NARROW_WORKER_LASTS));
         }
         if is_compactor(asking.worker) {
-            let id = self.next_compaction(asking, tenants, now)?;
+            let id = self.next_compaction(asking, limits, now)?;
             self.jobs.change(&id, |job| job.start(asking.worker, now));
             return Some(id);
         }
@@ -68,8 +69,8 @@ impl State {
             let kind = (self.turn + step) % 3;
             let job = match kind {
                 0 => self.next_redaction(now),
-                1 => (self.next_retention(tenants, now)).or_else(|| self.next_look(asking, now)),
-                _ => self.next_compaction(asking, tenants, now),
+                1 => (self.next_retention(limits, now)).or_else(|| self.next_look(asking, now)),
+                _ => self.next_compaction(asking, limits, now),
             };
             if let Some(id) = job {
                 self.turn = kind + 1;
@@ -84,10 +85,11 @@ impl State {
         self.batches.next(now)
     }
 
-    fn next_retention(&mut self, tenants: &dyn Tenants, now: i64) -> Option<String> {
+    fn next_retention(&mut self, limits: &ShardLimits, now: i64) -> Option<String> {
         let batches = &self.batches;
         let may = |tenant: &str| {
-            !tenants.limits(tenant).compaction_disabled && !batches.applies_to(tenant)
+            !CompactionOverrides::of(limits, tenant).compaction_disabled
+                && !batches.applies_to(tenant)
         };
         let later = now.saturating_add(nanos(RETENTION_LATER));
         let tenant = self.retention.next(now, later, may)?;
@@ -113,10 +115,10 @@ impl State {
     fn next_compaction(
         &mut self,
         asking: Asking<'_>,
-        tenants: &dyn Tenants,
+        limits: &ShardLimits,
         now: i64,
     ) -> Option<String> {
-        if let Some(id) = self.compaction_again(asking, tenants, now) {
+        if let Some(id) = self.compaction_again(asking, limits, now) {
             return Some(id);
         }
         let (jobs, batches) = (&self.jobs, &self.batches);
@@ -140,7 +142,7 @@ impl State {
     fn compaction_again(
         &mut self,
         asking: Asking<'_>,
-        tenants: &dyn Tenants,
+        limits: &ShardLimits,
         now: i64,
     ) -> Option<String> {
         let due = self.plans.again.iter();
@@ -151,7 +153,7 @@ impl State {
                     // A look at one block is part of retention.
                     && !(is_compactor(asking.worker) && job.blocks().len() < 2)
                     && self.batches.lets_end(job)
-                    && !tenants.limits(&job.tenant).compaction_disabled
+                    && !CompactionOverrides::of(limits, &job.tenant).compaction_disabled
             })
         };
         let found: Vec<_> = due.filter(may).take(2).cloned().collect();

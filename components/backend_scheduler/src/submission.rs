@@ -8,6 +8,7 @@ use vivace_boxed::boxed;
 use vivace_protocol::backend_work::Criteria;
 use vivace_shards::breathe;
 
+use crate::deps::CompactionOverrides;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, Task, nanos};
 use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH};
@@ -55,7 +56,7 @@ impl Scheduler {
         self.inner.check_open()?;
         // Hidden traces would not be counted.
         self.inner.check_no_redaction(tenant)?;
-        let traces = self.inner.deps.hidden.count(tenant, &criteria).await;
+        let traces = self.inner.deps.hider.count(tenant, &criteria).await;
         let submitted = match dry_run && traces == Some(0) {
             true => Submitted::default(),
             false => match self.redact(tenant, criteria, dry_run).await {
@@ -108,7 +109,7 @@ impl Scheduler {
         };
         let hiding = match dry_run {
             true => Hiding::default(),
-            false => inner.deps.hidden.hide(&tenant, &id, &criteria).await?,
+            false => inner.deps.hider.hide(&tenant, &id, &criteria).await?,
         };
         let traces = hiding.matched.filter(|_| needs_match);
         if traces == Some(0) {
@@ -168,13 +169,13 @@ impl Inner {
                 why,
             })
         };
-        if self.deps.tenants.limits(tenant).compaction_disabled {
+        if CompactionOverrides::of(&self.deps.limits, tenant).compaction_disabled {
             return not_now("compaction is disabled for it");
         }
-        if self.deps.blocks.tenants().is_none() {
+        if self.deps.tenants().is_none() {
             return not_now("the blocklist has not been polled yet; submit again in a minute");
         }
-        let live = self.deps.blocks.live(tenant);
+        let live = self.deps.blocklist.for_queries(tenant).live;
         let mut blocks = Vec::new();
         for some in live.chunks(BLOCKS_PER_BREATH) {
             {

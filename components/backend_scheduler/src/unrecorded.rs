@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use vivace_protocol::backend_work::{Assigned, Work};
 use vivace_shards::time::Instant;
 
+use crate::deps::CompactionOverrides;
 use crate::inner::Inner;
 use crate::limits::RETENTION_WHEN_FULL;
 
@@ -33,9 +34,10 @@ impl Inner {
         let mut recent = self.unrecorded.0.borrow_mut();
         recent.retain(|_, at| at.elapsed() < interval.min(RETENTION_WHEN_FULL));
         let is_due = |tenant: &String| {
-            !recent.contains_key(tenant) && !self.deps.tenants.limits(tenant).compaction_disabled
+            !recent.contains_key(tenant)
+                && !CompactionOverrides::of(&self.deps.limits, tenant).compaction_disabled
         };
-        let tenant = self.deps.blocks.tenants()?.into_iter().find(is_due)?;
+        let tenant = self.deps.tenants()?.into_iter().find(is_due)?;
         tracing::warn!(
             tenant,
             "the store is full; running retention without the lease. Compaction and redaction resume when there is space"

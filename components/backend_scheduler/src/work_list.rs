@@ -8,13 +8,12 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use vivace_protocol::tempopb::backend_scheduler::RedactionBatches;
-use vivace_shards::breathe;
+use vivace_shards::{BoxError, breathe};
 
 use crate::inner::Inner;
 use crate::jobs::SHARDS;
 use crate::jobs::json::{ShardJson, print_shard};
 use crate::lease::{Held, Written, overwrite_own};
-use crate::needs::BoxError;
 
 /// Name of the object.
 pub(crate) const KEY: &str = "work.json";

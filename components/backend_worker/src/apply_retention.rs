@@ -1,4 +1,4 @@
-//! A look at one block: the traces that have expired by the tenant's policies go.
+//! Applies a tenant's retention policies to one block.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block_writer::compactor::output_id;
 use vivace_model::TraceId;
+use vivace_shards::BoxError;
 
 use crate::admission::room;
 use crate::error::Error;
 use crate::limits::TRACE_BYTES;
-use crate::needs::BoxError;
 use crate::policies::{Policies, Policy, Verdict};
 use crate::remembered::millis;
 use crate::retain::{age, now};
@@ -25,17 +25,21 @@ const PURPOSE: &str = "retention";
 pub(crate) struct Expired {
     pub traces: HashSet<TraceId>,
     /// Those that have parts elsewhere, and for how long they were kept.
-    pub parted: Vec<(TraceId, Duration)>,
+    pub split_traces: Vec<(TraceId, Duration)>,
     /// How many of them, by policy.
     pub by_policy: Vec<(Policy, u64)>,
 }
 
 impl Worker {
-    /// Returns what is there of the block then: itself, what took its place, or nothing. Whatever can't be said for sure lets it stay.
-    pub(crate) async fn look(&self, tenant: &str, block: Uuid) -> Result<Vec<Uuid>, Error> {
-        let (bucket, none) = (&*self.deps.bucket, HashSet::new());
+    /// Removes expired traces. Returns the surviving block's ID, if any. A block that cannot be searched is kept as it is.
+    pub(crate) async fn apply_retention(
+        &self,
+        tenant: &str,
+        block: Uuid,
+    ) -> Result<Vec<Uuid>, Error> {
+        let (storage, none) = (&self.context.storage, HashSet::new());
         let written = output_id(tenant, &[block], PURPOSE);
-        let written = bucket.existing(tenant, written).await;
+        let written = storage.find_any_meta(tenant, written).await;
         if written
             .map_err(Error::store("check for the output block"))?
             .is_some()
@@ -44,14 +48,14 @@ impl Worker {
             let output = self.replace(tenant, &[block], PURPOSE, &none).await?;
             return Ok(output.into_iter().collect());
         }
-        let meta = bucket.settled(tenant, block).await;
+        let meta = storage.find_settled_meta(tenant, block).await;
         let Some(meta) = meta.map_err(Error::store("read the meta of a block"))? else {
             // Compacted or marked since, so that what took its place has its turn; or so new that others don't see it yet.
-            let live = bucket.blocks(tenant).live;
+            let live = self.context.blocks(tenant).live;
             let is_live = live.iter().any(|meta| meta.block_id == block);
             return Ok(is_live.then_some(block).into_iter().collect());
         };
-        let (meta, policies) = (Arc::new(meta), self.deps.tenants.policies(tenant));
+        let (meta, policies) = (Arc::new(meta), self.context.policies(tenant));
         let Some(over) = policies.due(age(now(), &meta), Duration::ZERO) else {
             return Ok(vec![block]);
         };
@@ -91,19 +95,19 @@ impl Worker {
         over: Duration,
     ) -> Result<Expired, BoxError> {
         let _room = room(meta.total_objects.saturating_mul(TRACE_BYTES)).await;
-        let traces = &self.deps.traces;
-        let traces = traces.open(tenant, meta, policies.reach()).await?;
-        let mut verdict = Verdict::new(over, traces.parted());
+        let traces = self.whole_traces(tenant.into(), meta, policies.reach());
+        let traces = traces.await?;
+        let mut verdict = Verdict::new(over, &traces.split_traces);
         let decided = self.decided(tenant, meta, policies).await?;
-        let is_here = |trace: &TraceId| traces.all().binary_search(trace).is_ok();
+        let is_here = |trace: &TraceId| traces.all.binary_search(trace).is_ok();
         for (trace, keep) in decided.into_iter().filter(|(trace, _)| is_here(trace)) {
             verdict.add(keep, [trace]);
         }
         let mut by_policy = Vec::new();
         for policy in policies.asked(over) {
             let matching = match policy.matches_all {
-                true => traces.all().to_vec(),
-                false => traces.matching(&policy.query).await?,
+                true => traces.all.to_vec(),
+                false => self.whole_traces_matching(&traces, &policy.query).await?,
             };
             by_policy.push((policy.clone(), verdict.add(policy.keep, matching)));
             vivace_shards::breathe().await;
@@ -114,7 +118,7 @@ impl Worker {
         }
         Ok(Expired {
             traces: verdict.goes,
-            parted: verdict.parted,
+            split_traces: verdict.split_traces,
             by_policy,
         })
     }
@@ -143,7 +147,7 @@ impl Worker {
                 bytes = share(meta, *traces),
             );
         }
-        self.note_parted(tenant, meta, policies, &expired.parted)
+        self.record_split_traces(tenant, meta, policies, &expired.split_traces)
             .await?;
         let output = match count < meta.total_objects {
             true => {
@@ -155,7 +159,7 @@ impl Worker {
         };
         self.metrics.expired.inc_by(count);
         if output.is_none() {
-            let marked = self.deps.bucket.mark(tenant, block).await;
+            let marked = self.context.mark_block(tenant, block).await;
             marked.map_err(Error::store("mark a block for deletion"))?;
             self.metrics.marked.inc();
         }

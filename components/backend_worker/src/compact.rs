@@ -17,10 +17,10 @@ use vivace_block_writer::{Built, Sink};
 use vivace_model::TraceId;
 use vivace_shards::memory;
 use vivace_shards::time::Instant;
+use vivace_storage::{Storage, Upload};
 
 use crate::admission::{input_bytes, merge_bytes, room};
 use crate::error::Error;
-use crate::needs::{Bucket, UploadStream};
 use crate::worker::Worker;
 
 impl Worker {
@@ -41,9 +41,9 @@ impl Worker {
         purpose: &str,
         without: &HashSet<TraceId>,
     ) -> Result<Option<Uuid>, Error> {
-        let bucket = &*self.deps.bucket;
+        let storage = &self.context.storage;
         let block = output_id(tenant, inputs, purpose);
-        let existing = bucket.existing(tenant, block).await;
+        let existing = storage.find_any_meta(tenant, block).await;
         if let Some(meta) = existing.map_err(Error::store("check for the output block"))? {
             // An earlier try has written it whole.
             self.take_over(meta).await?;
@@ -51,15 +51,15 @@ impl Worker {
         }
         let mut metas = Vec::with_capacity(inputs.len());
         for &input in inputs {
-            let meta = bucket.settled(tenant, input).await;
+            let meta = storage.find_settled_meta(tenant, input).await;
             let meta = meta.map_err(Error::store("read the meta of an input block"))?;
             metas.push(meta.ok_or(Error::NotThere { block: input })?);
         }
         // An earlier attempt may have had traces that this one leaves out.
-        let deleted = bucket.delete_sidecar(tenant, block).await;
+        let deleted = storage.delete_sidecar(tenant, block).await;
         deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
         let queued = Instant::now();
-        let slot = self.deps.merge_slots.acquire(input_bytes(&metas)).await;
+        let slot = self.context.merge_slots.acquire(input_bytes(&metas)).await;
         let room = room(merge_bytes(&metas, memory::limit())).await;
         (self.metrics.queue_seconds).observe(queued.elapsed().as_secs_f64());
         let started = Instant::now();
@@ -68,7 +68,7 @@ impl Worker {
         };
         let mut meta = built.meta;
         drop((built.blooms, built.index, room));
-        if self.deps.tenants.options(tenant).sidecar {
+        if self.context.block_options(tenant).sidecar {
             self.write_sidecar(&meta).await;
         }
         drop(slot);
@@ -89,7 +89,7 @@ impl Worker {
             seconds = started.elapsed().as_secs_f64(),
         );
         let key = block_object(tenant, block, BlockObject::FreshMeta);
-        let written = bucket.put(&key, meta.to_json()).await;
+        let written = storage.put(&key, meta.to_json()).await;
         written.map_err(Error::store("write the meta"))?;
         self.take_over(meta).await?;
         Ok(Some(block))
@@ -103,8 +103,8 @@ impl Worker {
         metas: &[BlockMeta],
         without: &HashSet<TraceId>,
     ) -> Result<Option<Built>, Error> {
-        let bucket = &*self.deps.bucket;
-        let files: Vec<File<'_>> = metas.iter().map(|meta| File::new(bucket, meta)).collect();
+        let storage = &self.context.storage;
+        let files: Vec<File<'_>> = metas.iter().map(|meta| File::new(storage, meta)).collect();
         let opened = metas.iter().zip(&files);
         let opened = opened.map(|(meta, file)| OpenBlock::open(meta, file));
         let opened = try_join_all(opened).await;
@@ -117,12 +117,12 @@ impl Worker {
                 ranges,
             })
             .collect();
-        let mut options = self.deps.tenants.options(tenant);
+        let mut options = self.context.block_options(tenant);
         let all: Vec<&BlockMeta> = metas.iter().collect();
         (options.format, options.dedicated) = output_options(&all, &options.dedicated);
         (options.tenant, options.block_id) = (tenant.to_owned(), block);
         let key = |object| block_object(tenant, block, object);
-        let upload = bucket.upload(&key(BlockObject::Data)).await;
+        let upload = storage.upload(&key(BlockObject::Data));
         let mut sink = Data(upload.map_err(Error::store("create the output block"))?);
         let merged = merge(
             &inputs,
@@ -140,18 +140,18 @@ impl Worker {
         sink.0.finish().await.map_err(written)?;
         for (number, shard) in (0..).zip(&built.blooms) {
             let bloom = key(BlockObject::Bloom(number));
-            let written = bucket.put(&bloom, shard.clone()).await;
+            let written = storage.put(&bloom, shard.clone()).await;
             written.map_err(Error::store("write a bloom filter"))?;
         }
         let index = key(BlockObject::Index);
-        let written = bucket.put(&index, built.index.clone()).await;
+        let written = storage.put(&index, built.index.clone()).await;
         written.map_err(Error::store("write the index"))?;
         Ok(Some(built))
     }
 }
 
 /// `data.parquet` on its way.
-struct Data(Box<dyn UploadStream>);
+struct Data(Upload);
 
 #[async_trait(?Send)]
 impl Sink for Data {
@@ -162,14 +162,14 @@ impl Sink for Data {
 
 /// `data.parquet` of an input.
 pub(crate) struct File<'a> {
-    bucket: &'a dyn Bucket,
+    storage: &'a Storage,
     key: String,
 }
 
 impl<'a> File<'a> {
-    pub(crate) fn new(bucket: &'a dyn Bucket, meta: &BlockMeta) -> Self {
+    pub(crate) fn new(storage: &'a Storage, meta: &BlockMeta) -> Self {
         Self {
-            bucket,
+            storage,
             key: block_object(&meta.tenant_id, meta.block_id, BlockObject::Data),
         }
     }
@@ -178,8 +178,8 @@ impl<'a> File<'a> {
 #[async_trait(?Send)]
 impl Ranges for File<'_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        self.bucket
-            .read(&self.key, range)
+        self.storage
+            .get_range(&self.key, range)
             .await
             .map_err(io::Error::other)
     }

@@ -1,22 +1,21 @@
-//! What the scheduler, workers and offline commands work on.
+//! What workers and offline commands work on.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_backend_worker::MergeSlots;
 use vivace_config::Config;
 use vivace_redaction::Redactions;
 use vivace_storage::{Blocklist, Storage};
 use vivace_tenants::ShardLimits;
 
+use crate::MergeSlots;
+
 /// The bucket and the settings for its blocks, on one shard. Clones share everything.
 #[derive(Clone)]
-pub struct Context {
+pub struct WorkerContext {
     pub limits: Rc<ShardLimits>,
     pub storage: Storage,
     pub blocklist: Arc<Blocklist>,
-    /// What queries see. A cluster's scheduler has fresh blocks only here: workers get no jobs on them until they are published.
-    pub query_blocklist: Arc<Blocklist>,
     pub redactions: Arc<Redactions>,
     pub merge_slots: MergeSlots,
     /// Whether the configuration sets `block_retention` explicitly.
@@ -25,7 +24,7 @@ pub struct Context {
     pub build: &'static str,
 }
 
-impl Context {
+impl WorkerContext {
     pub(crate) fn config(&self) -> &Config {
         self.limits.config()
     }

@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use vivace_block::BlockMeta;
+use vivace_storage::TenantBlocks;
 
 use crate::error::Error;
-use crate::needs::TenantBlocks;
 use crate::policies::Policies;
 use crate::remembered::{Applied, inherited};
 use crate::retain::age;
 use crate::worker::Worker;
 
-/// Blocks of which all traces have expired, and those that have to be looked at, the oldest first.
+/// Blocks of which all traces have expired, and those that have to be scanned, the oldest first.
 pub(crate) type DueBlocks = (Vec<Arc<BlockMeta>>, Vec<Arc<BlockMeta>>);
 
 impl Worker {
-    pub(crate) async fn looks(
+    pub(crate) async fn due_blocks(
         &self,
         tenant: &str,
         policies: &Policies,
@@ -29,14 +29,15 @@ impl Worker {
             return Ok(DueBlocks::default());
         }
         let known = self.remember(tenant, policies, |known| {
-            known.blocks = inherited(&known.blocks, &self.deps.bucket.blocks(tenant));
+            known.blocks = inherited(&known.blocks, &self.context.blocks(tenant));
         });
         let known = known.await?;
-        self.forget_parted(tenant, blocks, policies, &known).await?;
+        self.forget_split_traces(tenant, blocks, policies, &known)
+            .await?;
         let known = known.blocks;
-        let (whole, looks) = sorted(policies, blocks, &known, now);
+        let (whole, to_scan) = sorted(policies, blocks, &known, now);
         for policy in policies.list() {
-            let due = looks.iter().chain(&whole).filter(|meta| {
+            let due = to_scan.iter().chain(&whole).filter(|meta| {
                 let applied = applied(&known, meta);
                 policy.keep > applied && policies.due(age(now, meta), applied) >= Some(policy.keep)
             });
@@ -54,7 +55,7 @@ impl Worker {
                 );
             }
         }
-        Ok((whole, looks))
+        Ok((whole, to_scan))
     }
 }
 
@@ -94,7 +95,7 @@ fn sorted(
         let over = policies.due(age(now, meta), applied(known, meta))?;
         Some((Arc::clone(meta), over))
     });
-    let (whole, looks): (Vec<_>, Vec<_>) = due.partition(|(_, over)| policies.all_go(*over));
+    let (whole, to_scan): (Vec<_>, Vec<_>) = due.partition(|(_, over)| policies.all_go(*over));
     let metas = |due: Vec<(Arc<BlockMeta>, Duration)>| due.into_iter().map(|(meta, _)| meta);
-    (metas(whole).collect(), metas(looks).collect())
+    (metas(whole).collect(), metas(to_scan).collect())
 }

@@ -2,8 +2,7 @@
 
 use thiserror::Error;
 use uuid::Uuid;
-
-use crate::needs::BoxError;
+use vivace_shards::BoxError;
 
 #[derive(Debug, Error)]
 pub enum Error {
@@ -29,7 +28,10 @@ impl Error {
         matches!(self, Self::Store { .. } | Self::NotThere { .. })
     }
 
-    pub(crate) fn store(what: &'static str) -> impl FnOnce(BoxError) -> Self {
-        move |source| Self::Store { what, source }
+    pub(crate) fn store(what: &'static str) -> impl FnOnce(vivace_storage::Error) -> Self {
+        move |error| Self::Store {
+            what,
+            source: error.into(),
+        }
     }
 }

@@ -1,29 +1,33 @@
-//! Does jobs on blocks; see README.md.
+//! Runs jobs on blocks, for a scheduler or an offline command; see README.md.
 
 mod admission;
+mod apply_retention;
+mod blocks;
 mod compact;
+mod context;
 mod due;
 mod error;
+mod jobs;
 mod limits;
-mod look;
 mod metrics;
-mod needs;
-mod parted;
+pub mod offline;
+mod overrides;
 mod policies;
 mod publish;
 mod redact;
 mod remembered;
 mod retain;
+mod search;
 mod sidecar;
+mod split_traces;
+mod start;
 mod survey;
+#[cfg(test)]
+mod testing;
+mod whole_traces;
 mod worker;
 
 pub use admission::MergeSlots;
-pub use error::Error;
-pub use needs::{
-    BoxError, Bucket, Deps, Jobs, Keep, MarkedBlock, Redacted, Search, TenantBlocks, Tenants,
-    Traces, UploadStream, WholeTraces,
-};
-pub use policies::{Policies, Policy};
-pub use survey::Survey;
-pub use worker::{Config, Worker};
+pub use context::WorkerContext;
+pub use jobs::{CompactorJobs, Jobs, OwnScheduler, RemoteScheduler};
+pub use start::start_worker;

@@ -12,6 +12,9 @@ pub const REPORT_ATTEMPTS: u32 = 12;
 /// Failed requests for a job in a row after which a warning is logged. A scheduler may stand by for over a minute after a crash.
 pub const QUIET_FAILURES: u32 = 16;
 
+/// How long a job may go on at a stop, whatever the configuration says: what is given up begins anew after the start.
+pub const FINISH_MOST: Duration = Duration::from_secs(5);
+
 /// Merged blocks that wait to be published. With more the worker waits, too.
 pub const UNPUBLISHED_MOST: usize = 2_000;
 
@@ -39,7 +42,7 @@ pub const SLOT_TIMEOUT: Duration = Duration::from_secs(60);
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);
 pub const MEMORY_RETRY: Duration = Duration::from_millis(500);
 
-/// Memory of a look at a block for expired traces, for each trace.
+/// Memory of a scan of a block for expired traces, for each trace.
 pub const TRACE_BYTES: u64 = 128;
 
 /// Blocks of a tenant of which is remembered that they were looked at, and bytes of the object that has them.
@@ -47,7 +50,7 @@ pub const REMEMBERED_BLOCKS: usize = 100_000;
 pub const REMEMBERED_BYTES: usize = 16 << 20;
 
 /// Traces that one block loses while others have parts of them, as far as they are remembered.
-pub const PARTED_TRACES: usize = 1 << 20;
+pub const MAX_SPLIT_TRACES: usize = 1 << 20;
 
 /// What a client has sent is in a block after this time, if the store can be reached.
 pub const LIVE_DATA_AGE: Duration = Duration::from_secs(3600);

@@ -2,44 +2,51 @@
 
 use std::time::Duration;
 
-use vivace_backend_worker::{Keep, Policies, Policy, Tenants};
 use vivace_block_writer::Options;
 use vivace_config::blocks::tenant_limits::RetentionPolicy;
 use vivace_traceql::{Body, Element, Expr, SpansetExpr, Static, parse};
 
-use crate::Context;
+use crate::WorkerContext;
+use crate::policies::{Policies, Policy};
 
 /// Parts of a trace are looked for in blocks whose ends are so far apart, or twice as far as blocks are merged.
 const REACH: Duration = Duration::from_secs(6 * 3600);
 
-pub struct Overrides {
-    pub context: Context,
+/// For how long blocks are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BlockRetention {
+    /// After the end of a block; zero: for ever.
+    pub blocks: Duration,
+    /// Whether the configuration or the overrides set it. Otherwise only blocks that this release has written expire.
+    pub is_configured: bool,
+    /// After a block was marked.
+    pub marked: Duration,
 }
 
-impl Tenants for Overrides {
-    fn keep(&self, tenant: &str) -> Keep {
-        let common = &self.context.config().backend_worker.compaction;
-        let limits = self.context.limits.of(tenant);
+impl WorkerContext {
+    pub(crate) fn block_retention(&self, tenant: &str) -> BlockRetention {
+        let common = &self.config().backend_worker.compaction;
+        let limits = self.limits.of(tenant);
         let compaction = &limits.limits.compaction;
         let own = compaction.block_retention.as_std();
         let has_policies = !compaction.retention_policies.is_empty();
-        Keep {
+        BlockRetention {
             blocks: match own.is_zero() {
                 true => common.block_retention.as_std(),
                 false => own,
             },
-            is_configured: !own.is_zero() || has_policies || self.context.has_retention,
+            is_configured: !own.is_zero() || has_policies || self.has_retention,
             marked: common.compacted_block_retention.as_std(),
         }
     }
 
-    fn policies(&self, tenant: &str) -> Policies {
-        let limits = self.context.limits.of(tenant);
+    pub(crate) fn policies(&self, tenant: &str) -> Policies {
+        let limits = self.limits.of(tenant);
         let compaction = &limits.limits.compaction;
         let list = compaction.retention_policies.iter().map(policy);
         let window = match compaction.compaction_window.as_std() {
             Duration::ZERO => {
-                let scheduler = &self.context.config().backend_scheduler;
+                let scheduler = &self.config().backend_scheduler;
                 scheduler
                     .provider
                     .compaction
@@ -50,13 +57,11 @@ impl Tenants for Overrides {
             window => window,
         };
         let reach = REACH.max(window.saturating_mul(2));
-        Policies::new(list.collect(), self.keep(tenant).blocks, reach)
+        Policies::new(list.collect(), self.block_retention(tenant).blocks, reach)
     }
 
-    fn options(&self, tenant: &str) -> Options {
-        self.context
-            .limits
-            .block_options(tenant, self.context.build)
+    pub(crate) fn block_options(&self, tenant: &str) -> Options {
+        self.limits.block_options(tenant, self.build)
     }
 }
 

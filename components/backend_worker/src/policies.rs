@@ -122,7 +122,7 @@ pub(crate) struct Verdict<'t> {
     decided: HashSet<TraceId>,
     pub goes: HashSet<TraceId>,
     /// Of those that go: what has parts elsewhere, and for how long it was kept.
-    pub parted: Vec<(TraceId, Duration)>,
+    pub split_traces: Vec<(TraceId, Duration)>,
 }
 
 impl<'t> Verdict<'t> {
@@ -132,7 +132,7 @@ impl<'t> Verdict<'t> {
             apart,
             decided: HashSet::new(),
             goes: HashSet::new(),
-            parted: Vec::new(),
+            split_traces: Vec::new(),
         }
     }
 
@@ -143,7 +143,7 @@ impl<'t> Verdict<'t> {
             if self.decided.insert(trace) && keep <= self.over {
                 self.goes.insert(trace);
                 if self.apart.binary_search(&trace).is_ok() {
-                    self.parted.push((trace, keep));
+                    self.split_traces.push((trace, keep));
                 }
             }
         }

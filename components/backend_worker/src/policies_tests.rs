@@ -132,7 +132,7 @@ impl Left {
                 let matching = here.filter(|(_, trace)| matches(*letter, trace));
                 verdict.add(policy.keep, matching.map(|(number, _)| id(number)));
             }
-            self.decided.extend(verdict.parted);
+            self.decided.extend(verdict.split_traces);
             for (number, trace) in self.traces.iter_mut().enumerate() {
                 if verdict.goes.contains(&id(number)) {
                     trace.remove(&block);

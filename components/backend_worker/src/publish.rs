@@ -31,10 +31,9 @@ struct Waiting {
 impl Worker {
     /// The block is whole: it is searched from now on, and its inputs are not.
     pub(crate) async fn take_over(&self, meta: BlockMeta) -> Result<(), Error> {
-        let bucket = &*self.deps.bucket;
-        bucket.add(meta.clone());
+        self.context.blocklist.add(meta.clone());
         if self.config.settle.is_zero() {
-            let published = bucket.publish(&meta).await;
+            let published = self.context.storage.publish_merged(&meta).await;
             return published.map_err(Error::store("publish the block"));
         }
         while self.unpublished.queue.borrow().len() >= UNPUBLISHED_MOST {
@@ -74,7 +73,7 @@ impl Worker {
 
     async fn publish(&self, waiting: Waiting) {
         let Waiting { meta, attempts, .. } = waiting;
-        let Err(error) = self.deps.bucket.publish(&meta).await else {
+        let Err(error) = self.context.storage.publish_merged(&meta).await else {
             return;
         };
         self.metrics.compaction_errors.inc();

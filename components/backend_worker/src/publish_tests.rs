@@ -1,119 +1,63 @@
 //! A worker in simulated time, with jobs whose outputs an earlier attempt has written.
 
-use std::cell::{Cell, RefCell};
-use std::collections::HashSet;
-use std::ops::Range;
+use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use chrono::{DateTime, Utc};
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, pending, ready};
 use uuid::Uuid;
-use vivace_block::BlockMeta;
-use vivace_model::TraceId;
+use vivace_block::keys::{BlockObject, block_object};
+use vivace_block_writer::compactor::output_id;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
-use vivace_shards::sim::{Ended, Sim};
-use vivace_shards::time::{Instant, sleep};
+use vivace_shards::BoxError;
+use vivace_shards::sim::{self, Ended, Sim};
+use vivace_shards::time::sleep;
+use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
 
 use crate::limits::{PUBLISH_ATTEMPTS, REPORT_ATTEMPTS};
-use crate::*;
+use crate::retain::now;
+use crate::testing::context_and_querier;
+use crate::worker::{Config, Worker};
+use crate::{Jobs, WorkerContext};
 
 const SETTLE: Duration = Duration::from_secs(60);
 
-type Later<'a, T> = LocalBoxFuture<'a, Result<T, BoxError>>;
-
-#[derive(Default)]
-struct World {
-    jobs: Cell<u128>,
+struct Scheduler {
+    store: Rc<SimStore>,
+    context: WorkerContext,
+    waiting: RefCell<std::ops::Range<u128>>,
     /// Neither reports nor publications succeed.
     fails: bool,
-    reports: Cell<u32>,
-    added: RefCell<Vec<(Uuid, Instant)>>,
-    published: RefCell<Vec<(Uuid, Instant)>>,
+    /// The output and the time of each report. A worker reports as soon as it has added the output to its blocklist.
+    reports: RefCell<Vec<(Uuid, DateTime<Utc>)>>,
 }
 
-impl World {
-    fn outcome(&self) -> Later<'_, ()> {
-        ready(if self.fails {
-            Err("away".into())
-        } else {
-            Ok(())
-        })
-        .boxed_local()
-    }
-
-    fn work_for(self, time: Duration, check: fn(&Self)) {
-        let world = Rc::new(self);
-        let ended = Sim::new(1).run(move || {
-            let world = Rc::clone(&world);
-            let deps = Deps {
-                jobs: world.clone(),
-                bucket: world.clone(),
-                tenants: world.clone(),
-                search: world.clone(),
-                redacted: Rc::new(|_| None),
-                traces: world.clone(),
-                merge_slots: MergeSlots::new(1, false),
-            };
-            let config = Config {
-                settle: SETTLE,
-                finish: Duration::ZERO,
-            };
-            async move {
-                Worker::new(config, deps).run(sleep(time)).await;
-                check(&world);
-                Ok(())
-            }
-        });
-        assert_eq!(ended.unwrap(), Ended::Finished);
-    }
-}
-
-#[test]
-fn jobs_go_on_while_blocks_wait_to_be_published() {
-    let world = World {
-        jobs: Cell::new(200),
-        ..World::default()
-    };
-    world.work_for(SETTLE + SETTLE / 2, |world| {
-        let (added, published) = (world.added.borrow(), world.published.borrow());
-        assert_eq!((world.reports.get(), published.len()), (200, 200));
-        for ((block, added), (same, published)) in added.iter().zip(published.iter()) {
-            assert_eq!(block, same);
-            assert!(*published - *added >= SETTLE);
-        }
-    });
-}
-
-#[test]
-fn reports_and_publications_are_not_retried_for_ever() {
-    let world = World {
-        jobs: Cell::new(2),
-        fails: true,
-        ..World::default()
-    };
-    world.work_for(SETTLE * 60, |world| {
-        assert_eq!(world.reports.get(), 2 * REPORT_ATTEMPTS);
-        assert_eq!(
-            world.published.borrow().len(),
-            2 * PUBLISH_ATTEMPTS as usize
-        );
-    });
-}
-
-impl Jobs for World {
-    fn next(&self) -> Later<'_, Option<Assigned>> {
+impl Jobs for Scheduler {
+    fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
-            let Some(left) = self.jobs.get().checked_sub(1) else {
+            let number = self.waiting.borrow_mut().next();
+            let Some(number) = number else {
                 return pending().await;
             };
-            self.jobs.set(left);
             sleep(Duration::from_millis(100)).await;
-            let inputs = vec![Uuid::from_u128(left), Uuid::from_u128(!left)];
+            let inputs = vec![Uuid::from_u128(number), Uuid::from_u128(!number)];
+            let block = output_id("t", &inputs, "");
+            let json = format!(r#"{{"format":"vParquet5","blockID":"{block}","tenantID":"t"}}"#);
+            let key = block_object("t", block, BlockObject::FreshMeta);
+            self.store.insert(&key, json);
+            if self.fails {
+                // A publication copies the fresh meta.
+                self.store.inject(Fault {
+                    operation: Operation::Copy,
+                    key,
+                    effect: Effect::Refused,
+                    times: PUBLISH_ATTEMPTS.into(),
+                });
+            }
             Ok(Some(Assigned {
-                id: left.to_string(),
+                id: number.to_string(),
                 tenant: "t".to_owned(),
                 work: Work::Compaction { inputs },
             }))
@@ -121,73 +65,83 @@ impl Jobs for World {
         .boxed_local()
     }
 
-    fn update<'a>(&'a self, _: &'a str, outcome: Outcome) -> Later<'a, ()> {
-        assert!(matches!(outcome, Outcome::Compacted { .. }), "{outcome:?}");
-        self.reports.set(self.reports.get() + 1);
-        self.outcome()
+    fn update<'a>(
+        &'a self,
+        _: &'a str,
+        outcome: Outcome,
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>> {
+        let Outcome::Compacted { outputs } = outcome else {
+            panic!("{outcome:?}");
+        };
+        let listed = self.context.blocklist.snapshot("t");
+        assert!(listed.live.iter().any(|meta| meta.block_id == outputs[0]));
+        self.reports.borrow_mut().push((outputs[0], now()));
+        let told = if self.fails {
+            Err("away".into())
+        } else {
+            Ok(())
+        };
+        ready(told).boxed_local()
     }
 }
 
-/// Methods that such jobs have no reason to call.
-macro_rules! never {
-    ($($name:ident $(<$life:lifetime>)? ($($argument:ty),*) -> $result:ty;)*) => {
-        $(fn $name $(<$life>)? (& $($life)? self, $(_: $argument),*) -> $result {
-            panic!(concat!(stringify!($name), " was called"))
-        })*
+/// Runs a worker for some time, with so many jobs.
+async fn work_for(time: Duration, jobs: u128, fails: bool) -> Result<Scheduler, BoxError> {
+    let (context, querier) = context_and_querier("")?;
+    let scheduler = Scheduler {
+        store: sim::durable(SimStore::new).ok_or("not simulated")?,
+        context: context.clone(),
+        waiting: RefCell::new(0..jobs),
+        fails,
+        reports: RefCell::default(),
     };
+    let config = Config {
+        settle: SETTLE,
+        finish: Duration::ZERO,
+    };
+    let worker = Worker::new(config, context, querier, None);
+    worker.run(&scheduler, sleep(time)).await;
+    Ok(scheduler)
 }
 
-impl Bucket for World {
-    fn existing<'a>(&'a self, _: &'a str, block: Uuid) -> Later<'a, Option<BlockMeta>> {
-        let json = format!(r#"{{"format":"vParquet5","blockID":"{block}","tenantID":"t"}}"#);
-        ready(Ok(BlockMeta::from_json(json.as_bytes()).ok())).boxed_local()
-    }
-
-    fn add(&self, meta: BlockMeta) {
-        let mut added = self.added.borrow_mut();
-        added.push((meta.block_id, Instant::now()));
-    }
-
-    fn publish<'a>(&'a self, meta: &'a BlockMeta) -> Later<'a, ()> {
-        let mut published = self.published.borrow_mut();
-        published.push((meta.block_id, Instant::now()));
-        self.outcome()
-    }
-
-    never! {
-        blocks(&str) -> TenantBlocks;
-        settled<'a>(&'a str, Uuid) -> Later<'a, Option<BlockMeta>>;
-        is_fresh<'a>(&'a str, Uuid) -> Later<'a, bool>;
-        read<'a>(&'a str, Range<u64>) -> Later<'a, Bytes>;
-        upload<'a>(&'a str) -> Later<'a, Box<dyn UploadStream>>;
-        get<'a>(&'a str) -> Later<'a, Option<(Bytes, String)>>;
-        put_if<'a>(&'a str, Bytes, Option<String>) -> Later<'a, bool>;
-        remove<'a>(&'a str) -> Later<'a, ()>;
-        put<'a>(&'a str, Bytes) -> Later<'a, ()>;
-        mark<'a>(&'a str, Uuid) -> Later<'a, ()>;
-        delete<'a>(&'a str, Uuid) -> Later<'a, ()>;
-        delete_sidecar<'a>(&'a str, Uuid) -> Later<'a, ()>;
-        orphans<'a>(&'a str, Duration) -> Later<'a, Vec<Uuid>>;
-    }
+#[test]
+fn jobs_go_on_while_blocks_wait_to_be_published() {
+    let ended = Sim::new(1).run(|| async {
+        let scheduler = work_for(SETTLE + SETTLE / 2, 200, false).await?;
+        let (storage, reports) = (&scheduler.context.storage, scheduler.reports.take());
+        assert_eq!((reports.len(), storage.list("t/").await?.len()), (200, 200));
+        let mut times = Vec::new();
+        for (block, added) in reports {
+            let meta = storage
+                .head(&block_object("t", block, BlockObject::Meta))
+                .await?;
+            let published = meta.ok_or("not published")?.last_modified;
+            assert!(published >= added + SETTLE);
+            times.push(published);
+        }
+        assert!(times.is_sorted());
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
 }
 
-impl Tenants for World {
-    never! {
-        keep(&str) -> Keep;
-        policies(&str) -> Policies;
-        options(&str) -> vivace_block_writer::Options;
-    }
-}
-
-impl Search for World {
-    never! {
-        among<'a>(&'a str, &'a Arc<BlockMeta>, &'a dyn Fn(&TraceId) -> bool) -> Later<'a, HashSet<TraceId>>;
-        matching<'a>(&'a str, &'a Arc<BlockMeta>, &'a str, Option<(i64, i64)>) -> Later<'a, HashSet<TraceId>>;
-    }
-}
-
-impl Traces for World {
-    never! {
-        open<'a>(&'a str, &'a Arc<BlockMeta>, Duration) -> Later<'a, Box<dyn WholeTraces>>;
-    }
+#[test]
+fn reports_and_publications_are_not_retried_for_ever() {
+    let ended = Sim::new(1).run(|| async {
+        let scheduler = work_for(SETTLE * 60, 2, true).await?;
+        let reports = scheduler.reports.take();
+        assert_eq!(reports.len(), 2 * REPORT_ATTEMPTS as usize);
+        let WorkerContext {
+            storage, blocklist, ..
+        } = &scheduler.context;
+        let listed = blocklist.snapshot("t");
+        assert_eq!(listed.live.len(), 2);
+        for meta in &listed.live {
+            // One more attempt would have published it. One less would have left a fault for this call.
+            assert!(storage.find_meta("t", meta.block_id).await?.is_none());
+            storage.publish_merged(meta).await?;
+        }
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
 }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use chrono::SecondsFormat;
 use ring::digest::{SHA256, digest};
 use serde_json::json;
 use uuid::Uuid;
@@ -12,25 +12,27 @@ use vivace_block::keys::receipt;
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::{Assigned, Criteria, Redaction};
 use vivace_shards::side;
-use vivace_shards::time::{Instant, sleep, unix_nanos};
+use vivace_shards::time::{Instant, sleep};
 
 use crate::error::Error;
 use crate::limits::{PUBLISH_LOOK, PUBLISH_PATIENCE};
-use crate::needs::Redacted;
+use crate::retain::now;
 use crate::worker::Worker;
 
 impl Worker {
     /// Returns how many traces of the block are, or would be, removed.
     pub(crate) async fn redact(&self, job: &Assigned, wanted: &Redaction) -> Result<u64, Error> {
-        let (bucket, tenant) = (&*self.deps.bucket, &job.tenant);
+        let (storage, tenant) = (&self.context.storage, &job.tenant);
         let Some(meta) = self.published(tenant, wanted.block).await? else {
-            // Compacted or expired since: what took its place is looked at too.
+            // Compacted or expired compacted_time: what took its place is looked at too.
             self.metrics.block_missing.inc();
             return Ok(0);
         };
-        let redacted = (self.deps.redacted)(tenant).filter(|_| !wanted.dry_run);
+        // None: nothing is being removed, or this process does not know all of it.
+        let redacted = self.context.redactions.of(tenant).ok().flatten();
+        let redacted = redacted.filter(|_| !wanted.dry_run);
         let meta = Arc::new(meta);
-        let found = self.traces_to_remove(&meta, wanted, redacted.as_ref());
+        let found = self.traces_to_remove(&meta, wanted, redacted.as_deref());
         let found = found.await?;
         let count = found.len() as u64;
         if wanted.dry_run || found.is_empty() {
@@ -40,17 +42,17 @@ impl Worker {
             // First: once the block is replaced nobody knows any more what it had.
             let key = receipt(tenant, &redacted.batch, wanted.block);
             let traces: Vec<TraceId> = found.iter().copied().collect();
-            let (batch, of) = (redacted.batch, Arc::clone(&meta));
+            let (batch, of) = (redacted.batch.clone(), Arc::clone(&meta));
             // Hashing many ids would hold others up.
             let receipt = side::blocking(move || print_receipt(&batch, &of, &traces)).await;
             let receipt = receipt.map_err(|error| Error::Search(error.to_string()))?;
-            let written = bucket.put(&key, receipt);
+            let written = storage.put(&key, receipt);
             written.await.map_err(Error::store("write the receipt"))?;
         }
         let inputs = [wanted.block];
         let output = self.replace(tenant, &inputs, &job.id, &found).await?;
         if output.is_none() {
-            let deleted = bucket.delete(tenant, wanted.block).await;
+            let deleted = self.context.delete_block(tenant, wanted.block).await;
             deleted.map_err(Error::store("delete a block"))?;
         }
         tracing::info!(
@@ -65,14 +67,14 @@ impl Worker {
 
     /// The meta of a block, once everybody sees it. None: there is no such block any more.
     async fn published(&self, tenant: &str, block: Uuid) -> Result<Option<BlockMeta>, Error> {
-        let (bucket, started) = (&*self.deps.bucket, Instant::now());
+        let (storage, started) = (&self.context.storage, Instant::now());
         loop {
             // First: what is listed then and not settled after it is on its way.
-            let blocks = bucket.blocks(tenant);
+            let blocks = self.context.blocks(tenant);
             let is_live = blocks.live.iter().any(|meta| meta.block_id == block);
-            let is_fresh = bucket.is_fresh(tenant, block).await;
+            let is_fresh = storage.is_fresh(tenant, block).await;
             let is_fresh = is_fresh.map_err(Error::store("check for the meta of a block"))?;
-            let meta = bucket.settled(tenant, block).await;
+            let meta = storage.find_settled_meta(tenant, block).await;
             let meta = meta.map_err(Error::store("read the meta of a block"))?;
             if meta.is_some() || !(is_live || is_fresh) {
                 return Ok(meta);
@@ -88,19 +90,21 @@ impl Worker {
         &self,
         meta: &Arc<BlockMeta>,
         wanted: &Redaction,
-        redacted: Option<&Redacted>,
+        redacted: Option<&vivace_redaction::Redaction>,
     ) -> Result<HashSet<TraceId>, Error> {
-        let (search, tenant) = (&self.deps.search, &meta.tenant_id);
         let found = match (redacted, &*wanted.criteria) {
             // A trace goes as a whole, though only one of its blocks may have the span that matches.
-            (Some(redacted), _) => search.among(tenant, meta, &*redacted.has).await,
+            (Some(redacted), _) => {
+                let is_wanted = |id: &TraceId| redacted.traces.contains(id);
+                self.traces_among(meta, &is_wanted).await
+            }
             (None, Criteria::TraceIds(ids)) => {
                 let ids: HashSet<&[u8; 16]> = ids.iter().collect();
                 let is_wanted = |id: &TraceId| ids.contains(&id.0);
-                search.among(tenant, meta, &is_wanted).await
+                self.traces_among(meta, &is_wanted).await
             }
             (None, Criteria::Query { text, window }) => {
-                search.matching(tenant, meta, text, *window).await
+                self.traces_matching(meta, text, *window).await
             }
         };
         found.map_err(|error| Error::Search(error.to_string()))
@@ -118,14 +122,13 @@ fn print_receipt(batch: &str, meta: &BlockMeta, traces: &[TraceId]) -> bytes::By
     };
     let mut hashes: Vec<String> = traces.iter().map(hash).collect();
     hashes.sort_unstable();
-    let now: DateTime<Utc> = DateTime::from_timestamp_nanos(unix_nanos().cast_signed());
     let receipt = json!({
         "batch": batch,
         "tenant": meta.tenant_id,
         "block": meta.block_id.to_string(),
         "blockStart": meta.start_time.to_rfc3339_opts(SecondsFormat::Secs, true),
         "blockEnd": meta.end_time.to_rfc3339_opts(SecondsFormat::Secs, true),
-        "removedAt": now.to_rfc3339_opts(SecondsFormat::Secs, true),
+        "removedAt": now().to_rfc3339_opts(SecondsFormat::Secs, true),
         "traceIdSha256": hashes,
     });
     receipt.to_string().into()

@@ -10,12 +10,12 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_shards::rand;
 use vivace_shards::time::sleep;
+use vivace_storage::{TenantBlocks, Version};
 
 use crate::error::Error;
 use crate::limits::{
     ANCESTORS, REMEMBER_PAUSE, REMEMBER_TRIES, REMEMBERED_BLOCKS, REMEMBERED_BYTES,
 };
-use crate::needs::TenantBlocks;
 use crate::policies::Policies;
 use crate::worker::Worker;
 
@@ -31,8 +31,9 @@ pub(crate) struct Known {
     /// Of which policies this is. With others, blocks begin anew.
     pub policies: Uuid,
     pub blocks: Applied,
-    /// Blocks that have lost parts of traces; see [`crate::parted`].
-    pub parted: BTreeMap<Uuid, Parted>,
+    /// Blocks that have lost parts of traces; see [`crate::split_traces`].
+    #[serde(rename = "parted")]
+    pub split_traces: BTreeMap<Uuid, SplitTraces>,
     /// The object is unreadable, and has to be written in any case.
     #[serde(skip)]
     is_damaged: bool,
@@ -40,7 +41,7 @@ pub(crate) struct Known {
 
 /// A block that has lost parts of traces of which others lie elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Parted {
+pub(crate) struct SplitTraces {
     pub policies: Uuid,
     /// When the block ended.
     pub end: DateTime<Utc>,
@@ -58,9 +59,9 @@ impl Worker {
         &self,
         tenant: &str,
         policies: &Policies,
-    ) -> Result<(Known, Option<String>), Error> {
+    ) -> Result<(Known, Option<Version>), Error> {
         let key = format!("{tenant}/{NAME}");
-        let found = self.deps.bucket.get(&key).await;
+        let found = self.context.storage.get_versioned(&key).await;
         let found = found.map_err(Error::store("read the retention state"))?;
         let (bytes, version) = found.unzip();
         let mut known = bytes.map_or_else(Known::default, |bytes| parse(&key, &bytes));
@@ -96,8 +97,12 @@ impl Worker {
             let json = serde_json::to_vec(&known);
             let json = json.expect("ids, times and numbers always have a JSON form");
             let key = format!("{tenant}/{NAME}");
-            let written = self.deps.bucket.put_if(&key, json.into(), version).await;
-            if written.map_err(Error::store(what))? {
+            let written = self
+                .context
+                .storage
+                .put_if(&key, json.into(), version.as_ref())
+                .await;
+            if written.map_err(Error::store(what))?.is_some() {
                 return Ok(known);
             }
             let pause = rand::below(millis(REMEMBER_PAUSE));
@@ -130,7 +135,7 @@ fn parse(key: &str, bytes: &[u8]) -> Known {
 
 /// How far the live blocks are. One that took the place of others is as far as the least of them.
 pub(crate) fn inherited(known: &Applied, blocks: &TenantBlocks) -> Applied {
-    let marked = blocks.marked.iter().map(|block| &block.meta);
+    let marked = blocks.compacted.iter().map(|block| &block.meta);
     let metas = blocks.live.iter().chain(marked);
     let metas: HashMap<Uuid, &BlockMeta> = metas.map(|meta| (meta.block_id, &**meta)).collect();
     let live = blocks.live.iter().map(|meta| meta.block_id);
@@ -161,9 +166,9 @@ mod tests {
     use std::sync::Arc;
 
     use vivace_block::Replaces;
+    use vivace_storage::CompactedBlock;
 
     use super::*;
-    use crate::needs::MarkedBlock;
 
     #[test]
     fn a_new_block_is_as_far_as_the_least_of_those_that_it_replaces() {
@@ -186,10 +191,11 @@ mod tests {
                 block(11, &[2, 12]),
                 block(13, &[3, 4]),
             ],
-            marked: vec![MarkedBlock {
+            compacted: vec![CompactedBlock {
                 meta: block(12, &[3]),
-                since: DateTime::UNIX_EPOCH,
+                compacted_time: DateTime::UNIX_EPOCH,
             }],
+            ..TenantBlocks::default()
         };
         let known = |all: &[(u128, u64)]| -> Applied {
             let all = all.iter();

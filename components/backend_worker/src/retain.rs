@@ -8,10 +8,11 @@ use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_shards::time::{Instant, unix_nanos};
+use vivace_storage::TenantBlocks;
 
 use crate::error::Error;
 use crate::limits::{BLOCKS_AT_ONCE, ORPHAN_AGE};
-use crate::needs::{Keep, TenantBlocks};
+use crate::overrides::BlockRetention;
 use crate::worker::Worker;
 
 /// What a round of retention would do.
@@ -26,7 +27,7 @@ pub(crate) struct Due {
 }
 
 impl Due {
-    pub fn at(now: DateTime<Utc>, blocks: &TenantBlocks, keep: Keep) -> Self {
+    pub fn at(now: DateTime<Utc>, blocks: &TenantBlocks, keep: BlockRetention) -> Self {
         let before = |age| Some(now - TimeDelta::from_std(age).ok()?);
         let mut due = Self::default();
         if let Some(oldest) = before(keep.blocks).filter(|_| !keep.blocks.is_zero()) {
@@ -42,8 +43,8 @@ impl Due {
             }
         }
         let oldest = before(keep.marked);
-        let marked = blocks.marked.iter();
-        let marked = marked.filter(|one| oldest.is_some_and(|oldest| one.since < oldest));
+        let marked = blocks.compacted.iter();
+        let marked = marked.filter(|one| oldest.is_some_and(|oldest| one.compacted_time < oldest));
         due.marked = marked.map(|one| one.meta.block_id).collect();
         due
     }
@@ -62,12 +63,12 @@ impl Worker {
     /// Returns the blocks in which traces may have expired.
     pub(crate) async fn retain(&self, tenant: &str) -> Result<Vec<Uuid>, Error> {
         let started = Instant::now();
-        let (bucket, keep) = (&*self.deps.bucket, self.deps.tenants.keep(tenant));
-        let (now, blocks) = (now(), bucket.blocks(tenant));
+        let keep = self.context.block_retention(tenant);
+        let (now, blocks) = (now(), self.context.blocks(tenant));
         let mut due = Due::at(now, &blocks, keep);
-        let policies = self.deps.tenants.policies(tenant);
-        let looks = self.looks(tenant, &policies, &blocks, now).await;
-        let (whole, looks) = looks.unwrap_or_else(|error| {
+        let policies = self.context.policies(tenant);
+        let by_policy = self.due_blocks(tenant, &policies, &blocks, now).await;
+        let (whole, to_scan) = by_policy.unwrap_or_else(|error| {
             self.metrics.retention_errors.inc();
             tracing::warn!(msg = "failed to apply retention policies; retrying in the next retention cycle", tenant, %error);
             Default::default()
@@ -93,16 +94,20 @@ impl Worker {
             );
         }
         let old = due.old.iter().map(|meta| async {
-            let marked = bucket.mark(tenant, meta.block_id).await;
+            let marked = self.context.mark_block(tenant, meta.block_id).await;
             marked.map(|()| self.metrics.marked.inc())
         });
         let marked = all(old).await;
         let deleted = due.marked.iter().map(|block| async {
-            let deleted = bucket.delete(tenant, *block).await;
+            let deleted = self.context.delete_block(tenant, *block).await;
             deleted.map(|()| self.metrics.deleted.inc())
         });
         let deleted = all(deleted).await;
-        let orphans = bucket.orphans(tenant, ORPHAN_AGE).await;
+        let orphans = self
+            .context
+            .storage
+            .orphans(tenant, self::now() - ORPHAN_AGE)
+            .await;
         let swept = match orphans {
             Ok(orphans) => {
                 if !orphans.is_empty() {
@@ -112,7 +117,10 @@ impl Worker {
                         blocks = orphans.len(),
                     );
                 }
-                all(orphans.iter().map(|block| bucket.delete(tenant, *block))).await
+                all(orphans
+                    .iter()
+                    .map(|block| self.context.delete_block(tenant, *block)))
+                .await
             }
             Err(error) => Err(error),
         };
@@ -123,12 +131,12 @@ impl Worker {
             ("delete a block", deleted),
             ("delete an incomplete block", swept),
         ] {
-            if let Err(source) = done {
+            if let Err(error) = done {
                 self.metrics.retention_errors.inc();
-                return Err(Error::Store { what, source });
+                return Err(Error::store(what)(error));
             }
         }
-        Ok(looks.iter().map(|meta| meta.block_id).collect())
+        Ok(to_scan.iter().map(|meta| meta.block_id).collect())
     }
 }
 
@@ -145,9 +153,9 @@ async fn all<E>(work: impl Iterator<Item = impl Future<Output = Result<(), E>>>)
 #[cfg(test)]
 mod tests {
     use vivace_block::Replaces;
+    use vivace_storage::CompactedBlock;
 
     use super::*;
-    use crate::needs::MarkedBlock;
 
     fn block(id: u128, end: i64, expires: bool) -> Arc<BlockMeta> {
         let id = Uuid::from_u128(id);
@@ -178,9 +186,9 @@ mod tests {
         };
         let blocks = TenantBlocks {
             live: vec![ahead(1, 899), ahead(2, 900)],
-            marked: Vec::new(),
+            ..TenantBlocks::default()
         };
-        let keep = Keep {
+        let keep = BlockRetention {
             blocks: Duration::from_secs(100),
             is_configured: true,
             marked: Duration::ZERO,
@@ -197,14 +205,15 @@ mod tests {
                 block(2, 899, true),
                 block(3, 900, true),
             ],
-            marked: [(4, 989), (5, 990)]
-                .map(|(id, since)| MarkedBlock {
+            compacted: [(4, 989), (5, 990)]
+                .map(|(id, since)| CompactedBlock {
                     meta: block(id, 0, true),
-                    since: at(since),
+                    compacted_time: at(since),
                 })
                 .into(),
+            ..TenantBlocks::default()
         };
-        let mut keep = Keep {
+        let mut keep = BlockRetention {
             blocks: Duration::from_secs(100),
             is_configured: false,
             marked: Duration::from_secs(10),

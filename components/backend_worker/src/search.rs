@@ -1,20 +1,18 @@
-//! Queries over single blocks, for workers.
+//! Searches of single blocks.
 
 use std::collections::HashSet;
-use std::rc::Rc;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
-use vivace_backend_worker::{BoxError, Search};
 use vivace_block::BlockMeta;
-use vivace_engine::AnswerOptions;
+use vivace_engine::{AnswerOptions, Dedicated};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     Caller, Cost, JobOutput, QueryJob, Question, SearchQuestion, Source, TraceSet,
 };
-use vivace_querier::Querier;
-use vivace_tenants::ShardLimits;
+use vivace_shards::BoxError;
+
+use crate::worker::Worker;
 
 /// What is found in so many bytes of a block is in memory at once.
 const PART_BYTES: u64 = 32 << 20;
@@ -22,69 +20,94 @@ const PART_BYTES: u64 = 32 << 20;
 /// Ids that are looked at between two breaths.
 const IDS_PER_BREATH: usize = 4096;
 
-pub struct BlockSearch {
-    pub limits: Rc<ShardLimits>,
-    pub querier: Querier,
+/// A search of which only the trace IDs are used. Searches of blocks leave out the traces in `apart`.
+pub(crate) fn search_job(
+    tenant: &str,
+    query: &str,
+    window: RangeInclusive<u64>,
+    dedicated: Arc<Dedicated>,
+    apart: TraceSet,
+) -> Arc<QueryJob> {
+    Arc::new(QueryJob {
+        caller: Caller::unrestricted(tenant),
+        question: Question::Search(SearchQuestion {
+            query: query.into(),
+            window,
+            options: AnswerOptions {
+                spans_per_set: 1,
+                ..AnswerOptions::default()
+            },
+        }),
+        dedicated,
+        apart,
+    })
 }
 
-impl Search for BlockSearch {
-    fn among<'a>(
-        &'a self,
-        tenant: &'a str,
-        block: &'a Arc<BlockMeta>,
-        is_wanted: &'a dyn Fn(&TraceId) -> bool,
-    ) -> LocalBoxFuture<'a, Result<HashSet<TraceId>, BoxError>> {
-        async move {
-            let (tenant, mut cost) = (tenant.into(), Cost::default());
-            let ids = self.querier.block_ids(&tenant, block, &mut cost).await?;
-            let mut wanted = HashSet::new();
-            for some in ids.chunks(IDS_PER_BREATH) {
-                wanted.extend(some.iter().copied().filter(is_wanted));
-                vivace_shards::breathe().await;
-            }
-            Ok(wanted)
+impl Worker {
+    /// Returns the traces of a block that are wanted.
+    pub(crate) async fn traces_among(
+        &self,
+        block: &Arc<BlockMeta>,
+        is_wanted: &dyn Fn(&TraceId) -> bool,
+    ) -> Result<HashSet<TraceId>, BoxError> {
+        let (tenant, mut cost) = (block.tenant_id.as_str().into(), Cost::default());
+        let ids = self.querier.block_ids(&tenant, block, &mut cost).await?;
+        let mut wanted = HashSet::new();
+        for some in ids.chunks(IDS_PER_BREATH) {
+            wanted.extend(some.iter().copied().filter(is_wanted));
+            vivace_shards::breathe().await;
         }
-        .boxed_local()
+        Ok(wanted)
     }
 
-    fn matching<'a>(
-        &'a self,
-        tenant: &'a str,
-        block: &'a Arc<BlockMeta>,
-        query: &'a str,
+    /// Returns the traces of a block with a span that matches the query and, if there is a window (first and last Unix nanosecond), one
+    /// that overlaps it.
+    pub(crate) async fn traces_matching(
+        &self,
+        block: &Arc<BlockMeta>,
+        query: &str,
         window: Option<(i64, i64)>,
-    ) -> LocalBoxFuture<'a, Result<HashSet<TraceId>, BoxError>> {
-        async move {
-            let nanos = |time| u64::try_from(time).unwrap_or(0);
-            let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
-            let job = Arc::new(QueryJob {
-                caller: Caller::unrestricted(tenant),
-                question: Question::Search(SearchQuestion {
-                    query: query.into(),
-                    window,
-                    options: AnswerOptions {
-                        spans_per_set: 1,
-                        ..AnswerOptions::default()
-                    },
-                }),
-                dedicated: Arc::new(self.limits.dedicated(tenant)),
-                apart: TraceSet::default(),
-            });
-            let parts = block.size.div_ceil(PART_BYTES).clamp(1, 1 << 16) as u32;
-            let mut all = HashSet::new();
-            for part in 0..parts {
-                let source = Source::Block {
-                    meta: Arc::clone(block),
-                    part,
-                    parts,
-                };
-                let answer = self.querier.run(&job, source).await?;
-                if let JobOutput::Traces(traces) = answer.partial.found {
-                    all.extend(traces.into_iter().map(|trace| trace.trace_id));
-                }
-            }
-            Ok(all)
+    ) -> Result<HashSet<TraceId>, BoxError> {
+        let nanos = |time| u64::try_from(time).unwrap_or(0);
+        let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
+        let tenant = &block.tenant_id;
+        let dedicated = Arc::new(self.context.limits.dedicated(tenant));
+        let job = search_job(tenant, query, window, dedicated, TraceSet::default());
+        let mut found = HashSet::new();
+        self.search_block(&job, block, &mut found).await?;
+        Ok(found)
+    }
+
+    /// Searches a block part by part, and adds the matching traces to `found`.
+    pub(crate) async fn search_block(
+        &self,
+        job: &Arc<QueryJob>,
+        block: &Arc<BlockMeta>,
+        found: &mut impl Extend<TraceId>,
+    ) -> Result<(), BoxError> {
+        let parts = block.size.div_ceil(PART_BYTES).clamp(1, 1 << 16) as u32;
+        for part in 0..parts {
+            let source = Source::Block {
+                meta: Arc::clone(block),
+                part,
+                parts,
+            };
+            self.search(job, source, found).await?;
         }
-        .boxed_local()
+        Ok(())
+    }
+
+    /// Adds the matching traces of a source to `found`.
+    pub(crate) async fn search(
+        &self,
+        job: &Arc<QueryJob>,
+        source: Source,
+        found: &mut impl Extend<TraceId>,
+    ) -> Result<(), BoxError> {
+        let answer = self.querier.run(job, source).await?;
+        if let JobOutput::Traces(traces) = answer.partial.found {
+            found.extend(traces.into_iter().map(|trace| trace.trace_id));
+        }
+        Ok(())
     }
 }

@@ -11,16 +11,16 @@ use vivace_block::keys::{BlockObject, block_object};
 use vivace_columns::Room;
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_sidecar::ObjectSink;
+use vivace_storage::Storage;
 
 use crate::compact::File;
-use crate::needs::Bucket;
 use crate::worker::Worker;
 
 impl Worker {
     /// Reads the block back and uploads its sidecar. A failure is logged and counted, and does not fail the block.
     pub(crate) async fn write_sidecar(&self, meta: &BlockMeta) {
-        let bucket = &*self.deps.bucket;
-        let (data, mut sink) = (File::new(bucket, meta), Objects { bucket, meta });
+        let storage = &self.context.storage;
+        let (data, mut sink) = (File::new(storage, meta), Objects { storage, meta });
         let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Background))));
         match vivace_sidecar::build(meta, &data, &mut sink, room, vivace_shards::breathe).await {
             Ok(built) => {
@@ -37,7 +37,7 @@ impl Worker {
 }
 
 struct Objects<'a> {
-    bucket: &'a dyn Bucket,
+    storage: &'a Storage,
     meta: &'a BlockMeta,
 }
 
@@ -46,7 +46,10 @@ impl ObjectSink for Objects<'_> {
     async fn put(&mut self, number: u32, bytes: Bytes) -> io::Result<()> {
         let object = BlockObject::Sidecar(number);
         let key = block_object(&self.meta.tenant_id, self.meta.block_id, object);
-        self.bucket.put(&key, bytes).await.map_err(io::Error::other)
+        self.storage
+            .put(&key, bytes)
+            .await
+            .map_err(io::Error::other)
     }
 }
 

@@ -1,7 +1,7 @@
-//! Traces that go from one block while others still have parts of them.
+//! Retention decisions for traces that are split across blocks.
 //!
-//! What decided about such a trace may have been in the part that is gone. So it is written down beside the blocks, before the part goes, and
-//! stays there until all blocks that may have the others have come as far.
+//! The span that decided such a trace's retention may be in the block that loses it first. So the decision is stored beside the blocks
+//! before those spans are removed, and is kept until it has been applied to all blocks that may have the other spans.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use chrono::{DateTime, Utc};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_model::TraceId;
+use vivace_storage::TenantBlocks;
 
 use crate::error::Error;
-use crate::limits::{LIVE_DATA_AGE, PARTED_TRACES};
-use crate::needs::TenantBlocks;
+use crate::limits::{LIVE_DATA_AGE, MAX_SPLIT_TRACES};
 use crate::policies::Policies;
-use crate::remembered::{Applied, Known, Parted, millis};
+use crate::remembered::{Applied, Known, SplitTraces, millis};
 use crate::retain::now;
 use crate::worker::Worker;
 
@@ -47,12 +47,14 @@ impl Worker {
     ) -> Result<Decided, Error> {
         let (known, _) = self.known(tenant, policies).await?;
         let mut decided = Decided::new();
-        for (block, parted) in &known.parted {
-            if parted.policies != policies.id() || !is_near(parted.end, meta, policies.reach()) {
+        for (block, split_traces) in &known.split_traces {
+            if split_traces.policies != policies.id()
+                || !is_near(split_traces.end, meta, policies.reach())
+            {
                 continue;
             }
             let key = key(tenant, *block);
-            let found = self.deps.bucket.get(&key).await;
+            let found = self.context.storage.get_versioned(&key).await;
             let found = found.map_err(Error::store("read the retention decisions"))?;
             let bytes = found.map(|(bytes, _)| bytes).unwrap_or_default();
             if !bytes.len().is_multiple_of(RECORD) {
@@ -69,8 +71,8 @@ impl Worker {
         Ok(decided)
     }
 
-    /// Writes down what was decided about traces that a block is about to lose a part of.
-    pub(crate) async fn note_parted(
+    /// Stores the decisions for the split traces that a block is about to lose.
+    pub(crate) async fn record_split_traces(
         &self,
         tenant: &str,
         meta: &BlockMeta,
@@ -80,59 +82,59 @@ impl Worker {
         let Some(keep) = traces.iter().map(|(_, keep)| *keep).max() else {
             return Ok(());
         };
-        if traces.len() > PARTED_TRACES {
+        if traces.len() > MAX_SPLIT_TRACES {
             tracing::warn!(
                 msg = "too many traces span several blocks to record all retention decisions; parts of the rest may be kept until their block expires",
                 tenant,
                 block = %meta.block_id,
                 traces = traces.len(),
-                most = PARTED_TRACES,
+                most = MAX_SPLIT_TRACES,
             );
         }
-        let mut bytes = Vec::with_capacity(traces.len().min(PARTED_TRACES) * RECORD);
-        for (trace, keep) in traces.iter().take(PARTED_TRACES) {
+        let mut bytes = Vec::with_capacity(traces.len().min(MAX_SPLIT_TRACES) * RECORD);
+        for (trace, keep) in traces.iter().take(MAX_SPLIT_TRACES) {
             bytes.extend_from_slice(&trace.0);
             bytes.extend_from_slice(&millis(*keep).to_be_bytes());
         }
         let key = key(tenant, meta.block_id);
-        let written = self.deps.bucket.put(&key, bytes.into()).await;
+        let written = self.context.storage.put(&key, bytes.into()).await;
         written.map_err(Error::store("write the retention decisions"))?;
-        let parted = Parted {
+        let split_traces = SplitTraces {
             policies: policies.id(),
             end: meta.retention_start(),
             keep: millis(keep),
         };
         let note = |known: &mut Known| {
-            known.parted.insert(meta.block_id, parted);
+            known.split_traces.insert(meta.block_id, split_traces);
         };
         self.remember(tenant, policies, note).await.map(drop)
     }
 
-    /// Forgets what nobody needs any more.
-    pub(crate) async fn forget_parted(
+    /// Deletes the decisions that no block needs any more.
+    pub(crate) async fn forget_split_traces(
         &self,
         tenant: &str,
         blocks: &TenantBlocks,
         policies: &Policies,
         known: &Known,
     ) -> Result<(), Error> {
-        let is_needed = |parted: &Parted| {
-            let time = Duration::from_millis(parted.keep) + policies.reach() + LIVE_DATA_AGE;
-            let age = (now() - parted.end).to_std().unwrap_or_default();
-            parted.policies == policies.id()
-                && (age <= time || is_behind(parted, blocks, policies, &known.blocks))
+        let is_needed = |split_traces: &SplitTraces| {
+            let time = Duration::from_millis(split_traces.keep) + policies.reach() + LIVE_DATA_AGE;
+            let age = (now() - split_traces.end).to_std().unwrap_or_default();
+            split_traces.policies == policies.id()
+                && (age <= time || is_behind(split_traces, blocks, policies, &known.blocks))
         };
-        let old = known.parted.iter();
-        let old = old.filter(|(_, parted)| !is_needed(parted));
+        let old = known.split_traces.iter();
+        let old = old.filter(|(_, split_traces)| !is_needed(split_traces));
         let old: Vec<Uuid> = old.map(|(block, _)| *block).collect();
         if old.is_empty() {
             return Ok(());
         }
         for block in &old {
-            let removed = self.deps.bucket.remove(&key(tenant, *block)).await;
+            let removed = self.context.storage.delete(&key(tenant, *block)).await;
             removed.map_err(Error::store("delete the retention decisions"))?;
         }
-        let forget = |known: &mut Known| known.parted.retain(|block, _| !old.contains(block));
+        let forget = |known: &mut Known| known.split_traces.retain(|block, _| !old.contains(block));
         self.remember(tenant, policies, forget).await.map(drop)
     }
 }
@@ -145,14 +147,14 @@ fn record(record: &[u8]) -> Option<(TraceId, Duration)> {
 
 /// Whether some block may have parts that are still to go.
 fn is_behind(
-    parted: &Parted,
+    split_traces: &SplitTraces,
     blocks: &TenantBlocks,
     policies: &Policies,
     applied: &Applied,
 ) -> bool {
     let is_one = |meta: &BlockMeta| {
         let applied = applied.get(&meta.block_id).copied().unwrap_or(0);
-        applied < parted.keep && is_near(parted.end, meta, policies.reach())
+        applied < split_traces.keep && is_near(split_traces.end, meta, policies.reach())
     };
     blocks.live.iter().any(|meta| is_one(meta))
 }

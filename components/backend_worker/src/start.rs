@@ -1,42 +1,21 @@
-//! Backend workers: compaction, retention and redaction of blocks, one job at a time on each shard.
-
-mod alone;
-mod bucket;
-mod compactor;
-mod overrides;
-mod own;
-mod remote;
-mod search;
-mod traces;
+//! Starts the worker of a shard.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_backend_worker::{Config, Deps, Jobs, Redacted, Worker};
-use vivace_live_store_io::Message;
+use vivace_messages::Message;
 use vivace_querier::Querier;
-use vivace_redaction::Redactions;
 use vivace_shards::peer::Peers;
 use vivace_shards::{Class, Task, shutdown, spawn};
 use vivace_storage::limits::LISTING_MOST;
 
-pub use self::alone::alone;
-use self::bucket::WorkBucket;
-pub use self::compactor::CompactorJobs;
-use self::overrides::Overrides;
-pub use self::own::OwnScheduler;
-pub use self::remote::RemoteScheduler;
-use self::search::BlockSearch;
-use self::traces::BlockTraces;
-use crate::Context;
-
-/// How long a job may go on at a stop, whatever the configuration says: what is given up begins anew after the start.
-const FINISH_MOST: Duration = Duration::from_secs(5);
+use crate::limits::FINISH_MOST;
+use crate::worker::{Config, Worker};
+use crate::{Jobs, WorkerContext};
 
 /// Runs a scheduler's jobs until the process is told to stop. `shards`: where a single process has its live data; None in a cluster.
 pub fn start_worker(
-    context: &Context,
+    context: &WorkerContext,
     jobs: Rc<dyn Jobs>,
     querier: Querier,
     shards: Option<Peers<Message>>,
@@ -51,43 +30,7 @@ pub fn start_worker(
         finish: finish.as_std().min(FINISH_MOST),
     };
     vivace_backend_scheduler::grpc::Client::bad_jobs();
-    let worker = Worker::new(config, deps(context, jobs, querier, shards));
-    let work = async move { worker.run(shutdown::signal().wait()).await };
+    let worker = Worker::new(config, context.clone(), querier, shards);
+    let work = async move { worker.run(&*jobs, shutdown::signal().wait()).await };
     spawn(Class::Background, work)
-}
-
-/// The traces that a redaction removes, with its batch.
-fn redacted(redactions: &Redactions, tenant: &str) -> Option<Redacted> {
-    let redaction = redactions.of(tenant).ok().flatten()?;
-    Some(Redacted {
-        batch: redaction.batch.clone(),
-        has: Box::new(move |trace| redaction.traces.contains(trace)),
-    })
-}
-
-fn deps(
-    context: &Context,
-    jobs: Rc<dyn Jobs>,
-    querier: Querier,
-    shards: Option<Peers<Message>>,
-) -> Deps {
-    let redactions = Arc::clone(&context.redactions);
-    Deps {
-        jobs,
-        merge_slots: context.merge_slots.clone(),
-        bucket: Rc::new(WorkBucket::new(context)),
-        tenants: Rc::new(Overrides {
-            context: context.clone(),
-        }),
-        redacted: Rc::new(move |tenant| redacted(&redactions, tenant)),
-        traces: Rc::new(BlockTraces {
-            limits: Rc::clone(&context.limits),
-            querier: querier.clone(),
-            shards,
-        }),
-        search: Rc::new(BlockSearch {
-            limits: Rc::clone(&context.limits),
-            querier,
-        }),
-    }
 }

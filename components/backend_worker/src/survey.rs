@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_block::BlockMeta;
+use vivace_shards::BoxError;
 
+use crate::apply_retention::share;
 use crate::error::Error;
-use crate::look::share;
-use crate::needs::BoxError;
 use crate::policies::Policy;
 use crate::retain::{Due, age, now};
 use crate::worker::Worker;
@@ -34,9 +34,9 @@ impl Worker {
         tenant: &str,
         searching: impl Fn(&BlockMeta),
     ) -> Result<Survey, Error> {
-        let (now, blocks) = (now(), self.deps.bucket.blocks(tenant));
-        let due = Due::at(now, &blocks, self.deps.tenants.keep(tenant));
-        let policies = self.deps.tenants.policies(tenant);
+        let (now, blocks) = (now(), self.context.blocks(tenant));
+        let due = Due::at(now, &blocks, self.context.block_retention(tenant));
+        let policies = self.context.policies(tenant);
         let list = policies.list().iter();
         let mut survey = Survey {
             old: due.old,
@@ -45,8 +45,8 @@ impl Worker {
             by_policy: list.map(|policy| (policy.clone(), 0, 0)).collect(),
             unknown: Vec::new(),
         };
-        let (whole, looks) = self.known_due(tenant, &policies, &blocks, now).await?;
-        for meta in whole.iter().chain(&looks) {
+        let (whole, to_scan) = self.known_due(tenant, &policies, &blocks, now).await?;
+        for meta in whole.iter().chain(&to_scan) {
             let over = policies.due(age(now, meta), Default::default());
             let Some(over) = over else { continue };
             searching(meta);

@@ -1,28 +1,22 @@
-//! Queries over the traces of a block, each with all that there is of it.
+//! Searches of the traces of a block, each with its spans in other blocks and in live data.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chrono::DateTime;
-use futures_util::FutureExt as _;
-use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_backend_worker::{BoxError, Traces, WholeTraces};
+use futures_util::future::try_join_all;
 use vivace_block::{BlockMeta, Commits};
-use vivace_engine::{AnswerOptions, Dedicated};
-use vivace_live_store_io::Message;
+use vivace_engine::Dedicated;
+use vivace_messages::Message;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{
-    Caller, Cost, JobOutput, QueryJob, Question, SearchQuestion, Source, TraceSet,
-};
-use vivace_querier::{FoundMemory, Overlap, Querier, View};
+use vivace_protocol::internal::{Cost, TraceSet};
+use vivace_querier::{FoundMemory, Overlap, View};
+use vivace_shards::BoxError;
 use vivace_shards::memory::Charge;
-use vivace_shards::peer::Peers;
-use vivace_shards::time::{sleep, unix_nanos};
-use vivace_tenants::ShardLimits;
+use vivace_shards::time::sleep;
 
-/// What is found in so many bytes of a block is in memory at once.
-const PART_BYTES: u64 = 32 << 20;
+use crate::retain::{age, now};
+use crate::search::search_job;
+use crate::worker::Worker;
 
 /// Traces that are put together for one job.
 const TRACES_AT_ONCE: usize = 16_384;
@@ -31,52 +25,29 @@ const TRACES_AT_ONCE: usize = 16_384;
 const LISTS_MAX: usize = 8;
 const LIST_PAUSE: Duration = Duration::from_millis(10);
 
-pub struct BlockTraces {
-    pub limits: Rc<ShardLimits>,
-    pub querier: Querier,
-    /// None: there is no live data here.
-    pub shards: Option<Peers<Message>>,
-}
-
-/// The traces of a block, and where else they are.
-struct Opened {
-    querier: Querier,
-    tenant: Arc<str>,
+/// The traces of a block, and where else they have spans.
+pub(crate) struct WholeTraces {
     block: Arc<BlockMeta>,
     dedicated: Arc<Dedicated>,
     /// Ascending.
-    all: Arc<[TraceId]>,
-    /// Those with parts elsewhere, in the order of their ids.
-    apart: Vec<TraceId>,
-    /// All places that these may be in.
-    places: View,
+    pub all: Arc<[TraceId]>,
+    /// Those with spans elsewhere, ascending.
+    pub split_traces: Vec<TraceId>,
+    /// All sources that these may be in.
+    sources: View,
     _memory: FoundMemory,
     _charges: Vec<Charge>,
 }
 
-impl Traces for BlockTraces {
-    fn open<'a>(
-        &'a self,
-        tenant: &'a str,
-        block: &'a Arc<BlockMeta>,
-        reach: Duration,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn WholeTraces>, BoxError>> {
-        async move {
-            let opened = self.opened(tenant.into(), block, reach).await?;
-            Ok(Box::new(opened) as Box<dyn WholeTraces>)
-        }
-        .boxed_local()
-    }
-}
-
-impl BlockTraces {
-    async fn opened(
+impl Worker {
+    /// Lists the traces of a block. Their other spans are searched for in blocks whose ends are within `reach` of its own.
+    pub(crate) async fn whole_traces(
         &self,
         tenant: Arc<str>,
         block: &Arc<BlockMeta>,
         reach: Duration,
-    ) -> Result<Opened, BoxError> {
-        let (places, charges) = self.places(&tenant, block, reach).await?;
+    ) -> Result<WholeTraces, BoxError> {
+        let (sources, charges) = self.sources(&tenant, block, reach).await?;
         let mut cost = Cost::default();
         let all = self.querier.block_ids(&tenant, block, &mut cost).await?;
         let (mut apart, mut memory) = (TraceSet::default(), FoundMemory::default());
@@ -85,13 +56,13 @@ impl BlockTraces {
             live: Arc::clone(live),
             blocks: std::iter::once(block).chain(other).cloned().collect(),
         };
-        let others = places.blocks.iter();
+        let others = sources.blocks.iter();
         let others = others.filter(|meta| meta.block_id != block.block_id);
         let mut views: Vec<View> = others
             .map(|other| beside(&Arc::default(), Some(other)))
             .collect();
-        if !places.live.is_empty() {
-            views.push(beside(&places.live, None));
+        if !sources.live.is_empty() {
+            views.push(beside(&sources.live, None));
         }
         // One after the other: only two lists of ids are in memory at once.
         for view in views {
@@ -105,28 +76,25 @@ impl BlockTraces {
         }
         let mut apart: Vec<TraceId> = apart.into_iter().collect();
         apart.sort_unstable();
-        Ok(Opened {
-            querier: self.querier.clone(),
+        Ok(WholeTraces {
             block: Arc::clone(block),
-            dedicated: Arc::new(self.limits.dedicated(&tenant)),
+            dedicated: Arc::new(self.context.limits.dedicated(&tenant)),
             all,
-            apart,
-            places,
+            split_traces: apart,
+            sources,
             _memory: memory,
             _charges: charges,
-            tenant,
         })
     }
 
     /// Where parts of a block's traces may be: the block, others that ended at about the same time, and live data if that is recent.
-    async fn places(
+    async fn sources(
         &self,
         tenant: &Arc<str>,
         block: &Arc<BlockMeta>,
         reach: Duration,
     ) -> Result<(View, Vec<Charge>), BoxError> {
-        let now = DateTime::from_timestamp_nanos(unix_nanos().cast_signed());
-        let is_recent = (now - block.retention_start()).to_std().unwrap_or_default() <= reach;
+        let is_recent = age(now(), block) <= reach;
         let mut lists = 1;
         loop {
             let listed = self.querier.countable(tenant)?;
@@ -182,66 +150,22 @@ impl BlockTraces {
         }
         Ok((batches.into(), charges))
     }
-}
 
-impl WholeTraces for Opened {
-    fn all(&self) -> &[TraceId] {
-        &self.all
-    }
-
-    fn parted(&self) -> &[TraceId] {
-        &self.apart
-    }
-
-    fn matching<'a>(
-        &'a self,
-        query: &'a str,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceId>, BoxError>> {
-        async move {
-            let job = Arc::new(QueryJob {
-                caller: Caller::unrestricted(Arc::clone(&self.tenant)),
-                question: Question::Search(SearchQuestion {
-                    query: query.into(),
-                    window: 0..=u64::MAX,
-                    options: AnswerOptions {
-                        spans_per_set: 1,
-                        ..AnswerOptions::default()
-                    },
-                }),
-                dedicated: Arc::clone(&self.dedicated),
-                apart: self.apart.iter().copied().collect(),
-            });
-            let mut found = Vec::new();
-            let parts = self.block.size.div_ceil(PART_BYTES).clamp(1, 1 << 16) as u32;
-            for part in 0..parts {
-                let source = Source::Block {
-                    meta: Arc::clone(&self.block),
-                    part,
-                    parts,
-                };
-                self.run(&job, source, &mut found).await?;
-            }
-            for ids in self.apart.chunks(TRACES_AT_ONCE) {
-                let source = self.places.traces(ids.to_vec());
-                self.run(&job, source, &mut found).await?;
-            }
-            Ok(found)
-        }
-        .boxed_local()
-    }
-}
-
-impl Opened {
-    async fn run(
+    /// Returns the traces that match a query, each judged with all of its spans.
+    pub(crate) async fn whole_traces_matching(
         &self,
-        job: &Arc<QueryJob>,
-        source: Source,
-        found: &mut Vec<TraceId>,
-    ) -> Result<(), BoxError> {
-        let answer = self.querier.run(job, source).await?;
-        if let JobOutput::Traces(traces) = answer.partial.found {
-            found.extend(traces.into_iter().map(|trace| trace.trace_id));
+        traces: &WholeTraces,
+        query: &str,
+    ) -> Result<Vec<TraceId>, BoxError> {
+        let (tenant, dedicated) = (&traces.sources.tenant, Arc::clone(&traces.dedicated));
+        let apart = traces.split_traces.iter().copied().collect();
+        let job = search_job(tenant, query, 0..=u64::MAX, dedicated, apart);
+        let mut found = Vec::new();
+        self.search_block(&job, &traces.block, &mut found).await?;
+        for ids in traces.split_traces.chunks(TRACES_AT_ONCE) {
+            let source = traces.sources.traces(ids.to_vec());
+            self.search(&job, source, &mut found).await?;
         }
-        Ok(())
+        Ok(found)
     }
 }

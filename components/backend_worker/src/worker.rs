@@ -1,22 +1,25 @@
 //! The loop: ask for a job, do it, tell.
 
 use std::pin::pin;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
+use vivace_messages::Message;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
+use vivace_querier::Querier;
+use vivace_shards::BoxError;
+use vivace_shards::peer::Peers;
 use vivace_shards::time::{sleep, timeout};
 
 use crate::error::Error;
 use crate::limits::{CALL_RETRY_FIRST, CALL_RETRY_MOST, QUIET_FAILURES, REPORT_ATTEMPTS};
 use crate::metrics::Metrics;
-use crate::needs::{BoxError, Deps};
 use crate::publish::Unpublished;
+use crate::{Jobs, WorkerContext};
 
-#[derive(Clone, Debug)]
-pub struct Config {
+#[derive(Debug, Default)]
+pub(crate) struct Config {
     /// How long a new block is only seen by this release before others see it, and those that it replaces are marked. Zero where nobody else
     /// lists the bucket.
     pub settle: Duration,
@@ -24,49 +27,56 @@ pub struct Config {
     pub finish: Duration,
 }
 
-/// Does one job after the other; cheap to clone.
-#[derive(Clone)]
-pub struct Worker {
-    pub(crate) config: Rc<Config>,
-    pub(crate) deps: Deps,
-    pub(crate) metrics: Rc<Metrics>,
-    pub(crate) unpublished: Rc<Unpublished>,
+/// Runs one job at a time.
+pub(crate) struct Worker {
+    pub config: Config,
+    pub context: WorkerContext,
+    pub querier: Querier,
+    /// The shards that have live data. None: this process has none.
+    pub shards: Option<Peers<Message>>,
+    pub metrics: Metrics,
+    pub unpublished: Unpublished,
 }
 
 impl Worker {
-    pub fn new(config: Config, deps: Deps) -> Self {
+    pub fn new(
+        config: Config,
+        context: WorkerContext,
+        querier: Querier,
+        shards: Option<Peers<Message>>,
+    ) -> Self {
         Self {
-            config: Rc::new(config),
-            deps,
-            metrics: Rc::new(Metrics::register()),
-            unpublished: Rc::default(),
+            config,
+            context,
+            querier,
+            shards,
+            metrics: Metrics::register(),
+            unpublished: Unpublished::default(),
         }
     }
 
-    /// Does one job, here and now. For a worker whose blocks need not settle.
-    #[boxed]
-    pub async fn carry_out(&self, job: &Assigned) -> Result<Outcome, Error> {
-        self.done(job).await
-    }
-
     /// Works until `stop` resolves.
-    pub async fn run(self, stop: impl Future<Output = ()>) {
-        select(pin!(self.do_jobs(stop)), pin!(self.publish_when_due())).await;
+    pub async fn run(self, jobs: &dyn Jobs, stop: impl Future<Output = ()>) {
+        select(
+            pin!(self.do_jobs(jobs, stop)),
+            pin!(self.publish_when_due()),
+        )
+        .await;
     }
 
-    async fn do_jobs(&self, stop: impl Future<Output = ()>) {
+    async fn do_jobs(&self, jobs: &dyn Jobs, stop: impl Future<Output = ()>) {
         let mut stop = pin!(stop);
         loop {
-            let next = pin!(self.next());
+            let next = pin!(self.next(jobs));
             let job = match select(next, stop.as_mut()).await {
                 Either::Left((job, _)) => job,
                 Either::Right(_) => return,
             };
-            let work = Box::pin(self.work_while_held(&job));
+            let work = Box::pin(self.work_while_held(jobs, &job));
             if let Either::Right((_, work)) = select(work, stop.as_mut()).await {
                 let finished = timeout(self.config.finish, work).await;
                 if finished.is_err() {
-                    self.deps.jobs.hand_back(&job.id).await;
+                    jobs.hand_back(&job.id).await;
                 }
                 return;
             }
@@ -74,10 +84,10 @@ impl Worker {
     }
 
     /// The next job, however long it takes to come.
-    async fn next(&self) -> Assigned {
+    async fn next(&self, jobs: &dyn Jobs) -> Assigned {
         let (mut pause, mut failures) = (CALL_RETRY_FIRST, 0_u32);
         loop {
-            match self.deps.jobs.next().await {
+            match jobs.next().await {
                 Ok(Some(job)) => return job,
                 Ok(None) => (pause, failures) = (CALL_RETRY_FIRST, 0),
                 Err(error) => {
@@ -98,17 +108,17 @@ impl Worker {
         tracing::debug!(msg = "error calling scheduler", what, %error, retry_in = ?pause);
     }
 
-    async fn work_while_held(&self, job: &Assigned) {
+    async fn work_while_held(&self, jobs: &dyn Jobs, job: &Assigned) {
         // Polled first: a process that was frozen must not go on with a job that it has lost.
-        let held = self.deps.jobs.hold(&job.id);
-        if let Either::Left((why, _)) = select(held, pin!(self.work(job))).await {
+        let held = jobs.hold(&job.id);
+        if let Either::Left((why, _)) = select(held, pin!(self.work(jobs, job))).await {
             tracing::warn!(msg = "abandoning a job; the scheduler assigns it again", job = job.id, tenant = job.tenant, %why);
         }
     }
 
-    async fn work(&self, job: &Assigned) {
+    async fn work(&self, jobs: &dyn Jobs, job: &Assigned) {
         self.metrics.jobs.inc();
-        let done = self.metrics.busy.polls(self.done(job)).await;
+        let done = self.metrics.busy.polls(self.carry_out(job)).await;
         let outcome = done.unwrap_or_else(|error| {
             tracing::warn!(msg = "job failed; reporting the failure to the scheduler", job = job.id, tenant = job.tenant, %error);
             Outcome::Failed {
@@ -117,7 +127,7 @@ impl Worker {
         });
         let mut pause = CALL_RETRY_FIRST;
         for attempt in 1..=REPORT_ATTEMPTS {
-            let Err(error) = self.deps.jobs.update(&job.id, outcome.clone()).await else {
+            let Err(error) = jobs.update(&job.id, outcome.clone()).await else {
                 return;
             };
             if attempt == REPORT_ATTEMPTS {
@@ -130,10 +140,12 @@ impl Worker {
         }
     }
 
-    async fn done(&self, job: &Assigned) -> Result<Outcome, Error> {
+    /// Runs one job. Unless `settle` is zero, only [`Self::run`] publishes the blocks that it writes.
+    #[boxed]
+    pub async fn carry_out(&self, job: &Assigned) -> Result<Outcome, Error> {
         match &job.work {
             Work::Compaction { inputs } if inputs.len() == 1 => {
-                let outputs = self.look(&job.tenant, inputs[0]).await?;
+                let outputs = self.apply_retention(&job.tenant, inputs[0]).await?;
                 Ok(Outcome::Compacted { outputs })
             }
             Work::Compaction { inputs } => {

@@ -6,13 +6,13 @@ use chrono::{DateTime, Utc};
 use vivace_config::blocks::backend_work::BackendScheduler;
 
 use super::{Arrivals, Rules};
+use crate::deps::CompactionOverrides;
 use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_IDLE, WIDE_BLOCKS};
-use crate::needs::TenantLimits;
 
 impl Rules {
     pub fn new(
         settings: &BackendScheduler,
-        limits: TenantLimits,
+        limits: CompactionOverrides,
         patience: Duration,
         now: DateTime<Utc>,
     ) -> Self {

@@ -30,7 +30,7 @@ fn rules(now: i64) -> Rules {
 
 /// The defaults.
 fn wide(now: i64) -> Rules {
-    let limits = crate::TenantLimits::default();
+    let limits = crate::CompactionOverrides::default();
     Rules::new(&BackendScheduler::default(), limits, PATIENCE, at(now))
 }
 
@@ -277,7 +277,12 @@ fn large_row_groups_make_narrower_jobs() {
 fn a_configured_number_of_inputs_is_kept_for_all_workers() {
     let mut settings = BackendScheduler::default();
     settings.provider.compaction.max_input_blocks = Some(8);
-    let configured = Rules::new(&settings, crate::TenantLimits::default(), PATIENCE, at(1));
+    let configured = Rules::new(
+        &settings,
+        crate::CompactionOverrides::default(),
+        PATIENCE,
+        at(1),
+    );
     let blocks: Vec<_> = (0..17).map(|n| Arc::new(block(n, 0))).collect();
     for (rules, expected) in [
         (configured.clone(), vec![(8, false); 2]),

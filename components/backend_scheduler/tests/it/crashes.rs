@@ -3,7 +3,7 @@
 //!
 //! `VIVACE_SIM_SEED=<seed>` replays one run, `VIVACE_SIM_SEEDS=<n>` makes more of them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use vivace_backend_scheduler::{Criteria, JobState, Role, Scheduler};
 use vivace_shards::disk::sim::{Fault, Operation, SimDisk};
 use vivace_shards::sim::{ProcessId, Sim};
 use vivace_shards::{Class, spawn, time};
+use vivace_storage::sim::Faults;
 use vivace_testkit::{for_each_seed, seeds};
 
 use crate::common::worker::{Habits, work};
@@ -24,6 +25,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 struct Instance {
     id: ProcessId,
     name: &'static str,
+    is_up: Rc<Cell<bool>>,
     /// None while the process is down.
     scheduler: Rc<RefCell<Option<Scheduler>>>,
 }
@@ -34,6 +36,7 @@ struct Up(Instance, Rc<World>);
 impl Drop for Up {
     fn drop(&mut self) {
         tell(|| format!("{} is down", self.0.name));
+        self.0.is_up.set(false);
         self.0.scheduler.borrow_mut().take();
         let mut busy = self.1.busy.borrow_mut();
         busy.retain(|_, (place, _)| place != self.0.name);
@@ -42,12 +45,9 @@ impl Drop for Up {
 
 impl Instance {
     fn start(&self, sim: &Sim, world: &Rc<World>, habits: Habits) {
-        if self.scheduler.borrow().is_some() {
+        if self.is_up.replace(true) {
             return;
         }
-        // Until it has begun, it is up all the same.
-        let placeholder = scheduler(world, config(self.name));
-        *self.scheduler.borrow_mut() = Some(placeholder);
         let (this, world) = (self.clone(), Rc::clone(world));
         sim.start(self.id, move || {
             let (this, world) = (this.clone(), Rc::clone(&world));
@@ -87,6 +87,7 @@ fn run(seed: u64) {
     let instance = |id, name| Instance {
         id,
         name,
+        is_up: Rc::default(),
         scheduler: Rc::default(),
     };
     let mut instances = vec![instance(Sim::MAIN, "a")];
@@ -97,9 +98,13 @@ fn run(seed: u64) {
         failures: sim.below(20),
         longest: Duration::from_secs(1 + sim.below(120)),
     };
-    world
-        .store
-        .set_faults([0, 0, 10_000, 100_000][sim.below(4) as usize]);
+    // Of a million operations. Half of those that fail have taken effect.
+    let store_faults: u32 = [0, 0, 10_000, 100_000][sim.below(4) as usize];
+    world.store.set_faults(Faults {
+        refused: store_faults / 2,
+        lost_answer: store_faults / 2,
+        ..Faults::default()
+    });
     let disk_faults = [0, 0, 100_000][sim.below(3) as usize];
     *world.wish.borrow_mut() = (sim.below(2) == 0).then(|| "t".to_owned());
     for round in 0..2 + sim.below(6) {
@@ -158,7 +163,7 @@ async fn operate(world: Rc<World>, scheduler: Scheduler) {
 
 /// Nothing fails any more: everything that was begun comes to its end.
 fn finish(sim: &Sim, world: &Rc<World>, instances: &[Instance]) {
-    world.store.set_faults(0);
+    world.store.heal();
     for instance in instances {
         sim.crash_at_io(instance.id, 0);
         sim.durable(instance.id, SimDisk::new).clear_faults();

@@ -3,18 +3,18 @@
 use std::cell::RefCell;
 use std::future::{Future, pending};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
+use vivace_backend_scheduler::lease_guard::{LeaseError, LeaseGuard};
 use vivace_backend_scheduler::limits::MOST_FAILURES;
-use vivace_backend_scheduler::turn::{NotNow, Turn};
-use vivace_backend_scheduler::{
-    Criteria, JobState, Outcome, Refused, Role, Scheduler, TenantLimits, Work,
-};
+use vivace_backend_scheduler::{Criteria, JobState, Outcome, Refused, Role, Scheduler, Work};
 use vivace_shards::mailbox::oneshot;
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::sleep;
 use vivace_shards::{BoxError, Class, spawn};
+use vivace_tenants::UserOverrides;
 
 use crate::common::worker::{Habits, work};
 use crate::common::{self, World, config, scheduler};
@@ -173,11 +173,10 @@ fn retention_has_its_hour() {
         for tenant in ["t", "u", "off"] {
             world.add(tenant, HOUR, false);
         }
-        let disabled = TenantLimits {
-            compaction_disabled: true,
-            ..TenantLimits::default()
-        };
-        world.limits.borrow_mut().insert("off".into(), disabled);
+        let disabled: UserOverrides =
+            Arc::new(|limits| limits.compaction.compaction_disabled = true);
+        let changes = vec![("off".to_owned(), Some(disabled))];
+        world.limits().change_user_overrides(changes);
         world.poll();
         let habits = Habits {
             failures: 0,
@@ -428,8 +427,8 @@ fn an_idle_scheduler_seldom_writes_but_keeps_its_lease() {
         let before = world.store.writes();
         sleep(12 * HOUR + 10 * MINUTE).await;
         assert!(world.store.writes() - before <= 25);
-        let command = Turn::take(&world.store, "a command".to_owned()).await;
-        assert!(matches!(command, Err(NotNow::Held { .. })));
+        let command = LeaseGuard::acquire(world.state_store(), "a command".to_owned()).await;
+        assert!(matches!(command, Err(LeaseError::Held { .. })));
         sleep(2 * HOUR).await;
         let second = scheduler(&world, config("b"));
         let _second = spawn(Class::Background, second.clone().run(pending()));
@@ -455,9 +454,9 @@ fn the_lease_of_an_idle_scheduler_that_crashed_is_free_after_a_minute() {
             sleep(5 * MINUTE).await;
             drop(running);
         }
-        Turn::take(&world.store, "a command".to_owned())
+        LeaseGuard::acquire(world.state_store(), "a command".to_owned())
             .await?
-            .end()
+            .release()
             .await?;
         Ok(())
     });

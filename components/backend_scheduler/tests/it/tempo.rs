@@ -126,7 +126,7 @@ fn takes_over_from_tempo_and_back() {
         "{names:?}"
     );
     let file = |name: &str| disk.contents(&Path::new("/work").join(name)).unwrap();
-    let work: Value = serde_json::from_slice(&world.store.read("work.json").unwrap()).unwrap();
+    let work: Value = serde_json::from_slice(&world.store.objects()["work.json"]).unwrap();
     assert_eq!(work["shards"].as_array().unwrap().len(), 256);
     for (id, shard) in [(COMPACTION, 67), (REDACTION, 162)] {
         let local: Value =
@@ -139,7 +139,7 @@ fn takes_over_from_tempo_and_back() {
     let batches = RedactionBatches::decode(file("batches.pb").as_slice()).unwrap();
     assert_eq!(batches.batches[0].batch_id, "batch");
     let lease: Value =
-        serde_json::from_slice(&world.store.read("vivace_scheduler_lease.json").unwrap()).unwrap();
+        serde_json::from_slice(&world.store.objects()["vivace_scheduler_lease.json"]).unwrap();
     assert_eq!((&lease["holder"], &lease["jobs"]), (&json!(""), &json!([])));
 }
 
@@ -195,7 +195,7 @@ fn objects_that_are_unreadable_are_kept_aside() {
         }
     })
     .unwrap();
-    let aside = |key: &str| world.store.read(&format!("{key}.unreadable"));
+    let aside = |key: &str| world.store.objects().remove(&format!("{key}.unreadable"));
     assert!(aside("work.json").unwrap().starts_with(b"{\"shards"));
     assert_eq!(aside("vivace_scheduler_lease.json").unwrap(), "[]");
 }

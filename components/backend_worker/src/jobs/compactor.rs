@@ -5,14 +5,14 @@ use std::pin::pin;
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use vivace_backend_scheduler::limits::{COMPACTOR_LEASE, HEARTBEAT};
-use vivace_backend_worker::{BoxError, Jobs};
 use vivace_config::Config;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::grpc::Code;
 use vivace_shards::time::{Instant, sleep, sleep_until, timeout};
-use vivace_shards::tls;
+use vivace_shards::{BoxError, tls};
 
-use super::{FINISH_MOST, RemoteScheduler};
+use super::{Jobs, RemoteScheduler};
+use crate::limits::FINISH_MOST;
 
 /// Asks the scheduler of a cluster for compactions only.
 pub struct CompactorJobs(RemoteScheduler);

@@ -4,24 +4,24 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_backend_worker::{BoxError as WorkerError, Jobs};
+use vivace_backend_scheduler::SchedulerHandle;
 use vivace_protocol::backend_work::{Assigned, Outcome};
+use vivace_shards::BoxError;
 
-use crate::{Desk, Question};
+use super::Jobs;
 
 /// The scheduler of this process.
 pub struct OwnScheduler {
-    pub desk: Arc<Desk>,
+    pub scheduler: Arc<SchedulerHandle>,
     pub worker: String,
 }
 
 const STOPPING: &str = "the scheduler is stopping";
 
 impl Jobs for OwnScheduler {
-    fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, WorkerError>> {
+    fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
-            let worker = self.worker.clone();
-            let next = self.desk.ask(|reply| Question::Next { worker, reply });
+            let next = self.scheduler.next_job(self.worker.clone());
             Ok(next.await.ok_or(STOPPING)??)
         }
         .boxed_local()
@@ -31,14 +31,9 @@ impl Jobs for OwnScheduler {
         &'a self,
         job: &'a str,
         outcome: Outcome,
-    ) -> LocalBoxFuture<'a, Result<(), WorkerError>> {
+    ) -> LocalBoxFuture<'a, Result<(), BoxError>> {
         async move {
-            let job = job.to_owned();
-            let told = self.desk.ask(|reply| Question::Update {
-                job,
-                outcome,
-                reply,
-            });
+            let told = self.scheduler.update(job.to_owned(), outcome);
             match told.await.ok_or(STOPPING)? {
                 Err(error) if !error.is_retryable() => {
                     tracing::warn!(%error, "the scheduler has rejected the result of a job; continuing with the next one");

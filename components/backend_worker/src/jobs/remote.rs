@@ -7,15 +7,16 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_backend_scheduler::grpc::Client;
-use vivace_backend_worker::{BoxError, Jobs};
 use vivace_config::Config;
 use vivace_protocol::backend_work::{Assigned, Outcome};
-use vivace_query_frontend_io::{addresses_of, host_of};
-use vivace_shards::Class;
+use vivace_querier_io::addresses_of;
+use vivace_shards::dns::host_of;
 use vivace_shards::grpc::Code;
 use vivace_shards::grpc::client::Client as Connection;
 use vivace_shards::http::client::{Client as Http, ClientOptions, Version};
-use vivace_shards::tls;
+use vivace_shards::{BoxError, Class, tls};
+
+use super::Jobs;
 
 /// A scheduler holds the question for a job for `job_timeout`; its answer may take a little longer.
 const ANSWER_MOST: Duration = Duration::from_secs(15);

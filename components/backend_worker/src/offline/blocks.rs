@@ -1,22 +1,21 @@
 //! The list of blocks, read from the bucket. Nothing is written.
 
-use chrono::DateTime;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_shards::BoxError;
-use vivace_shards::time::unix_nanos;
 use vivace_storage::{Error as StorageError, Storage, Update};
 
-use super::Bench;
+use super::Runner;
 use super::text::say;
+use crate::retain::now;
 
 /// Metas that are read at once.
 const METAS_AT_ONCE: usize = 32;
 
-impl Bench {
+impl Runner {
     /// Lists the blocks of a tenant, or of all. Returns whose blocks these are.
     pub(super) async fn tenants(&self, only: Option<&str>) -> Result<Vec<String>, BoxError> {
-        let storage = self.context.storage.clone();
+        let storage = self.worker.context.storage.clone();
         let mut tenants = storage.tenants().await?;
         if only.is_none() && tenants.is_empty() {
             return Err(format!("{} has no blocks", storage.name()).into());
@@ -34,16 +33,16 @@ impl Bench {
         }
         for tenant in &tenants {
             let update = list(&storage, tenant).await?;
-            self.context.blocklist.update(tenant, update);
+            self.worker.context.blocklist.update(tenant, update);
         }
-        self.context.blocklist.set_complete();
+        self.worker.context.blocklist.set_complete();
         Ok(tenants)
     }
 }
 
 async fn list(storage: &Storage, tenant: &str) -> Result<Update, StorageError> {
     let ids = storage.block_ids(tenant).await?;
-    let now = DateTime::from_timestamp_nanos(unix_nanos().cast_signed());
+    let now = now();
     let live = ids.written.iter().map(|(block, written)| async move {
         let meta = storage.find_meta(tenant, *block).await?;
         Ok(meta.map(|meta| meta.dated(*written, now).unwrap_or(meta)))

@@ -4,41 +4,35 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chrono::DateTime;
 use uuid::Uuid;
-use vivace_backend_scheduler::TenantLimits;
+use vivace_backend_scheduler::CompactionOverrides;
 use vivace_backend_scheduler::limits::PATIENCE;
 use vivace_backend_scheduler::selection::{Candidate, Rules, Taken, select};
 use vivace_block::BlockMeta;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
 use vivace_shards::BoxError;
-use vivace_shards::time::unix_nanos;
 
-use super::Bench;
+use super::Runner;
 use super::text::{bytes, count, say};
+use crate::retain::now;
 
-impl Bench {
+impl Runner {
     pub(super) async fn compact(&self, tenant: &str, dry_run: bool) -> Result<String, BoxError> {
-        let overrides = self.context.limits.of(tenant);
-        let compaction = &overrides.limits.compaction;
-        let limits = TenantLimits {
-            compaction_window: compaction.compaction_window.as_std(),
-            compaction_disabled: compaction.compaction_disabled,
-        };
+        let limits = CompactionOverrides::of(&self.worker.context.limits, tenant);
         if limits.compaction_disabled {
             return Ok(format!("{tenant}: compaction_disabled is set, skipping\n"));
         }
         let (mut taken, mut done, mut failed) = (HashMap::new(), 0, 0);
-        let before = self.context.blocklist.for_queries(tenant).live.len();
+        let before = self.worker.context.blocklist.for_queries(tenant).live.len();
         loop {
-            let now = DateTime::from_timestamp_nanos(unix_nanos().cast_signed());
-            let settings = &self.context.config().backend_scheduler;
+            let now = now();
+            let settings = &self.worker.context.config().backend_scheduler;
             let rules = Rules {
                 // There is no later round to wait for.
                 idle: Duration::ZERO,
                 ..Rules::new(settings, limits, PATIENCE, now)
             };
-            let live = self.context.blocklist.for_queries(tenant).live;
+            let live = self.worker.context.blocklist.for_queries(tenant).live;
             let jobs = select(&live, &taken, &rules).jobs;
             if dry_run {
                 return Ok(plan(tenant, &live, &jobs));
@@ -63,7 +57,7 @@ impl Bench {
                 }
             }
         }
-        let after = self.context.blocklist.for_queries(tenant).live.len();
+        let after = self.worker.context.blocklist.for_queries(tenant).live.len();
         let jobs = count(done, "compaction");
         match failed {
             0 => Ok(format!(

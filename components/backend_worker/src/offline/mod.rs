@@ -7,16 +7,14 @@ mod retention;
 mod tests;
 mod text;
 
-use vivace_backend_scheduler::Store as _;
-use vivace_backend_scheduler::turn::{Turn, check_free};
-use vivace_backend_worker::Worker;
+use vivace_backend_scheduler::StateStore;
+use vivace_backend_scheduler::lease_guard::{LeaseGuard, check_free};
 use vivace_boxed::boxed;
 use vivace_querier::Querier;
 use vivace_shards::{BoxError, rand};
 
-use crate::Context;
-use crate::scheduler::BucketObjects;
-use crate::worker::alone;
+use crate::WorkerContext;
+use crate::worker::{Config, Worker};
 
 /// What is to be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,48 +32,48 @@ pub struct Request {
     pub dry_run: bool,
 }
 
-/// The blocks of a bucket, and a worker for them.
-struct Bench {
-    context: Context,
+/// Runs a command on the blocks of a bucket.
+struct Runner {
     worker: Worker,
 }
 
 /// Does the work, and returns the summary to print. Progress goes to standard error. `host` names this machine in the lease.
 #[boxed]
 pub async fn run(
-    context: Context,
+    context: WorkerContext,
     querier: Querier,
     host: &str,
     request: &Request,
 ) -> Result<String, BoxError> {
-    let store = BucketObjects::new(context.storage.clone());
-    let worker = alone(&context, querier);
-    let bench = Bench { context, worker };
+    let store = StateStore::new(context.storage.clone());
+    // No server works on this bucket meanwhile: new blocks are published at once, and there is no live data.
+    let worker = Worker::new(Config::default(), context, querier, None);
+    let runner = Runner { worker };
     if request.dry_run {
-        let tenants = bench.tenants(request.tenant.as_deref()).await?;
-        return bench.all(&tenants, request, false).await;
+        let tenants = runner.tenants(request.tenant.as_deref()).await?;
+        return runner.all(&tenants, request, false).await;
     }
     check_free(&store).await?;
-    let tenants = bench.tenants(request.tenant.as_deref()).await?;
+    let tenants = runner.tenants(request.tenant.as_deref()).await?;
     let holder = format!("vivace backend on {host}, {:04x}", rand::u64() as u16);
-    let mut turn = match Turn::take(&store, holder).await {
+    let mut lease = match LeaseGuard::acquire(&store, holder).await {
         Err(error) if store.is_full() && request.work == Work::Retention => {
             text::say(&format!(
                 "{error}; continuing without the lease, deleting whole blocks only"
             ));
-            return bench.all(&tenants, request, false).await;
+            return runner.all(&tenants, request, false).await;
         }
-        turn => turn?,
+        lease => lease?,
     };
     let done = {
-        let work = std::pin::pin!(bench.all(&tenants, request, true));
-        let keep = std::pin::pin!(turn.keep());
+        let work = std::pin::pin!(runner.all(&tenants, request, true));
+        let keep = std::pin::pin!(lease.keep());
         match futures_util::future::select(work, keep).await {
             futures_util::future::Either::Left((done, _)) => done,
             futures_util::future::Either::Right((lost, _)) => Err(lost.into()),
         }
     };
-    if let Err(error) = turn.end().await {
+    if let Err(error) = lease.release().await {
         text::say(&format!(
             "failed to release the lease; a server can take it when it expires in a minute: {error}"
         ));
@@ -83,7 +81,7 @@ pub async fn run(
     done
 }
 
-impl Bench {
+impl Runner {
     async fn all(
         &self,
         tenants: &[String],

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use vivace_backend_scheduler::CompactionOverrides;
 use vivace_block::BlockMeta;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
 use vivace_shards::BoxError;
 
-use super::Bench;
+use super::Runner;
 use super::text::{bytes, count, say};
 
-impl Bench {
+impl Runner {
     /// What would go.
     pub(super) async fn survey(&self, tenant: &str) -> Result<String, BoxError> {
         let searching = |meta: &BlockMeta| {
@@ -56,18 +57,11 @@ impl Bench {
 
     /// Without the lease no block is rewritten.
     pub(super) async fn retain(&self, tenant: &str, has_lease: bool) -> Result<String, BoxError> {
-        if self
-            .context
-            .limits
-            .of(tenant)
-            .limits
-            .compaction
-            .compaction_disabled
-        {
+        if CompactionOverrides::of(&self.worker.context.limits, tenant).compaction_disabled {
             return Ok(format!("{tenant}: compaction_disabled is set, skipping\n"));
         }
         let sizes = || {
-            let live = self.context.blocklist.for_queries(tenant).live;
+            let live = self.worker.context.blocklist.for_queries(tenant).live;
             let traces: u64 = live.iter().map(|meta| meta.total_objects).sum();
             (live.len() as u64, traces)
         };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,19 +9,14 @@ use chrono::{DateTime, TimeDelta};
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_config::tenant::SINGLE_TENANT;
-use vivace_config::{Invocation, Source, load};
-use vivace_querier::{Caches, Querier};
-use vivace_query_frontend_io::ListedBlocks;
 use vivace_shards::BoxError;
 use vivace_shards::sim::{self, Sim};
 use vivace_shards::time::unix_nanos;
 use vivace_sidecar::Directory;
 use vivace_storage::sim::SimStore;
-use vivace_storage::{Blocklist, Poller, Storage};
-use vivace_tenants::{ShardLimits, SharedLimits};
 
 use super::{Request, Work, run};
-use crate::Context;
+use crate::testing::context_and_querier;
 
 const BLOCKS: usize = 8;
 const TRACES: u64 = 1216;
@@ -63,44 +57,7 @@ fn live(store: &SimStore) -> Vec<BlockMeta> {
 
 /// Runs a command with these default overrides for compaction.
 async fn command(work: Work, dry_run: bool, compaction: &str) -> Result<String, BoxError> {
-    let text = format!(
-        "storage: {{trace: {{backend: local, local: {{path: blocks}}, wal: {{path: wal}}}}}}\noverrides: {{defaults: {{compaction: {{{compaction}}}}}}}"
-    );
-    let source = Source {
-        name: "test",
-        text: &text,
-    };
-    let config = Arc::new(load(&Invocation::default(), Some(source), &|_| None)?.config);
-    let (storage, blocklist) = (
-        Storage::open(&config.storage.trace)?,
-        Arc::new(Blocklist::new()),
-    );
-    let poller = Poller::new(
-        storage.clone(),
-        Arc::clone(&blocklist),
-        &config.storage.trace,
-        true,
-    );
-    let blocks = ListedBlocks::new(
-        storage.clone(),
-        None,
-        Arc::clone(&blocklist),
-        poller,
-        Duration::MAX,
-    );
-    let context = Context {
-        query_blocklist: Arc::new(Blocklist::new()),
-        limits: Rc::new(ShardLimits::new(Arc::new(SharedLimits::start(
-            config, false,
-        )?))),
-        storage,
-        blocklist,
-        redactions: Arc::default(),
-        merge_slots: vivace_backend_worker::MergeSlots::new(1, false),
-        has_retention: false,
-        build: "test",
-    };
-    let querier = Querier::new(Rc::new(blocks), Caches::new(64 << 20));
+    let (context, querier) = context_and_querier(compaction)?;
     let request = Request {
         work,
         tenant: None,

@@ -1,10 +1,9 @@
 //! A bucket with workers and operators, beside schedulers: everything that a scheduler needs, simulated.
 
-pub mod store;
 pub mod worker;
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,28 +13,29 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, ready};
 use uuid::Uuid;
 use vivace_backend_scheduler::{
-    Blocks, BoxError, Config, Criteria, Deps, Hidden, Hiding, Refused, Scheduler, TenantLimits,
-    Tenants,
+    Config, Criteria, Deps, Hiding, Refused, Scheduler, StateStore, TraceHider,
 };
 use vivace_block::BlockMeta;
 use vivace_config::blocks::backend_work::BackendScheduler;
 use vivace_shards::time::unix_nanos;
-
-pub use store::SharedStore;
+use vivace_shards::{BoxError, sim};
+use vivace_storage::sim::SimStore;
+use vivace_storage::{Blocklist, Storage, Update};
+use vivace_tenants::{ShardLimits, SharedLimits};
 use vivace_testkit::replayed_seed;
-
-pub type Live = Arc<[Arc<BlockMeta>]>;
 
 /// The bucket, as everybody sees it.
 #[derive(Default)]
 pub struct World {
-    pub store: SharedStore,
+    pub store: SimStore,
+    /// One for all schedulers, so that each knows when a write of any has found the store full.
+    state_store: OnceCell<Rc<StateStore>>,
     pub blocks: RefCell<BTreeMap<String, Vec<Arc<BlockMeta>>>>,
-    /// What the last poll has found; none before the first.
-    pub listed: RefCell<Option<BTreeMap<String, Live>>>,
+    /// What the last poll has found.
+    blocklist: Arc<Blocklist>,
     /// Blocks with a trace that has to go.
     pub marked: RefCell<BTreeSet<Uuid>>,
-    pub limits: RefCell<HashMap<String, TenantLimits>>,
+    limits: OnceCell<Arc<SharedLimits>>,
     /// Who works on a block: process and job.
     pub busy: RefCell<BTreeMap<Uuid, (String, String)>>,
     pub retentions: RefCell<Vec<(String, Duration)>>,
@@ -90,11 +90,37 @@ impl World {
 
     /// Shows schedulers what there is now.
     pub fn poll(&self) {
-        let blocks = self.blocks.borrow();
-        let list = blocks
-            .iter()
-            .map(|(tenant, blocks)| (tenant.clone(), blocks.clone().into()));
-        *self.listed.borrow_mut() = Some(list.collect());
+        let ids = |metas: &[Arc<BlockMeta>]| -> BTreeSet<Uuid> {
+            metas.iter().map(|meta| meta.block_id).collect()
+        };
+        for (tenant, blocks) in self.blocks.borrow().iter() {
+            let listed = ids(&self.blocklist.snapshot(tenant).live);
+            let added = blocks
+                .iter()
+                .filter(|meta| !listed.contains(&meta.block_id));
+            let gone = &listed - &ids(blocks);
+            let update = Update {
+                added: added.map(|meta| BlockMeta::clone(meta)).collect(),
+                compacted: gone.into_iter().map(|id| (id, BEGINNING)).collect(),
+                removed: Vec::new(),
+            };
+            self.blocklist.update(tenant, update);
+        }
+        self.blocklist.set_complete();
+    }
+
+    pub fn limits(&self) -> &Arc<SharedLimits> {
+        let defaults = || Arc::new(SharedLimits::start(Arc::default(), false).unwrap());
+        self.limits.get_or_init(defaults)
+    }
+
+    /// Gives the current simulated process access to the store.
+    pub fn state_store(&self) -> &Rc<StateStore> {
+        sim::durable(|| self.store.clone()).expect("a simulated process");
+        self.state_store.get_or_init(|| {
+            let storage = Storage::open(&self.limits().config().storage.trace);
+            Rc::new(StateStore::new(storage.unwrap()))
+        })
     }
 }
 
@@ -118,36 +144,13 @@ pub fn meta(tenant: &str, id: Uuid, end: DateTime<Utc>, size: u64, level: u32) -
     meta
 }
 
-/// The world, as a part of the scheduler.
-pub struct View(pub Rc<World>);
-
-impl Blocks for View {
-    fn tenants(&self) -> Option<Vec<String>> {
-        let listed = self.0.listed.borrow();
-        Some(listed.as_ref()?.keys().cloned().collect())
-    }
-
-    fn live(&self, tenant: &str) -> Live {
-        let listed = self.0.listed.borrow();
-        let live = listed.as_ref().and_then(|listed| listed.get(tenant));
-        live.cloned().unwrap_or_default()
-    }
-}
-
-impl Tenants for View {
-    fn limits(&self, tenant: &str) -> TenantLimits {
-        let limits = self.0.limits.borrow();
-        limits.get(tenant).copied().unwrap_or_default()
-    }
-}
-
-impl Hidden for View {
+impl TraceHider for World {
     fn count<'a>(&'a self, _: &'a str, _: &'a Criteria) -> LocalBoxFuture<'a, Option<usize>> {
-        ready(self.0.matching.get()).boxed_local()
+        ready(self.matching.get()).boxed_local()
     }
 
     fn cover_log<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<(), BoxError>> {
-        ready(match self.0.is_kafka_down.get() {
+        ready(match self.is_kafka_down.get() {
             true => Err("no broker answers".into()),
             false => Ok(()),
         })
@@ -160,12 +163,12 @@ impl Hidden for View {
         batch: &'a str,
         _: &'a Criteria,
     ) -> LocalBoxFuture<'a, Result<Hiding, Refused>> {
-        let mut hidden = self.0.hidden.borrow_mut();
+        let mut hidden = self.hidden.borrow_mut();
         hidden.insert(tenant.to_owned(), batch.to_owned());
         let hiding = Hiding {
-            matched: self.0.matching.get(),
+            matched: self.matching.get(),
             is_live: false,
-            awaits_log: self.0.is_kafka_down.get(),
+            awaits_log: self.is_kafka_down.get(),
         };
         ready(Ok(hiding)).boxed_local()
     }
@@ -175,7 +178,7 @@ impl Hidden for View {
     }
 
     fn keep<'a>(&'a self, batches: &'a [String]) -> LocalBoxFuture<'a, Result<(), BoxError>> {
-        let mut hidden = self.0.hidden.borrow_mut();
+        let mut hidden = self.hidden.borrow_mut();
         hidden.retain(|_, batch| batches.contains(batch));
         ready(Ok(())).boxed_local()
     }
@@ -206,12 +209,11 @@ pub fn config(instance: &str) -> Config {
 }
 
 pub fn scheduler(world: &Rc<World>, config: Config) -> Scheduler {
-    let view = || Rc::new(View(Rc::clone(world)));
     let deps = Deps {
-        blocks: view(),
-        tenants: view(),
-        store: Rc::new(world.store.clone()),
-        hidden: view(),
+        blocklist: Arc::clone(&world.blocklist),
+        limits: Rc::new(ShardLimits::new(Arc::clone(world.limits()))),
+        store: Rc::clone(world.state_store()),
+        hider: Rc::<World>::clone(world),
     };
     Scheduler::new(config, deps)
 }
