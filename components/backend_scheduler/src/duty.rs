@@ -8,6 +8,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use futures_util::future::{join5, select};
 use uuid::Uuid;
+use vivace_limits::Backoff;
 use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::{interval, sleep};
 use vivace_shards::{breathe, side};
@@ -30,8 +31,9 @@ type KnownArrivals = Cell<Option<BTreeMap<Arc<str>, Arrivals>>>;
 impl Inner {
     /// Loads the state, then does what has to be done, until somebody else writes `work.json`.
     pub(crate) async fn duty(&self, held: &Held) {
-        let mut pause = RETRY_FIRST;
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
         while let Err(trouble) = self.load(held).await {
+            let pause = backoff.next_delay();
             match trouble {
                 Trouble::Raced => {
                     tracing::info!("the job list changed while it was being loaded; reloading");
@@ -41,7 +43,6 @@ impl Inner {
                 }
             }
             sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MOST);
         }
         self.open();
         let settings = &self.config.settings;

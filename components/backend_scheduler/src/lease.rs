@@ -9,10 +9,11 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
+use vivace_limits::Backoff;
 use vivace_shards::BoxError;
 use vivace_shards::event::Lock;
 use vivace_shards::time::{Instant, sleep};
-use vivace_storage::Version;
+use vivace_storage::{VerifiedWrite, Version};
 
 use crate::commits::Commits;
 use crate::inner::{Inner, now};
@@ -64,29 +65,6 @@ struct Seen {
     since: Option<Instant>,
 }
 
-/// How a conditional write has ended.
-pub(crate) enum Written {
-    Yes(Version),
-    /// What is there instead.
-    No(Option<(Bytes, Version)>),
-}
-
-/// Writes an object if it still has this version, and finds out what a lost answer has said.
-pub(crate) async fn write(
-    store: &StateStore,
-    key: &str,
-    bytes: Bytes,
-    version: Option<Version>,
-) -> Result<Written, BoxError> {
-    if let Some(version) = store.put_if(key, bytes.clone(), version).await? {
-        return Ok(Written::Yes(version));
-    }
-    Ok(match store.get(key).await? {
-        Some((there, version)) if there == bytes => Written::Yes(version),
-        there => Written::No(there),
-    })
-}
-
 /// Writes an object over the version that this process knows, or over an earlier write of its own whose answer was lost.
 pub(crate) async fn overwrite_own(
     store: &StateStore,
@@ -94,10 +72,12 @@ pub(crate) async fn overwrite_own(
     bytes: Bytes,
     mut version: Option<Version>,
     is_own: impl Fn(&[u8]) -> bool,
-) -> Result<Written, BoxError> {
+) -> Result<VerifiedWrite, BoxError> {
     for _ in 0..2 {
-        match write(store, key, bytes.clone(), version).await? {
-            Written::No(Some((there, newer))) if is_own(&there) => version = Some(newer),
+        match store.put_if(key, bytes.clone(), version).await? {
+            VerifiedWrite::Conflict(Some((there, newer))) if is_own(&there) => {
+                version = Some(newer)
+            }
             written => return Ok(written),
         }
     }
@@ -203,18 +183,18 @@ impl Inner {
         let held = Held::default();
         *held.inherited.borrow_mut() = lease.jobs;
         let bytes = self.print_lease(&held, true);
-        match write(store, KEY, bytes, version).await? {
-            Written::Yes(version) => {
+        match store.put_if(KEY, bytes, version).await? {
+            VerifiedWrite::Stored(version) => {
                 *held.lease.borrow_mut() = Some(version);
                 Ok(Some(held))
             }
-            Written::No(_) => Ok(None),
+            VerifiedWrite::Conflict(_) => Ok(None),
         }
     }
 
     /// Keeps the lease, and writes what others wait for. Returns who has it when it is lost.
     pub(crate) async fn keep_lease(&self, held: &Held, commits: &Commits) -> String {
-        let mut pause = RETRY_FIRST;
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
         loop {
             // Whoever comes meanwhile shares the next write.
             let interval = self.deps.store.write_interval();
@@ -226,14 +206,14 @@ impl Inner {
                 Ok(None) => commits.written(number),
                 Ok(Some(holder)) => return holder,
                 Err(error) => {
+                    let pause = backoff.next_delay();
                     tracing::warn!(%error, object = KEY, retry_in = ?pause, "failed to write the backend-scheduler lease; no jobs are assigned until a retry succeeds");
                     commits.failed(number, error.to_string());
                     sleep(pause).await;
-                    pause = (pause * 2).min(RETRY_MOST);
                     continue;
                 }
             }
-            pause = RETRY_FIRST;
+            backoff.reset();
             self.wait_for_renewal(held, commits).await;
         }
     }
@@ -244,12 +224,12 @@ impl Inner {
         let is_own = |there: &[u8]| LeaseJson::is_of(there, &self.run);
         let written = overwrite_own(&*self.deps.store, KEY, bytes, version, is_own).await?;
         Ok(match written {
-            Written::Yes(version) => {
+            VerifiedWrite::Stored(version) => {
                 *held.lease.borrow_mut() = Some(version);
                 None
             }
-            Written::No(None) => Some("no instance holds the lease".to_owned()),
-            Written::No(Some((there, _))) => {
+            VerifiedWrite::Conflict(None) => Some("no instance holds the lease".to_owned()),
+            VerifiedWrite::Conflict(Some((there, _))) => {
                 let lease: LeaseJson = serde_json::from_slice(&there).unwrap_or_default();
                 Some(format!("{} has acquired the lease", lease.holder))
             }
@@ -264,7 +244,7 @@ impl Inner {
         }
         let bytes = self.print_lease(held, false);
         let version = held.lease.borrow().clone();
-        write(&*self.deps.store, KEY, bytes, version).await?;
+        self.deps.store.put_if(KEY, bytes, version).await?;
         Ok(())
     }
 }

@@ -8,11 +8,11 @@ use thiserror::Error;
 use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{BoxError, rand};
-use vivace_storage::Version;
+use vivace_storage::{VerifiedWrite, Version};
 
 use crate::inner::now;
 use crate::jobs::nanos;
-use crate::lease::{KEY, LeaseJson, Written, overwrite_own, write};
+use crate::lease::{KEY, LeaseJson, overwrite_own};
 use crate::limits::{IDLE_RENEWAL, LEASE, LEASE_RENEWAL, RETRY_FIRST};
 use crate::renewal::request_renewal;
 use crate::store::StateStore;
@@ -89,14 +89,14 @@ impl<'s> LeaseGuard<'s> {
         let run = format!("{:016x}", rand::u64());
         (lease.holder, lease.run) = (holder, run.clone());
         let bytes = print(&mut lease, LEASE);
-        match write(store, KEY, bytes, version).await {
-            Ok(Written::Yes(version)) => Ok(Self {
+        match store.put_if(KEY, bytes, version).await {
+            Ok(VerifiedWrite::Stored(version)) => Ok(Self {
                 store,
                 lease,
                 run,
                 version,
             }),
-            Ok(Written::No(_)) => Err(LeaseError::Held {
+            Ok(VerifiedWrite::Conflict(_)) => Err(LeaseError::Held {
                 holder: "another process".to_owned(),
                 until: "it is released".to_owned(),
             }),
@@ -132,11 +132,11 @@ impl<'s> LeaseGuard<'s> {
         let version = Some(self.version.clone());
         let written = overwrite_own(self.store, KEY, bytes, version, is_own).await;
         match written.map_err(LeaseError::Store)? {
-            Written::Yes(version) => {
+            VerifiedWrite::Stored(version) => {
                 self.version = version;
                 Ok(())
             }
-            Written::No(_) => Err(LeaseError::Held {
+            VerifiedWrite::Conflict(_) => Err(LeaseError::Held {
                 holder: "another process".to_owned(),
                 until: "it is released".to_owned(),
             }),

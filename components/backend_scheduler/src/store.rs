@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
-use vivace_storage::{Error, Storage, Version};
+use vivace_storage::{Error, Storage, VerifiedWrite, Version};
 
 /// The store counts as full for so long after a write has failed for lack of space. The scheduler retries more often.
 const FULL_FOR: Duration = Duration::from_secs(30);
@@ -50,13 +50,14 @@ impl StateStore {
         self.noted(self.storage.put(key, bytes).await)
     }
 
-    /// See [`Storage::put_if`].
+    /// See [`Storage::put_if_verified`].
     pub(crate) async fn put_if(
         &self,
         key: &str,
         bytes: Bytes,
         version: Option<Version>,
-    ) -> Result<Option<Version>, BoxError> {
-        self.noted(self.storage.put_if(key, bytes, version.as_ref()).await)
+    ) -> Result<VerifiedWrite, BoxError> {
+        let written = self.storage.put_if_verified(key, bytes, version.as_ref());
+        self.noted(written.await)
     }
 }

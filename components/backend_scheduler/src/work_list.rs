@@ -9,11 +9,12 @@ use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use vivace_protocol::tempopb::backend_scheduler::RedactionBatches;
 use vivace_shards::{BoxError, breathe};
+use vivace_storage::VerifiedWrite;
 
 use crate::inner::Inner;
 use crate::jobs::SHARDS;
 use crate::jobs::json::{ShardJson, print_shard};
-use crate::lease::{Held, Written, overwrite_own};
+use crate::lease::{Held, overwrite_own};
 
 /// Name of the object.
 pub(crate) const KEY: &str = "work.json";
@@ -108,8 +109,8 @@ impl Inner {
         self.metrics.work_bytes.observe(bytes.len() as f64);
         let version = held.work.borrow().clone();
         match overwrite_own(store, KEY, bytes, version, |there| self.is_ours(there)).await? {
-            Written::Yes(version) => *held.work.borrow_mut() = Some(version),
-            Written::No(_) => return Err(Trouble::Raced),
+            VerifiedWrite::Stored(version) => *held.work.borrow_mut() = Some(version),
+            VerifiedWrite::Conflict(_) => return Err(Trouble::Raced),
         }
         Ok(())
     }

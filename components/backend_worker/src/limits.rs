@@ -56,7 +56,7 @@ pub const MAX_SPLIT_TRACES: usize = 1 << 20;
 pub const LIVE_DATA_AGE: Duration = Duration::from_secs(3600);
 
 /// How often the object that has the blocks is written while others write it, too.
-pub const REMEMBER_TRIES: usize = 32;
+pub const REMEMBER_TRIES: u32 = 32;
 
 /// Longest pause between two of these; each is random.
 pub const REMEMBER_PAUSE: Duration = Duration::from_millis(500);

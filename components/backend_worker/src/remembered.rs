@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_shards::rand;
-use vivace_shards::time::sleep;
-use vivace_storage::{TenantBlocks, Version};
+use vivace_storage::{ConflictRetry, Modification, ModifyError, TenantBlocks, Version};
 
 use crate::error::Error;
 use crate::limits::{
@@ -21,6 +20,11 @@ use crate::worker::Worker;
 
 /// Name of the object in the folder of a tenant.
 const NAME: &str = "vivace_retention.json";
+
+const RETRY: ConflictRetry = ConflictRetry {
+    attempts: REMEMBER_TRIES,
+    pause: |_, _| Duration::from_millis(rand::below(millis(REMEMBER_PAUSE)) + 1),
+};
 
 /// Milliseconds by block: what is kept for so long or less has gone.
 pub(crate) type Applied = BTreeMap<Uuid, u64>;
@@ -79,8 +83,7 @@ impl Worker {
         policies: &Policies,
         change: impl Fn(&mut Known),
     ) -> Result<Known, Error> {
-        let what = "write the retention state";
-        for _ in 0..REMEMBER_TRIES {
+        let modify = async || -> Result<Modification<Known>, Error> {
             let (before, version) = self.known(tenant, policies).await?;
             let mut known = Known {
                 is_damaged: false,
@@ -92,24 +95,21 @@ impl Worker {
                 known.blocks.pop_last();
             }
             if known == before {
-                return Ok(known);
+                return Ok(Modification::Unchanged(known));
             }
             let json = serde_json::to_vec(&known);
             let json = json.expect("ids, times and numbers always have a JSON form");
-            let key = format!("{tenant}/{NAME}");
-            let written = self
-                .context
-                .storage
-                .put_if(&key, json.into(), version.as_ref())
-                .await;
-            if written.map_err(Error::store(what))?.is_some() {
-                return Ok(known);
+            Ok(Modification::Changed(known, json.into(), version))
+        };
+        let (key, what) = (format!("{tenant}/{NAME}"), "write the retention state");
+        let modified = self.context.storage.modify_document(&key, RETRY, modify);
+        modified.await?.map_err(|error| match error {
+            ModifyError::Write(error) => Error::store(what)(error),
+            ModifyError::Contended => {
+                let source = format!("too many conflicting writes to {key}").into();
+                Error::Store { what, source }
             }
-            let pause = rand::below(millis(REMEMBER_PAUSE));
-            sleep(Duration::from_millis(pause + 1)).await;
-        }
-        let source = format!("too many conflicting writes to {tenant}/{NAME}").into();
-        Err(Error::Store { what, source })
+        })
     }
 }
 

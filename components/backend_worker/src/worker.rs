@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
+use vivace_limits::Backoff;
 use vivace_messages::Message;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
 use vivace_querier::Querier;
@@ -85,11 +86,17 @@ impl Worker {
 
     /// The next job, however long it takes to come.
     async fn next(&self, jobs: &dyn Jobs) -> Assigned {
-        let (mut pause, mut failures) = (CALL_RETRY_FIRST, 0_u32);
+        let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);
+        let mut failures = 0_u32;
         loop {
-            match jobs.next().await {
+            let next = jobs.next().await;
+            if next.is_ok() {
+                backoff.reset();
+            }
+            let pause = backoff.next_delay();
+            match next {
                 Ok(Some(job)) => return job,
-                Ok(None) => (pause, failures) = (CALL_RETRY_FIRST, 0),
+                Ok(None) => failures = 0,
                 Err(error) => {
                     self.retry("request a job", &error, pause);
                     failures = failures.saturating_add(1);
@@ -99,7 +106,6 @@ impl Worker {
                 }
             }
             sleep(pause).await;
-            pause = (pause * 2).min(CALL_RETRY_MOST);
         }
     }
 
@@ -125,7 +131,7 @@ impl Worker {
                 why: error.to_string(),
             }
         });
-        let mut pause = CALL_RETRY_FIRST;
+        let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);
         for attempt in 1..=REPORT_ATTEMPTS {
             let Err(error) = jobs.update(&job.id, outcome.clone()).await else {
                 return;
@@ -134,9 +140,9 @@ impl Worker {
                 tracing::warn!(msg = "failed to report a job to the scheduler; it may be assigned again", job = job.id, %error);
                 return;
             }
+            let pause = backoff.next_delay();
             self.retry("report a job", &error, pause);
             sleep(pause).await;
-            pause = (pause * 2).min(CALL_RETRY_MOST);
         }
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_block::keys::DATA;
+use vivace_limits::Backoff;
 use vivace_protocol::backend_work::{Assigned, Redaction, Work};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 
@@ -129,6 +130,8 @@ impl Job {
     }
 
     /// The input of a wide compaction whose rows could not be read. Such a job has written no output.
+    ///
+    /// The worker's report and the stored job have only the text of the error, so that text must keep naming `<block>/data.parquet`.
     pub(crate) fn unreadable_input(&self) -> Option<Uuid> {
         let inputs = self.blocks();
         let is_named = |block: &&Uuid| self.why.contains(&format!("{block}/{DATA}"));
@@ -155,8 +158,7 @@ impl Job {
         self.failures = self.failures.saturating_add(1);
         self.ended = now;
         self.why = why;
-        let factor = 1_u32 << (self.failures - 1).min(16);
-        let pause = PAUSE_FIRST.saturating_mul(factor).min(PAUSE_MOST);
+        let pause = Backoff::new(PAUSE_FIRST, PAUSE_MOST).delay_after(self.failures);
         self.again_at = now.saturating_add(nanos(pause));
         self.stage = match self.task {
             // It has to be done, and so waits as before.
