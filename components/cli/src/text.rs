@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal, Write};
 use clap::ValueEnum;
 use console::{Style, Term};
 use unicode_width::UnicodeWidthStr;
+pub use vivace_cli_files::text::hex;
 
 use crate::limits::COLUMNS;
 
@@ -65,10 +66,6 @@ pub fn shorten(text: &str, columns: usize) -> Cow<'_, str> {
 pub fn fit(text: &str, columns: usize) -> String {
     let text = shorten(text, columns);
     format!("{text}{}", " ".repeat(columns.saturating_sub(text.width())))
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// `1 span`, `2 spans`.

@@ -9,7 +9,7 @@ use vivace_shards::grpc::{Call, Server, Status};
 use vivace_shards::time::Instant;
 
 /// The method's full path.
-pub const EXPORT: &str = table::OTLP_GRPC;
+pub(crate) const EXPORT: &str = table::OTLP_GRPC;
 
 /// The gRPC server of the OTLP listener, with the configured message limit.
 pub fn grpc_server(service: &Service) -> Server {

@@ -27,7 +27,7 @@ pub mod zipkin;
 
 pub use answer::Accepted;
 pub use config::{Config, SpanLog, SpanMetric, TenantLimits};
-pub use grpc::{EXPORT, add_methods, grpc_server};
+pub use grpc::{add_methods, grpc_server};
 pub use http::{refusal_response, router};
 pub use intake::{Intake, Observer, Origin};
 pub use receiver::{Cors, HttpReceiver};

@@ -20,6 +20,10 @@ pub(crate) fn bytes(count: u64) -> String {
     }
 }
 
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// A share of a whole.
 pub(crate) fn percent(part: u64, whole: u64) -> String {
     match whole {
@@ -41,13 +45,13 @@ pub(crate) fn short(text: &str, most: usize) -> String {
 
 /// Which side of a column its texts stand at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
+pub enum Side {
     Left,
     Right,
 }
 
 /// Columns as wide as their widest text.
-pub(crate) struct Table {
+pub struct Table {
     sides: Vec<Side>,
     rows: Vec<Vec<String>>,
 }

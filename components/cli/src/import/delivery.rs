@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::runtime::Runtime;
+use vivace_limits::Backoff;
 use vivace_protocol::otlp::reports_trace_limit;
 use vivace_protocol::tempopb::ExportTracePartialSuccess;
 
@@ -83,7 +84,8 @@ impl<'d> Delivery<'d> {
         report: &mut Report,
     ) -> Result<Option<[Vec<Span>; 2]>, String> {
         let (mut request, mut total) = (Bytes::from(to_request(&spans)), spans.len() as u64);
-        let (mut started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+        let mut started = Instant::now();
+        let mut backoff = Backoff::new(FIRST_BACKOFF, LONGEST_BACKOFF);
         loop {
             let outcome = self.runtime.block_on(self.receiver.export(request.clone()));
             self.has_responded |= !matches!(
@@ -146,11 +148,10 @@ impl<'d> Delivery<'d> {
             report.retries += 1;
             self.progress.retrying(&why);
             std::thread::sleep(
-                hint.unwrap_or(backoff)
+                hint.unwrap_or(backoff.next_delay())
                     .clamp(FIRST_BACKOFF, LONGEST_RETRY_AFTER)
                     .min(left),
             );
-            backoff = (backoff * 2).min(LONGEST_BACKOFF);
         }
     }
 }

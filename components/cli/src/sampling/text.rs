@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use vivace_cli_files::text::{Side, Table};
 use vivace_sampling::Mode;
 
 use crate::sampling::decisions::{Count, PolicyReport, Report, TraceReport};
@@ -100,24 +101,14 @@ fn table<const N: usize>(
     out: &mut dyn Write,
     head: [&str; N],
     text_columns: usize,
-    rows: impl Iterator<Item = [String; N]> + Clone,
+    rows: impl Iterator<Item = [String; N]>,
 ) -> io::Result<()> {
-    let lines = std::iter::once(head.map(str::to_owned)).chain(rows);
-    let mut widths = [0; N];
-    for line in lines.clone() {
-        for (width, cell) in widths.iter_mut().zip(&line) {
-            *width = cell.chars().count().max(*width);
-        }
+    let mut columns = head.map(|heading| (heading, Side::Right));
+    for (_, side) in &mut columns[..text_columns] {
+        *side = Side::Left;
     }
-    for line in lines {
-        for (column, (cell, width)) in line.iter().zip(widths).enumerate() {
-            let gap = if column == 0 { "" } else { "  " };
-            match column < text_columns {
-                true => write!(out, "{gap}{cell:<width$}")?,
-                false => write!(out, "{gap}{cell:>width$}")?,
-            }
-        }
-        writeln!(out)?;
-    }
+    let mut table = Table::new(&columns);
+    rows.for_each(|row| table.row(row.into()));
+    table.print(out)?;
     writeln!(out)
 }

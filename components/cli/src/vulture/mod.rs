@@ -16,6 +16,7 @@ use prost::Message;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
+use vivace_limits::Backoff;
 use vivace_protocol::tempopb::{ResourceSpans, Trace};
 
 use self::arguments::{Arguments, with_two_dashes};
@@ -296,17 +297,16 @@ impl Vulture<'_> {
         }
         for (probe, acknowledged) in written {
             for (check, _) in self.arguments.checks() {
-                let mut backoff = FIRST_BACKOFF;
+                let mut backoff = Backoff::new(FIRST_BACKOFF, LONGEST_BACKOFF);
                 let outcome = loop {
                     let left = self
                         .arguments
                         .read_delay
                         .saturating_sub(acknowledged.elapsed());
                     match check.run(&self.server, probe).await {
-                        Err(_) if !left.is_zero() => sleep(backoff.min(left)).await,
+                        Err(_) if !left.is_zero() => sleep(backoff.next_delay().min(left)).await,
                         outcome => break outcome,
                     }
-                    backoff = (backoff * 2).min(LONGEST_BACKOFF);
                 };
                 checks += 1;
                 failures += u64::from(!self.record(check, probe, outcome));

@@ -1,4 +1,4 @@
-//! Every maximum of this crate that is not a setting.
+//! Every maximum of the Kafka receiver that is not a setting.
 
 use std::time::Duration;
 

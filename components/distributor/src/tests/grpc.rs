@@ -1,7 +1,8 @@
 //! OTLP/gRPC over real sockets.
 
 use super::support::{Rig, on_a_shard, request, span};
-use crate::{Config, EXPORT, PushError, TenantLimits};
+use crate::grpc::EXPORT;
+use crate::{Config, PushError, TenantLimits};
 use http::HeaderMap;
 use std::time::Duration;
 use vivace_shards::grpc::Code;

@@ -18,6 +18,5 @@ pub fn jaeger_binary() -> Bytes {
 }
 
 pub fn hex(text: &str) -> Bytes {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(byte).collect()
+    vivace_testkit::unhex(text).into()
 }

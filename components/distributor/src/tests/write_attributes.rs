@@ -1,7 +1,8 @@
 //! A writer whose access policy sets resource attributes, on both transports and both routes.
 
 use super::support::{Sink, on_a_shard, span};
-use crate::{Accepted, Config, EXPORT, Proxy, Refusal, Route, Service, Shared, TenantLimits};
+use crate::grpc::EXPORT;
+use crate::{Accepted, Config, Proxy, Refusal, Route, Service, Shared, TenantLimits};
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, ready};
 use prost::Message;

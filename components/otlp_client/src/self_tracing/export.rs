@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::select;
 use prometheus::IntCounter;
 use vivace_config::Config;
+use vivace_limits::Backoff;
 use vivace_shards::grpc::Code;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, timeout};
@@ -105,16 +106,15 @@ impl Export {
 
     async fn send(&self, request: Vec<u8>) -> Result<Exported, ExportError> {
         let request = Bytes::from(request);
-        let mut backoff = FIRST_BACKOFF;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, BACKOFF_MAX);
         for _ in 1..TRIES {
             match self.client.try_send(request.clone()).await {
                 Err(error) if error.code != Code::InvalidArgument && !self.stop.is_set() => {
                     let wait = error
                         .retry_after
                         .unwrap_or_default()
-                        .clamp(backoff, BACKOFF_MAX);
+                        .clamp(backoff.next_delay(), BACKOFF_MAX);
                     let _ = timeout(wait, self.stop.wait()).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
                 }
                 outcome => return outcome,
             }

@@ -1,4 +1,4 @@
-//! Every limit of this crate that the environment does not set.
+//! Every limit of self-tracing that the environment does not set.
 
 use std::time::Duration;
 

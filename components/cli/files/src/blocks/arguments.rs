@@ -56,7 +56,7 @@ pub(crate) enum Command {
     )]
     Inspect {
         #[command(flatten)]
-        block: BlockPlace,
+        block: BlockArguments,
         /// Print one JSON object instead of tables.
         #[arg(long)]
         json: bool,
@@ -76,7 +76,7 @@ pub(crate) enum Command {
     )]
     Verify {
         #[command(flatten)]
-        block: BlockPlace,
+        block: BlockArguments,
         /// Print a JSON list of all checks instead of text.
         #[arg(long)]
         json: bool,
@@ -98,7 +98,7 @@ pub(crate) enum Command {
 
 /// A folder, or a tenant and a block.
 #[derive(Debug, Args)]
-pub(crate) struct BlockPlace {
+pub(crate) struct BlockArguments {
     /// The block directory; with a configuration, a tenant and a block ID.
     #[arg(value_name = "PLACE", num_args = 1..=2, required = true)]
     pub place: Vec<OsString>,

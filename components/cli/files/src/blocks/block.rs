@@ -9,12 +9,12 @@ use crate::blocks::source::{Source, SourceError};
 
 /// Where a block is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct BlockLocation {
     pub tenant: String,
     pub block: Uuid,
 }
 
-impl Place {
+impl BlockLocation {
     pub fn key(&self, object: BlockObject) -> String {
         keys::block_object(&self.tenant, self.block, object)
     }
@@ -60,12 +60,15 @@ impl BlockError {
 
 /// The meta of a block, live or compacted.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub(crate) struct StoredMeta {
     pub meta: BlockMeta,
     pub compacted: bool,
 }
 
-pub(crate) fn read_meta(source: &dyn Source, place: &Place) -> Result<Found, BlockError> {
+pub(crate) fn read_meta(
+    source: &dyn Source,
+    place: &BlockLocation,
+) -> Result<StoredMeta, BlockError> {
     for (object, compacted) in [
         (BlockObject::Meta, false),
         (BlockObject::FreshMeta, false),
@@ -75,7 +78,7 @@ pub(crate) fn read_meta(source: &dyn Source, place: &Place) -> Result<Found, Blo
         if let Some(bytes) = source.read(&key)? {
             let meta = BlockMeta::from_json(&bytes);
             return match meta {
-                Ok(meta) => Ok(Found { meta, compacted }),
+                Ok(meta) => Ok(StoredMeta { meta, compacted }),
                 Err(error) => Err(BlockError::Meta { key, error }),
             };
         }
@@ -87,7 +90,10 @@ pub(crate) fn read_meta(source: &dyn Source, place: &Place) -> Result<Found, Blo
 }
 
 /// The leaves that the block must have, by format and dedicated columns of its meta.
-pub(crate) fn schema(place: &Place, meta: &BlockMeta) -> Result<(Format, Schema), BlockError> {
+pub(crate) fn schema(
+    place: &BlockLocation,
+    meta: &BlockMeta,
+) -> Result<(Format, Schema), BlockError> {
     let key = || place.key(BlockObject::Meta);
     match meta.known_format() {
         Ok(format @ Format::VParquet5) => {

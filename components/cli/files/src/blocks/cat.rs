@@ -14,8 +14,9 @@ use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::{block_on, never};
 use vivace_protocol::trace::{CombineOptions, Fragment, combine, to_json_v1};
 
-use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::source::Source;
+use crate::text::hex;
 
 /// What a command that writes much can come to.
 #[derive(Debug, thiserror::Error)]
@@ -44,11 +45,11 @@ impl Ranges for Data<'_> {
 /// Writes one trace, or all in the order of their ids, each on a line. False: there is no such trace.
 pub(crate) fn cat(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     id: Option<TraceId>,
     out: &mut dyn Write,
 ) -> Result<bool, CatError> {
-    let Found { mut meta, .. } = block::read_meta(source, place)?;
+    let StoredMeta { mut meta, .. } = block::read_meta(source, place)?;
     let key = place.key(BlockObject::Data);
     let size = source
         .size(&key)
@@ -101,8 +102,7 @@ fn ids_to_hex(json: &str) -> String {
         let end = value.find('"').unwrap_or(value.len());
         let (value, after) = value.split_at(end);
         if let (true, Ok(id)) = (is_id, STANDARD.decode(value)) {
-            id.iter()
-                .for_each(|byte| out.push_str(&format!("{byte:02x}")));
+            out.push_str(&hex(&id));
             rest = after;
         }
     }

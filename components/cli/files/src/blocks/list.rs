@@ -6,7 +6,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::json;
 use vivace_block::{BlockMeta, ZERO_TIME, keys};
 
-use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::source::{Source, SourceError};
 use crate::text::{Side, Table, bytes};
 
@@ -38,12 +38,12 @@ pub(crate) fn read(source: &dyn Source, tenant: Option<&str>) -> Result<Listing,
     for tenant in tenants {
         let mut entries = Vec::new();
         for listed in source.blocks(&tenant)? {
-            let place = Place {
+            let place = BlockLocation {
                 tenant: tenant.clone(),
                 block: listed.id,
             };
             match block::read_meta(source, &place) {
-                Ok(Found { meta, compacted }) => entries.push(Entry {
+                Ok(StoredMeta { meta, compacted }) => entries.push(Entry {
                     tenant: tenant.clone(),
                     meta,
                     compacted,

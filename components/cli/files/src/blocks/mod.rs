@@ -14,5 +14,5 @@ mod verify;
 
 pub use arguments::split as split_flags;
 pub use folder::Folder;
-pub use run::{Connect, FAILED, OK, UNREADABLE, run};
+pub use run::{Connect, run};
 pub use source::{ListedBlock, Source, SourceError};

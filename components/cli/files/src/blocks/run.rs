@@ -10,18 +10,18 @@ use vivace_block::keys;
 use vivace_model::TraceId;
 
 use crate::blocks::arguments::{Arguments, Command, split};
-use crate::blocks::block::{BlockError, Place};
+use crate::blocks::block::{BlockError, BlockLocation};
 use crate::blocks::cat::{self, CatError};
 use crate::blocks::folder::Folder;
 use crate::blocks::source::{Source, SourceError};
 use crate::blocks::{inspect, list, verify};
 
 /// All went well.
-pub const OK: u8 = 0;
+const OK: u8 = 0;
 /// Some checks failed, or there is no such trace.
-pub const FAILED: u8 = 1;
+const FAILED: u8 = 1;
 /// Something could not be read, or the command line is wrong.
-pub const UNREADABLE: u8 = 2;
+const UNREADABLE: u8 = 2;
 
 /// Opens the bucket that flags of the process name, such as `-config.file=vivace.yaml`. The error is a message. Calls of
 /// the source may wait: commands run on a thread where nothing else does.
@@ -109,7 +109,7 @@ fn execute(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<u8, Error> {
-    let places = Places { flags, connect };
+    let places = Locator { flags, connect };
     match command {
         Command::List { place, json } => {
             let (source, tenant) = places.bucket(&place)?;
@@ -184,8 +184,8 @@ fn execute(
     }
 }
 
-/// Makes places of arguments.
-struct Places<'a> {
+/// Finds the bucket and the block that arguments name.
+struct Locator<'a> {
     flags: &'a [String],
     connect: Connect<'a>,
 }
@@ -193,7 +193,7 @@ struct Places<'a> {
 /// A block, and what came after it.
 struct At {
     source: Box<dyn Source>,
-    place: Place,
+    place: BlockLocation,
     /// A folder may have been copied out of its tenant's.
     tenant_is_known: bool,
     rest: Vec<String>,
@@ -217,7 +217,7 @@ fn texts(arguments: &[OsString]) -> Result<Vec<String>, Error> {
     arguments.iter().map(text).collect()
 }
 
-impl Places<'_> {
+impl Locator<'_> {
     fn connect(&self) -> Result<Box<dyn Source>, Error> {
         (self.connect)(self.flags).map_err(Error::Connect)
     }
@@ -264,7 +264,7 @@ impl Places<'_> {
             .map_err(|error| Error::Usage(format!("invalid block ID {block:?}: {error}")))?;
         Ok(At {
             source: self.connect()?,
-            place: Place { tenant, block },
+            place: BlockLocation { tenant, block },
             tenant_is_known: true,
             rest: texts(rest)?,
         })
@@ -293,7 +293,7 @@ fn folder(path: &Path, rest: Vec<String>) -> Result<At, Error> {
     };
     Ok(At {
         source: Box::new(Folder::new(root)),
-        place: Place {
+        place: BlockLocation {
             tenant: tenant.to_owned(),
             block,
         },

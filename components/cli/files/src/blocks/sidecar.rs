@@ -8,7 +8,7 @@ use vivace_block::BlockMeta;
 use vivace_block::keys::BlockObject;
 use vivace_sidecar::{Directory, Entry};
 
-use crate::blocks::block::Place;
+use crate::blocks::block::BlockLocation;
 use crate::blocks::source::{Source, SourceError};
 use crate::text::{Side, Table, bytes, percent};
 
@@ -22,7 +22,11 @@ pub(crate) enum Sidecar {
 }
 
 impl Sidecar {
-    pub fn read(source: &dyn Source, place: &Place, meta: &BlockMeta) -> Result<Self, SourceError> {
+    pub fn read(
+        source: &dyn Source,
+        place: &BlockLocation,
+        meta: &BlockMeta,
+    ) -> Result<Self, SourceError> {
         let Some(head) = source.read(&place.key(BlockObject::Sidecar(0)))? else {
             return Ok(Self::None);
         };
@@ -96,7 +100,7 @@ impl Sidecar {
 /// What is wrong with a section, if anything.
 pub(crate) fn check_section(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     directory: &Directory,
     entry: &Entry,
 ) -> Result<Option<String>, SourceError> {

@@ -2,40 +2,20 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
+use bytes::BytesMut;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 use vivace_block::Format;
 use vivace_block::dedicated::default_columns;
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_writer::{Options, write_block};
 use vivace_cli_files::blocks::{Connect, Folder, ListedBlock, Source, SourceError, run};
 use vivace_model::Partitions;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
 const BLOCK: &str = "401742ca-c857-45ce-946e-13343cdd9be8";
 const TRACE: &str = "0102030405060708090a0b0c0d0e0f10";
-
-struct File(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for File {
-    async fn append(&mut self, bytes: bytes::Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-/// Runs a future that never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
-    match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(value) => value,
-        Poll::Pending => unreachable!("nothing waits"),
-    }
-}
 
 /// A bucket with one block of three traces.
 struct Bucket {
@@ -72,16 +52,16 @@ impl Bucket {
             .into_iter()
             .map(|(_, batch)| batch)
             .collect();
-        let mut file = File(Vec::new());
+        let mut file = BytesMut::new();
         let options = Options {
             dedicated: default_columns(),
             ..Options::new(Format::VParquet5, "team", BLOCK.parse().unwrap())
         };
-        let built = now(write_block(&batches, &options, &mut file, never)).unwrap();
+        let built = block_on(write_block(&batches, &options, &mut file, never)).unwrap();
         let folder = TempDir::new().unwrap();
         let block = folder.path().join("team").join(BLOCK);
         std::fs::create_dir_all(&block).unwrap();
-        std::fs::write(block.join("data.parquet"), &file.0).unwrap();
+        std::fs::write(block.join("data.parquet"), &file).unwrap();
         std::fs::write(block.join("bloom-0"), &built.blooms[0]).unwrap();
         std::fs::write(block.join("index"), &built.index).unwrap();
         std::fs::write(block.join("meta.json"), built.meta.to_json()).unwrap();

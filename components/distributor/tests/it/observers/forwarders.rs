@@ -81,12 +81,8 @@ fn of(names: &[&str]) -> Bytes {
 
 /// Tests use tenants of their own, since metrics belong to the process.
 fn metric(series: &str) -> usize {
-    let (text, series) = (metrics::render(), format!("tempo_distributor_{series} "));
-    text.lines()
-        .find_map(|line| line.strip_prefix(&series))
-        .unwrap()
-        .parse()
-        .unwrap()
+    let series = format!("tempo_distributor_{series}");
+    vivace_testkit::metric_value(&metrics::render(), &series).unwrap() as usize
 }
 
 #[test]

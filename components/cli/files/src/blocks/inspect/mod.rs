@@ -12,7 +12,7 @@ use vivace_block::keys::BlockObject;
 use vivace_block::schema::{Column, Leaf};
 use vivace_model::TraceId;
 
-use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::parquet::{
     Bounds, Chunk, DataFile, FileLeaf, Header, Logical, RowGroup, codec_name, encoding_name,
     physical,
@@ -66,7 +66,7 @@ enum BloomFacts {
 
 /// Everything that is printed.
 pub(crate) struct Facts {
-    place: Place,
+    place: BlockLocation,
     meta: BlockMeta,
     compacted: bool,
     size: u64,
@@ -84,10 +84,10 @@ pub(crate) struct Facts {
 /// Reads footers and indexes; of pages only the headers of dictionaries, and those only if asked for.
 pub(crate) fn inspect(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     dictionaries: bool,
 ) -> Result<Facts, BlockError> {
-    let Found { meta, compacted } = block::read_meta(source, place)?;
+    let StoredMeta { meta, compacted } = block::read_meta(source, place)?;
     let key = place.key(BlockObject::Data);
     let size = source
         .size(&key)?
@@ -129,7 +129,7 @@ pub(crate) fn inspect(
 
 fn read_index(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
 ) -> Result<Option<Result<RowGroupIndex, String>>, BlockError> {
     let bytes = source.read(&place.key(BlockObject::Index))?;
     Ok(bytes.map(|bytes| RowGroupIndex::parse(&bytes).map_err(|error| error.to_string())))
@@ -137,7 +137,7 @@ fn read_index(
 
 fn read_blooms(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     meta: &BlockMeta,
 ) -> Result<Vec<BloomFacts>, BlockError> {
     let mut blooms = Vec::new();
@@ -164,7 +164,7 @@ fn read_blooms(
 }
 
 /// The attributes that leaves hold, by path. Of formats whose leaves are not known here, none are.
-fn attributes(place: &Place, meta: &BlockMeta) -> HashMap<String, String> {
+fn attributes(place: &BlockLocation, meta: &BlockMeta) -> HashMap<String, String> {
     let Ok((format, schema)) = block::schema(place, meta) else {
         return HashMap::new();
     };

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 
 use super::{BloomFacts, ColumnFacts, Facts};
 use crate::blocks::parquet::{FileLeaf, Logical, physical};
-use crate::text::{Side, Table, bytes, percent, short};
+use crate::text::{Side, Table, bytes, hex, percent, short};
 
 /// Characters of a bound.
 const BOUND_WIDTH: usize = 24;
@@ -25,7 +25,7 @@ pub(super) fn value(leaf: &FileLeaf, plain: &[u8]) -> String {
         // With an exponent where the number would be hundreds of digits long.
         physical::DOUBLE => format!("{:?}", f64::from_le_bytes(eight())),
         _ if leaf.logical == Logical::String => String::from_utf8_lossy(plain).into_owned(),
-        _ => plain.iter().map(|byte| format!("{byte:02x}")).collect(),
+        _ => hex(plain),
     }
 }
 

@@ -30,7 +30,7 @@ pub(crate) use self::report::Report;
 use self::rows::Buffer;
 use self::trace::Row;
 use self::tree::Tree;
-use crate::blocks::block::{self, BlockError, Found, Place};
+use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::parquet::{DataFile, FileError};
 use crate::blocks::source::Source;
 use crate::limits::ROWS_AT_A_TIME;
@@ -39,11 +39,11 @@ use crate::limits::ROWS_AT_A_TIME;
 /// meta. Progress goes to `progress`, a line for each row group. An error: the block cannot be read.
 pub(crate) fn verify(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     check_tenant: bool,
     progress: &mut dyn Write,
 ) -> Result<Report, BlockError> {
-    let Found { meta, .. } = block::read_meta(source, place)?;
+    let StoredMeta { meta, .. } = block::read_meta(source, place)?;
     let (format, schema) = block::schema(place, &meta)?;
     let key = place.key(BlockObject::Data);
     let size = source

@@ -8,7 +8,7 @@ use vivace_block::{BlockMeta, Format};
 use vivace_model::TraceId;
 
 use super::report::{Check, Report};
-use crate::blocks::block::Place;
+use crate::blocks::block::BlockLocation;
 use crate::blocks::parquet::Footer;
 use crate::blocks::sidecar::{Sidecar, check_section};
 use crate::blocks::source::{Source, SourceError};
@@ -16,7 +16,7 @@ use crate::limits::MAX_BLOOM_SHARDS;
 
 /// What follows from the meta alone, and from the sizes of the file.
 pub(super) fn check_meta(
-    place: &Place,
+    place: &BlockLocation,
     meta: &BlockMeta,
     format: Format,
     check_tenant: bool,
@@ -139,7 +139,7 @@ pub(super) struct Blooms {
 impl Blooms {
     pub fn read(
         source: &dyn Source,
-        place: &Place,
+        place: &BlockLocation,
         meta: &BlockMeta,
         report: &mut Report,
     ) -> Result<Self, SourceError> {
@@ -193,7 +193,7 @@ impl Blooms {
 
 pub(super) fn check_sidecar(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     meta: &BlockMeta,
     row_groups: usize,
     report: &mut Report,
@@ -221,7 +221,7 @@ pub(super) fn check_sidecar(
 /// `last_ids`: none where the last row of a row group could not be read.
 pub(super) fn check_index(
     source: &dyn Source,
-    place: &Place,
+    place: &BlockLocation,
     last_ids: &[Option<TraceId>],
     report: &mut Report,
 ) -> Result<(), SourceError> {

@@ -1,24 +1,20 @@
 //! A block with something of everything, as the writer makes it.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::Range;
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde_json::{Value as Json, json};
 use uuid::Uuid;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope, default_columns};
 use vivace_block::keys::{self, BlockObject};
 use vivace_block::{BlockMeta, Format};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_writer::{Options, write_block};
 use vivace_model::Partitions;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
-use crate::blocks::block::Place;
+use crate::blocks::block::BlockLocation;
 use crate::blocks::source::{ListedBlock, Source, SourceError};
 use crate::blocks::verify::report::{Check, Report};
 use crate::blocks::verify::verify;
@@ -69,8 +65,8 @@ pub struct Objects {
     pub index: Option<Bytes>,
 }
 
-pub fn place() -> Place {
-    Place {
+pub fn place() -> BlockLocation {
+    BlockLocation {
         tenant: TENANT.to_owned(),
         block: BLOCK,
     }
@@ -106,24 +102,6 @@ impl Objects {
             println!("{}", String::from_utf8(text).unwrap());
         }
         failed
-    }
-}
-
-/// Runs a future that never waits.
-pub fn now<T>(work: impl Future<Output = T>) -> T {
-    match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(value) => value,
-        Poll::Pending => unreachable!("nothing waits"),
-    }
-}
-
-struct Memory(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for Memory {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
     }
 }
 
@@ -226,12 +204,12 @@ pub fn written(format: Format) -> Objects {
         bloom_shard_bytes: 16,
         ..Options::new(format, TENANT, BLOCK)
     };
-    let mut data = Memory(Vec::new());
-    let built = now(write_block(&batches, &options, &mut data, never)).unwrap();
+    let mut data = BytesMut::new();
+    let built = block_on(write_block(&batches, &options, &mut data, never)).unwrap();
     assert!(built.meta.total_records > 2 && built.meta.bloom_shards > 2);
     Objects {
         meta: built.meta,
-        data: data.0.into(),
+        data: data.freeze(),
         blooms: built.blooms,
         index: Some(built.index),
     }

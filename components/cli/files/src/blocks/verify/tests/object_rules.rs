@@ -1,19 +1,14 @@
 //! Rules of the objects beside the data.
 
-use std::io;
-
-use async_trait::async_trait;
-use bytes::Bytes;
 use chrono::TimeDelta;
 use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
 use vivace_block::keys::BlockObject;
-use vivace_block_reader::Ranges;
 use vivace_model::TraceId;
-use vivace_pause::never;
+use vivace_pause::{block_on, never};
 
-use super::base::{Objects, now, place, written};
+use super::base::{Objects, place, written};
 use crate::blocks::inspect::inspect;
 use crate::blocks::verify::report::Check;
 use crate::blocks::verify::verify;
@@ -140,22 +135,12 @@ fn bloom_ids() {
     assert_eq!(empty, [Check::BloomIds]);
 }
 
-struct Data<'d>(&'d Bytes);
-
-#[async_trait(?Send)]
-impl Ranges for Data<'_> {
-    async fn read(&self, range: std::ops::Range<u64>) -> io::Result<Bytes> {
-        Ok(self.0.slice(range.start as usize..range.end as usize))
-    }
-}
-
 #[test]
 fn sidecars() {
     let (block, mut objects) = (written(Format::VParquet5), Vec::new());
-    let (data, pause) = (Data(&block.data), never);
     let room = std::rc::Rc::new(vivace_columns::OwnLimit);
-    let built = vivace_sidecar::build(&block.meta, &data, &mut objects, room, pause);
-    now(built).unwrap();
+    let built = vivace_sidecar::build(&block.meta, &block.data, &mut objects, room, never);
+    block_on(built).unwrap();
     let with = |change: fn(&mut Vec<u8>)| {
         let mut bucket = block.bucket();
         for (number, bytes) in &objects {

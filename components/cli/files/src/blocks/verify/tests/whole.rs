@@ -8,7 +8,7 @@ use vivace_testkit::fuzz_iterations;
 
 use super::base::{Objects, place, written};
 use super::forge::Forge;
-use crate::blocks::block::{BlockError, Place};
+use crate::blocks::block::{BlockError, BlockLocation};
 use crate::blocks::folder::Folder;
 use crate::blocks::parquet::{DataFile, Pages};
 use crate::blocks::source::Source;
@@ -32,12 +32,12 @@ fn blocks_put_together_again_keep_all_rules() {
 }
 
 /// Tempo's own blocks.
-fn recorded(format: Format) -> (Folder, Place) {
+fn recorded(format: Format) -> (Folder, BlockLocation) {
     let blocks = vivace_test_data::conformance().join("blocks");
     let folder = Folder::new(blocks.join(format.as_str()));
     let tenant = "single-tenant".to_owned();
     let block = folder.blocks(&tenant).unwrap()[0].id;
-    (folder, Place { tenant, block })
+    (folder, BlockLocation { tenant, block })
 }
 
 #[test]
