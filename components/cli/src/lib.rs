@@ -1,4 +1,4 @@
-//! `vivace query`, `vivace import` and `vivace vulture`: clients of a running server. See README.md.
+//! The commands `vivace query`, `import`, `vulture`, `doctor`, `plan` and `sampling test`. See README.md.
 
 mod command;
 pub mod doctor;

@@ -1,4 +1,4 @@
-//! The OTLP client of `adaptive_traces.forward`, over gRPC or HTTP. See README.md.
+//! The OTLP client of `adaptive_traces.forward`, forwarders and self-tracing, over gRPC or HTTP. See README.md.
 
 mod client;
 mod exporter;
