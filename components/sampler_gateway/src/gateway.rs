@@ -12,7 +12,6 @@ use vivace_sampler_io::{EmbeddedSink, SamplingState, SpanDestination};
 use vivace_sampling::{HeadSampler, Stamper};
 
 use crate::head::HeadSink;
-use crate::proxy::OtlpProxy;
 use crate::topic::TopicSink;
 
 /// Routes the requests of a distributor. One for each shard.
@@ -37,7 +36,7 @@ impl SamplerGateway {
             shared,
             pass_through: match destination {
                 SpanDestination::Log(sink) => Route::Partitions(sink),
-                SpanDestination::Otlp(exporter) => Route::Proxy(Rc::new(OtlpProxy(exporter))),
+                SpanDestination::Otlp(exporter) => Route::Proxy(Rc::new(exporter)),
             },
             adaptive,
             heads: RefCell::default(),

@@ -3,7 +3,6 @@
 mod gateway;
 mod head;
 mod limits;
-mod proxy;
 mod topic;
 
 pub use gateway::SamplerGateway;

@@ -5,9 +5,8 @@ use futures_util::{FutureExt as _, TryFutureExt as _};
 use prometheus::IntCounter;
 use vivace_config::Config;
 use vivace_config::blocks::ingest_log::RecordFormat;
-use vivace_distributor::{PartitionSink, Push, PushError, Pushed};
+use vivace_distributor::{KafkaPartitions, PartitionSink, Push, PushError, Pushed, Spread};
 use vivace_kafka::Kafka;
-use vivace_live_store_io::{KafkaPartitions, Spread};
 use vivace_model::Partitions;
 use vivace_shards::metrics::counter_vec;
 
