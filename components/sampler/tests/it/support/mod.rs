@@ -4,6 +4,7 @@ mod shapes;
 mod traffic;
 
 use vivace_model::TraceId;
+pub use vivace_testkit::assert_about;
 
 pub use self::driver::{Crash, Driver, Stamp, settings};
 pub use self::policies::*;
@@ -25,17 +26,6 @@ pub const fn id(number: u128) -> TraceId {
 
 pub fn random_id(random: &mut fastrand::Rng) -> TraceId {
     id(random.u128(1..))
-}
-
-/// Checks that a count is within four standard deviations of its binomial mean.
-#[track_caller]
-pub fn assert_about(count: usize, of: usize, probability: f64) {
-    let mean = of as f64 * probability;
-    let deviation = (mean * (1.0 - probability)).sqrt();
-    assert!(
-        (count as f64 - mean).abs() <= 4.0 * deviation,
-        "{count}, expected about {mean}"
-    );
 }
 
 #[track_caller]

@@ -10,6 +10,7 @@ use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_sampling::{
     Candidate, Code, Kept, Limiter, PolicySet, Problem, Rules, Stamp, Stamper, Summary, Verdict,
 };
+pub use vivace_testkit::assert_about;
 
 pub use self::random::Random;
 pub use self::spans::{Attributes, MILLI, START, Span, batch, span};
@@ -137,17 +138,6 @@ pub fn warnings(document: &Value) -> Vec<Code> {
 #[track_caller]
 pub fn matches(policy: &Value, spans: &[Span]) -> bool {
     Sampler::of(std::slice::from_ref(policy)).probability(spans) == 1.0
-}
-
-/// Checks that a count is within four standard deviations of its binomial mean.
-#[track_caller]
-pub fn assert_about(count: usize, of: usize, probability: f64) {
-    let mean = of as f64 * probability;
-    let deviation = (mean * (1.0 - probability)).sqrt();
-    assert!(
-        (count as f64 - mean).abs() <= 4.0 * deviation,
-        "{count}, expected about {mean}"
-    );
 }
 
 #[track_caller]
