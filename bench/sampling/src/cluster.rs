@@ -1,4 +1,4 @@
-//! Drives the samplers of some processes as `vivace-adaptive` does, in memory and on the virtual clock.
+//! Drives the samplers of some processes as `vivace-sampler-io` does, in memory and on the virtual clock.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

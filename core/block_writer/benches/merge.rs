@@ -1,9 +1,9 @@
 //! What merging takes.
 //!
-//! `cargo bench -p vivace-block-writer -- [blocks=4] [spans=400000] [shared=0] [rounds=3]` prints CPU a span, and at the end the longest times
+//! `cargo bench -p vivace-block-writer --bench merge -- [blocks=4] [spans=400000] [shared=0] [rounds=3]` prints CPU a span, and at the end the longest times
 //! between two pauses. Of 100 traces `shared` are in two blocks, with half of their spans in each.
 //!
-//! `cargo bench -p vivace-block-writer -- peak [blocks=4] [spans=400000] [shared=0] [trace=12]` prints the peak of memory of a process that
+//! `cargo bench -p vivace-block-writer --bench merge -- peak [blocks=4] [spans=400000] [shared=0] [trace=12]` prints the peak of memory of a process that
 //! does nothing else. Traces have `trace` spans.
 
 #[path = "../../block_reader/tests/it/support/mod.rs"]

@@ -1,6 +1,6 @@
 //! What writing a block costs, and how large it gets.
 //!
-//! `cargo bench -p vivace-block-writer -- [otlp|varied|generated] [leaves] [once] [partitions=N] [level=N]`: `otlp` takes the spans of the
+//! `cargo bench -p vivace-block-writer --bench write_block -- [otlp|varied|generated] [leaves] [once] [partitions=N] [level=N]`: `otlp` takes the spans of the
 //! conformance data, `varied` 200,000 spans whose ids, times and values don't repeat, `generated` (the default) 250,000
 //! spans with 15 attributes from templates. `leaves` prints the size of each leaf as well, the largest first.
 //! `partitions=N` cuts each request into N batches, as a server with N shards does; all of them go into the block. `once`

@@ -1,6 +1,6 @@
 //! What an independent reader, pyarrow, says of the blocks.
 //!
-//! `VIVACE_TEST_PYARROW` names a Python that has it (`tests/python/install.sh` makes one).
+//! `VIVACE_TEST_PYARROW` names a Python that has it (`core/testkit/install.sh pyarrow` makes one).
 
 use std::path::Path;
 use std::process::Command;

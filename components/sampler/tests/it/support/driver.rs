@@ -1,4 +1,4 @@
-//! Drives a sampler as `Session` and `KeptSpanSender` of `vivace-adaptive` do, in memory and on a virtual clock.
+//! Drives a sampler as `Session` and `KeptSpanSender` of `vivace-sampler-io` do, in memory and on a virtual clock.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
