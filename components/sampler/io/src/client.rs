@@ -12,10 +12,10 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
+use vivace_querier_io::addresses_of;
 use vivace_query_frontend::SourceError;
-use vivace_query_frontend_io::{
-    Connections, FromSamplers, RecentRange, Samplers, addresses_of, host_of,
-};
+use vivace_query_frontend_io::{Connections, FromSamplers, RecentRange, Samplers};
+use vivace_shards::dns::host_of;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, tls};
 

@@ -12,7 +12,7 @@ use vivace_policy_store::{
     timestamp,
 };
 use vivace_protocol::access::Grant;
-use vivace_query_frontend_io::Late;
+use vivace_query_frontend_io::DeferredSources;
 use vivace_sampler::limits::CONCLUSIVE_TRACES;
 use vivace_sampler::recommend;
 use vivace_sampling::{Code, PolicySet};
@@ -30,7 +30,7 @@ use crate::stats;
 /// Of a shard of a query frontend: previews, stats and recommendations.
 pub fn preview_routes(
     client: &Rc<SamplerClient>,
-    stored: &Late,
+    stored: &DeferredSources,
     storage: &Storage,
 ) -> Result<Vec<Route>, TemplateError> {
     let previews = Rc::new(Previews {

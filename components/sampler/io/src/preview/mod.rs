@@ -18,7 +18,7 @@ use serde_json::Value;
 use vivace_model::{Partitions, SpanBatch};
 use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::Gaps;
-use vivace_query_frontend_io::{Late, Samplers as _};
+use vivace_query_frontend_io::{DeferredSources, Samplers as _};
 use vivace_sampler::{Arrival, Preview, Report};
 use vivace_sampling::PolicySet;
 use vivace_shards::breathe;
@@ -120,7 +120,7 @@ impl Drop for Turn<'_> {
 /// The sources of traffic, on one shard.
 struct Previews {
     client: Rc<SamplerClient>,
-    stored: Late,
+    stored: DeferredSources,
 }
 
 #[derive(Clone, Copy)]

@@ -12,7 +12,7 @@ use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps, SearchQuestion};
 use vivace_protocol::trace::Fragment;
 use vivace_query_frontend::{QuerySource as _, SearchSpec, SourceError, TraceSource as _};
-use vivace_query_frontend_io::Late;
+use vivace_query_frontend_io::DeferredSources;
 use vivace_sampler::{Arrival, Sample};
 use vivace_shards::breathe;
 use vivace_shards::time::Instant;
@@ -39,7 +39,7 @@ fn failed(error: SourceError) -> PolicyApiError {
 impl Run<'_> {
     pub(super) async fn read_stored(
         &mut self,
-        source: &Late,
+        source: &DeferredSources,
         partitions: Partitions,
     ) -> Result<(), PolicyApiError> {
         let caller = Caller::unrestricted(self.tenant);
@@ -98,7 +98,7 @@ impl Run<'_> {
     /// Returns the number of traces in the window.
     async fn search(
         &mut self,
-        source: &Late,
+        source: &DeferredSources,
         caller: &Caller,
         window: RangeInclusive<u64>,
         listed: &mut Listed,
@@ -146,7 +146,7 @@ impl Run<'_> {
 
 /// In live data, then in the blocks that reach beyond a Unix second.
 async fn find(
-    source: &Late,
+    source: &DeferredSources,
     caller: &Caller,
     id: TraceId,
     start_seconds: i64,

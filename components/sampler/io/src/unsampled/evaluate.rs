@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use vivace_engine::Met;
+use vivace_messages::block_error;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source, TraceSet};
 use vivace_querier::{Answer, Querier};
 use vivace_query_frontend::SourceError;
-use vivace_query_frontend_io::block_error;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 

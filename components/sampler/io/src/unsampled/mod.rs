@@ -14,9 +14,10 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use prometheus::IntCounterVec;
+use vivace_messages::block_error;
 use vivace_protocol::internal::{Source, wire};
 use vivace_query_frontend::SourceError;
-use vivace_query_frontend_io::{RecentRange, block_error};
+use vivace_query_frontend_io::RecentRange;
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::{BoxError, memory};
 
