@@ -11,7 +11,7 @@ use crate::Result;
 /// A new CA.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
-/// What cert-manager writes to a Secret, in PEM. The certificate is for 127.0.0.1, as a server and as a client.
+/// What cert-manager writes to a Secret, in PEM. The certificate is for 127.0.0.1 by default, as a server and as a client.
 #[derive(Clone)]
 pub struct Issued {
     /// `ca.crt`
@@ -34,16 +34,22 @@ impl Authority {
 
     /// A valid certificate with a new key.
     pub fn issue(&self) -> Result<Issued> {
-        self.until(4000)
+        self.issue_for(&["127.0.0.1"])
+    }
+
+    /// The same for these host names or addresses.
+    pub fn issue_for(&self, names: &[&str]) -> Result<Issued> {
+        self.until(4000, names)
     }
 
     /// A certificate that has expired.
     pub fn issue_expired(&self) -> Result<Issued> {
-        self.until(2000)
+        self.until(2000, &["127.0.0.1"])
     }
 
-    fn until(&self, year: i32) -> Result<Issued> {
-        let mut params = CertificateParams::new(["127.0.0.1".to_owned()])?;
+    fn until(&self, year: i32, names: &[&str]) -> Result<Issued> {
+        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        let mut params = CertificateParams::new(names)?;
         params.not_after = rcgen::date_time_ymd(year, 1, 1);
         let key = KeyPair::generate()?;
         Ok(Issued {
