@@ -267,7 +267,7 @@ run_default() {
   (
     renice -n 19 -p "$BASHPID" >/dev/null
     .ci/lint/run.sh
-    python3 components/block_builder/model/commit_model.py --check-rules
+    python3 components/commits/model/commit_model.py --check-rules
     ./deploy/prometheus/test.sh quick
     clippy
   ) >"$target/checks.log" 2>&1 &
