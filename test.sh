@@ -199,9 +199,9 @@ inputs_of() {
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
-    chart) printf '%s\n' deploy core/config/src components/*/src components/*/*/src ;;
-    image | packages) printf '%s\n' deploy docs .ci/lint LICENSE shards core/config/src components/vivace/src components/explorer/dist \
-      components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
+    chart) printf '%s\n' deploy core/testkit/install.sh core/config/src components/*/src components/*/*/src ;;
+    image | packages) printf '%s\n' deploy docs .ci/lint core/testkit/install.sh LICENSE shards core/config/src components/vivace/src \
+      components/explorer/dist components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
   esac
 }
 
@@ -330,9 +330,12 @@ run_soak() {
   done
 
   step "oracles and broken input" 120
+  # Tests that are not sized for so many inputs, or take none.
+  local unsuited='(package(=vivace-sampling) & test(/^(operations|rates)::/)) | (package(=vivace-cli-files) - test(/^traces::/))
+    | (package(=vivace-distributor) - test(/^(observers|forwarders|usage)::/))'
   PROPTEST_CASES="${PROPTEST_CASES:-20000}" VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" \
     nextest -p vivace-engine -p vivace-query-metrics -p vivace-columns -p vivace-protocol -p vivace-sampling -p vivace-sampler -p vivace-access \
-      -p vivace-formats -p vivace-distributor -p vivace-cli-files
+      -p vivace-formats -p vivace-distributor -p vivace-cli-files -E "not ($unsuited)"
   VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" nextest -p vivace-shards --lib proxy_protocol
   VIVACE_FUZZ_ITERATIONS="${VIVACE_FUZZ_ITERATIONS:-10000000}" nextest -p vivace-traceql selector::
   VIVACE_SIM_SEEDS=5000 nextest -p vivace-query-frontend-io non_interference::
