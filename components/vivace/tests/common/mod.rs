@@ -9,8 +9,12 @@ use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-pub use vivace_testkit::{Error, Result};
-use vivace_testkit::{Process, eventually, free_ports};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prost::Message as _;
+use serde_json::{Value, json};
+pub use vivace_testkit::{Error, Result, hex};
+use vivace_testkit::{Process, eventually, free_ports, metric_value};
 
 /// How long a server may take until it is ready, on a busy machine.
 const READY_MAX: Duration = Duration::from_secs(30);
@@ -31,6 +35,16 @@ pub struct Options {
     pub wrapper: Vec<String>,
     /// Put the data here instead of into the test's own folder.
     pub data: Option<PathBuf>,
+}
+
+impl Options {
+    /// Differs only in this [`extra_yaml`](Self::extra_yaml).
+    pub fn yaml(extra_yaml: impl Into<String>) -> Self {
+        Self {
+            extra_yaml: extra_yaml.into(),
+            ..Self::default()
+        }
+    }
 }
 
 /// A running server.
@@ -62,7 +76,7 @@ impl Answer {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    pub fn json(&self) -> Result<serde_json::Value> {
+    pub fn json(&self) -> Result<Value> {
         Ok(serde_json::from_slice(&self.body)?)
     }
 }
@@ -70,6 +84,11 @@ impl Answer {
 impl Server {
     pub fn start() -> Result<Self> {
         Self::start_with(Options::default())
+    }
+
+    /// Starts a server with more configuration.
+    pub fn with_yaml(extra_yaml: impl Into<String>) -> Result<Self> {
+        Self::start_with(Options::yaml(extra_yaml))
     }
 
     /// Starts a server and waits until it is ready.
@@ -99,6 +118,20 @@ impl Server {
 
     pub fn config_path(&self) -> PathBuf {
         self.folder.path().join("vivace.yaml")
+    }
+
+    /// Changes the configuration file, for the next start.
+    pub fn edit_config(&self, edit: impl FnOnce(String) -> String) -> Result {
+        let config = fs::read_to_string(self.config_path())?;
+        Ok(fs::write(self.config_path(), edit(config))?)
+    }
+
+    /// Inserts lines into the configuration file, behind the first occurrence of `after`.
+    pub fn insert_config(&self, after: &str, lines: &str) -> Result {
+        self.edit_config(|config| {
+            assert!(config.contains(after), "{config}");
+            config.replacen(after, &format!("{after}{lines}"), 1)
+        })
     }
 
     pub fn data(&self) -> PathBuf {
@@ -238,6 +271,13 @@ impl Server {
         answer(request.call()?)
     }
 
+    /// The JSON of a query, which has to succeed.
+    pub fn query(&self, path: &str, params: &[(&str, &str)]) -> Result<Value> {
+        let answer = self.get(&with_params(path, params))?;
+        assert_eq!(answer.status, 200, "{path} {params:?}: {}", answer.text());
+        answer.json()
+    }
+
     /// Any method on the query API, without a body.
     pub fn request(&self, method: &str, path: &str, headers: &[(&str, &str)]) -> Result<Answer> {
         send(method, &self.url(path), headers)
@@ -252,8 +292,15 @@ impl Server {
         )
     }
 
+    /// Posts an OTLP protobuf body, which has to be taken.
+    pub fn ingest(&self, body: &[u8]) -> Result {
+        let answer = self.post_otlp(body)?;
+        assert_eq!(answer.status, 200, "{}", answer.text());
+        Ok(())
+    }
+
     /// Posts OTLP in JSON, which has to be taken.
-    pub fn post_json(&self, request: &serde_json::Value) -> Result {
+    pub fn post_json(&self, request: &Value) -> Result {
         let json = [("content-type", "application/json")];
         let answer = self.post("/v1/traces", &serde_json::to_vec(request)?, &json)?;
         assert_eq!(answer.status, 200, "{}", answer.text());
@@ -262,11 +309,7 @@ impl Server {
 
     /// Posts to the OTLP HTTP receiver.
     pub fn post(&self, path: &str, body: &[u8], headers: &[(&str, &str)]) -> Result<Answer> {
-        let mut request = agent().post(format!("http://127.0.0.1:{}{path}", self.otlp_http));
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        answer(request.send(body)?)
+        post_to(self.otlp_http, path, body, headers)
     }
 
     /// Span ids (hex) of a trace as the v2 endpoint gives them, in order of the answer; empty when unknown.
@@ -281,12 +324,7 @@ impl Server {
 
     /// The value of one sample of `/metrics`, written as in the text format.
     pub fn metric(&self, sample: &str) -> Result<Option<f64>> {
-        let text = self.get("/metrics")?.text();
-        Ok(text
-            .lines()
-            .filter_map(|line| line.rsplit_once(' '))
-            .find(|(name, _)| *name == sample)
-            .and_then(|(_, value)| value.parse().ok()))
+        Ok(metric_value(&self.get("/metrics")?.text(), sample))
     }
 
     /// Waits until everything acknowledged is in uploaded blocks.
@@ -349,8 +387,55 @@ fn status_kib(pid: u32, key: &str) -> Result<u64> {
         .ok_or_else(|| format!("no {key} of process {pid}").into())
 }
 
-pub fn list(value: &serde_json::Value) -> &[serde_json::Value] {
+pub fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The IDs of the traces that a search has found, sorted.
+pub fn trace_ids_of(found: &Value) -> Vec<String> {
+    let id = |trace: &Value| trace["traceID"].as_str().unwrap_or_default().to_owned();
+    let mut ids: Vec<String> = list(&found["traces"]).iter().map(id).collect();
+    ids.sort();
+    ids
+}
+
+/// The sum over the series of an instant query.
+pub fn series_sum(answer: &Value) -> f64 {
+    let series = list(&answer["series"]).iter();
+    series.filter_map(|one| one["value"].as_f64()).sum()
+}
+
+/// An OTLP protobuf request with these spans, without a resource or a scope.
+pub fn export_request(spans: Vec<Span>) -> Vec<u8> {
+    let scope_spans = vec![ScopeSpans {
+        spans,
+        ..ScopeSpans::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        scope_spans,
+        ..ResourceSpans::default()
+    }];
+    ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+}
+
+/// The same in JSON, for one span.
+pub fn json_request(span: &Value) -> Value {
+    json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]})
+}
+
+pub fn copy_tree(from: &Path, to: &Path) -> Result {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_tree(&entry.path(), &target)?;
+        } else {
+            // Unlike fs::copy, this leaves the copy of a read-only file writable.
+            fs::write(target, fs::read(entry.path())?)?;
+        }
+    }
+    Ok(())
 }
 
 pub fn agent() -> ureq::Agent {
@@ -386,6 +471,15 @@ pub fn escaped(text: &str) -> String {
         }
     }
     out
+}
+
+/// Posts to a port of this machine.
+pub fn post_to(port: u16, path: &str, body: &[u8], headers: &[(&str, &str)]) -> Result<Answer> {
+    let mut request = agent().post(format!("http://127.0.0.1:{port}{path}"));
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    answer(request.send(body)?)
 }
 
 /// Any method on any URL, without a body.
@@ -437,10 +531,6 @@ pub fn base64_to_hex(text: &str) -> String {
         }
     }
     hex
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Tells threads to end when it goes, also because an assertion failed: a scope waits for its threads for ever.

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, list, trace_ids_of};
 use crate::load::unix_nanos;
 
 const SECOND: u64 = 1_000_000_000;
@@ -73,18 +73,12 @@ struct Asked<'s> {
 impl Asked<'_> {
     fn ask(&self, path: &str, query: &str) -> Result<Value> {
         let params = [("q", query), ("start", &*self.start), ("end", &*self.end)];
-        let answer = self.server.get(&with_params(path, &params))?;
-        assert_eq!(answer.status, 200, "{path} {query}: {}", answer.text());
-        answer.json()
+        self.server.query(path, &params)
     }
 
     /// Ids of the traces found.
     fn traces(&self, query: &str) -> Result<Vec<String>> {
-        let found = self.ask("/api/search", query)?;
-        let ids = list(&found["traces"]).iter();
-        let mut ids: Vec<_> = ids.map(|trace| text(&trace["traceID"])).collect();
-        ids.sort();
-        Ok(ids)
+        Ok(trace_ids_of(&self.ask("/api/search", query)?))
     }
 
     fn values(&self, tag: &str, query: &str) -> Result<Vec<String>> {
@@ -129,10 +123,7 @@ fn in_each_place(
     send: impl FnOnce(&Server, u64) -> Result,
     check: impl Fn(&Asked<'_>) -> Result,
 ) -> Result {
-    let mut server = Server::start_with(Options {
-        extra_yaml: format!("    block:\n      version: {format}\n{COLUMNS}"),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml(format!("    block:\n      version: {format}\n{COLUMNS}"))?;
     let start = unix_nanos() - 10 * SECOND;
     send(&server, start)?;
     let check = |server: &Server| {

@@ -4,12 +4,10 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use vivace_testkit::eventually;
 
-use crate::common::{Options, Result, Server, hex};
+use crate::common::{Options, Result, Server, export_request, hex};
 use crate::load::unix_nanos;
 
 /// The server chooses nothing after its first look, when there are no blocks.
@@ -40,18 +38,7 @@ pub fn store(server: &Server, trace: u8, end: u64, is_error: bool) -> Result {
         }),
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans {
-        spans: vec![span],
-        ..ScopeSpans::default()
-    }];
-    let request = ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans {
-            scope_spans,
-            ..ResourceSpans::default()
-        }],
-    };
-    let answer = server.post_otlp(&request.encode_to_vec())?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    server.ingest(&export_request(vec![span]))?;
     server.wait_for_blocks()
 }
 
@@ -89,10 +76,7 @@ fn refused(server: &Server, arguments: &[&str]) -> Result<String> {
 
 #[test]
 fn blocks_are_merged_and_traces_go_without_a_server() -> Result {
-    let mut server = Server::start_with(Options {
-        extra_yaml: CONFIG.to_owned(),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml(CONFIG)?;
     // In the middle of an hour, so that all are in one window.
     let end = (unix_nanos() / HOUR - 100) * HOUR + HOUR / 2;
     for trace in 1..=3 {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vivace_testkit::{eventually, free_port};
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, json_request, trace_ids_of};
 use crate::load::{Load, SHAPE, check, unix_nanos};
 use crate::support::memcached::Memcached;
 
@@ -18,12 +18,9 @@ fn what_one_process_has_read_the_next_one_finds_in_the_cache() -> Result {
     let Some(cache) = Memcached::start(port)? else {
         return Ok(());
     };
-    let mut server = Server::start_with(Options {
-        extra_yaml: format!(
-            "cache: {{caches: [{{roles: [bloom, parquet-footer, parquet-page], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}"
-        ),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml(format!(
+        "cache: {{caches: [{{roles: [bloom, parquet-footer, parquet-page], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}"
+    ))?;
     let load = Load::with_pause(&server, 1, 3, SHAPE, Duration::from_millis(10));
     load.wait_for_answer()?;
     std::thread::sleep(Duration::from_millis(500));
@@ -56,23 +53,14 @@ fn send(server: &Server, trace: &str, user: &str) -> Result {
         "attributes": [{"key": "user", "value": {"stringValue": user}}],
         "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
     });
-    let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
-    server.post_json(&request)
+    server.post_json(&json_request(&span))
 }
 
 /// The traces that a search finds.
 fn search(server: &Server, limit: &str) -> Result<Vec<String>> {
-    let answer = server.get(&with_params(
-        "/api/search",
-        &[("q", "{}"), ("limit", limit)],
-    ))?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let json = answer.json()?;
-    let ids = list(&json["traces"]).iter();
-    let ids = ids.filter_map(|trace| trace["traceID"].as_str());
-    let mut ids: Vec<String> = ids.map(str::to_owned).collect();
-    ids.sort();
-    Ok(ids)
+    Ok(trace_ids_of(
+        &server.query("/api/search", &[("q", "{}"), ("limit", limit)])?,
+    ))
 }
 
 #[test]
@@ -81,13 +69,10 @@ fn a_search_finds_in_the_cache_what_another_has_found_in_blocks() -> Result {
     let Some(cache) = Memcached::start(port)? else {
         return Ok(());
     };
-    let server = Server::start_with(Options {
-        extra_yaml: format!(
-            "cache: {{caches: [{{roles: [frontend-search], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}\
+    let server = Server::with_yaml(format!(
+        "cache: {{caches: [{{roles: [frontend-search], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}\
              backend_scheduler: {{local_work_path: ./scheduler, maintenance_interval: 100ms, provider: {{redaction: {{poll_interval: 100ms, rescan_delay: 200ms}}}}}}\n"
-        ),
-        ..Options::default()
-    })?;
+    ))?;
     let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(32));
     // Searches until the cache has answered, and checks what they find.
     let search_from_cache = |expected: &[&String]| -> Result {

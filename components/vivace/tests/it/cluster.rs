@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use vivace_testkit::eventually;
 
-use crate::common::{self, Options, Result, Server, with_params};
+use crate::common::{self, Result, Server, json_request, with_params};
 use crate::load::{Load, PAUSE, SHAPE, check, unix_nanos};
 use crate::support::cluster::{Cluster, Size};
 use crate::support::pages;
@@ -157,10 +157,7 @@ fn tenants_are_asked_together() -> Result {
     let Some(cluster) = Cluster::start(Size::SMALL, extra_yaml)? else {
         return Ok(());
     };
-    let alone = Server::start_with(Options {
-        extra_yaml: extra_yaml.to_owned(),
-        ..Options::default()
-    })?;
+    let alone = Server::with_yaml(extra_yaml)?;
     let start = unix_nanos();
     // One trace is in both.
     for (tenant, trace, span) in [("a", 1, 1), ("b", 1, 2), ("a", 2, 3), ("b", 3, 4)] {
@@ -172,7 +169,7 @@ fn tenants_are_asked_together() -> Result {
             "attributes": attributes,
             "startTimeUnixNano": (start + trace).to_string(), "endTimeUnixNano": (start + 1000).to_string(),
         });
-        let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+        let request = json_request(&span);
         let body = serde_json::to_vec(&request)?;
         let headers = [
             ("content-type", "application/json"),

@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_protocol::internal::{Caller, LiveData, LiveRange, Request, wire};
 use vivace_shards::Class;
 use vivace_shards::grpc::Code;
@@ -17,7 +15,7 @@ use vivace_shards::testing::on_shard;
 use vivace_shards::tls::{Client, ClientKeys};
 use vivace_testkit::eventually;
 
-use crate::common::{self, Result, Server, list, with_params};
+use crate::common::{self, Result, Server, export_request, json_request, list, with_params};
 use crate::load::{Ledger, Load, PAUSE, SHAPE, check, unix_nanos};
 use crate::support::cluster::{Certificates, Cluster, Size};
 use crate::support::recorded::LIKE_RECORDED;
@@ -119,18 +117,7 @@ fn larger_than(bytes: usize) -> Vec<u8> {
         name: "x".repeat(bytes),
         ..Span::default()
     };
-    let scope = ScopeSpans {
-        spans: vec![span],
-        ..ScopeSpans::default()
-    };
-    let resource = ResourceSpans {
-        scope_spans: vec![scope],
-        ..ResourceSpans::default()
-    };
-    let request = ExportTraceServiceRequest {
-        resource_spans: vec![resource],
-    };
-    request.encode_to_vec()
+    export_request(vec![span])
 }
 
 /// How a process refuses an empty message. None: it is not reached.
@@ -313,7 +300,7 @@ fn what_cannot_be_read_is_named_and_the_rest_is_answered() -> Result {
             "traceId": trace, "spanId": format!("{span:016x}"), "name": "n",
             "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
         });
-        let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+        let request = json_request(&span);
         let body = serde_json::to_vec(&request)?;
         eventually(Duration::from_secs(60), || {
             let headers = [("content-type", "application/json")];

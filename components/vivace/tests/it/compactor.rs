@@ -17,10 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_compactor_merges_blocks_and_leaves_retention_to_workers() -> Result {
-    let mut writer = Server::start_with(Options {
-        extra_yaml: BLOCKS.to_owned(),
-        ..Options::default()
-    })?;
+    let mut writer = Server::with_yaml(BLOCKS)?;
     // In the middle of an hour, so that all are in one window.
     let end = (unix_nanos() / HOUR - 3) * HOUR + HOUR / 2;
     for trace in 1..=4 {

@@ -14,7 +14,7 @@ use vivace_bench::data::Random;
 use vivace_block::BlockMeta;
 use vivace_test_data::conformance;
 
-use crate::common::{Options, Result, Server};
+use crate::common::{Options, Result, Server, copy_tree};
 use crate::support::recorded::{
     LIKE_RECORDED, check, check_answers, post, post_everything, replay, requests_of_all,
 };
@@ -23,10 +23,7 @@ use crate::support::recorded::{
 const QUICK_BLOCKS: &str = "live_store:\n  flush_check_period: 100ms\n  max_trace_idle: 300ms\n  max_trace_live: 1s\n  max_block_duration: 300ms\n";
 
 fn options(extra_yaml: &str) -> Options {
-    Options {
-        extra_yaml: format!("{extra_yaml}{LIKE_RECORDED}"),
-        ..Options::default()
-    }
+    Options::yaml(format!("{extra_yaml}{LIKE_RECORDED}"))
 }
 
 #[test]
@@ -188,8 +185,7 @@ fn before_and_after_compaction_with_tempos_blocks() -> Result {
 
 fn post_shuffled(server: &Server) -> Result {
     for request in shuffled(30)? {
-        let answer = server.post_otlp(&request)?;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        server.ingest(&request)?;
         server.wait_for_blocks()?;
     }
     Ok(())
@@ -232,20 +228,6 @@ fn data_of_earlier_releases_opens_whole() -> Result {
         let is_whole = text.contains(" passed, 0 failed");
         assert!(is_whole, "{commit}: {text}{}", server.log());
         assert!(server.span_ids(REDACTED)?.is_empty(), "{commit}");
-    }
-    Ok(())
-}
-
-fn copy_tree(from: &Path, to: &Path) -> Result {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_tree(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), target)?;
-        }
     }
     Ok(())
 }

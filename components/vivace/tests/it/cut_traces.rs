@@ -13,7 +13,7 @@ use prost::Message as _;
 use serde_json::Value as Json;
 use vivace_bench::data::Random;
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, list};
 use crate::load::unix_nanos;
 
 /// Sections are cut as soon as nothing more comes.
@@ -169,17 +169,13 @@ fn all_spans() -> Vec<ResourceSpans> {
 }
 
 fn start() -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: CONFIG.to_owned(),
-        ..Options::default()
-    })
+    Server::with_yaml(CONFIG)
 }
 
 /// As a block of its own.
 fn store(server: &Server, resource_spans: Vec<ResourceSpans>) -> Result {
     let request = ExportTraceServiceRequest { resource_spans };
-    let answer = server.post_otlp(&request.encode_to_vec())?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    server.ingest(&request.encode_to_vec())?;
     server.wait_for_blocks()
 }
 
@@ -194,9 +190,7 @@ fn ask(server: &Server, path: &str, query: &str, range: (u64, u64)) -> Result<Js
         ("start", &from),
         ("end", &to),
     ];
-    let answer = server.get(&with_params(path, &params))?;
-    assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-    answer.json()
+    server.query(path, &params)
 }
 
 /// Texts of traces and of their spans, in an order that says nothing.

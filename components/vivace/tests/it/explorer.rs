@@ -35,12 +35,9 @@ fn browsers_find_the_page_and_its_files() -> Result {
 
 #[test]
 fn the_page_knows_the_server() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml:
-            "http_api_prefix: /tempo\nexplorer: {log_link: 'https://logs.example/{traceId}'}\n"
-                .to_owned(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(
+        "http_api_prefix: /tempo\nexplorer: {log_link: 'https://logs.example/{traceId}'}\n",
+    )?;
     let shape = Shape {
         spans_per_request: 40,
         spans_per_trace: 20,
@@ -83,10 +80,7 @@ fn the_page_knows_the_server() -> Result {
 
 #[test]
 fn it_can_be_switched_off() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: "explorer: {enabled: false}\n".to_owned(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml("explorer: {enabled: false}\n")?;
     assert_eq!(server.get("/ui/")?.status, 404);
     let browser = [("accept", "text/html")];
     assert_eq!(server.get_with("/", &browser)?.status, 404);

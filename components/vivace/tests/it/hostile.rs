@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
 use vivace_bench::data::{Generator, Random, Shape};
 use vivace_test_data::conformance;
 use vivace_testkit::{eventually, skip};
 
-use crate::common::{Options, Result, Server, StopOnDrop, hex};
+use crate::common::{Options, Result, Server, StopOnDrop, export_request, hex};
 use crate::load::{self, Load, unix_nanos};
 
 const MIB: u64 = 1 << 20;
@@ -22,10 +22,7 @@ const LIMITED: &str = "memory:\n  limit: 256MiB\n";
 const NO_TRACE_LIMITS: &str = "overrides:\n  defaults:\n    ingestion:\n      max_traces_per_user: 0\n      rate_limit_bytes: 10000000000\n      burst_size_bytes: 10000000000\n";
 
 fn limited(extra: &str) -> Options {
-    Options {
-        extra_yaml: format!("{LIMITED}{extra}"),
-        ..Options::default()
-    }
+    Options::yaml(format!("{LIMITED}{extra}"))
 }
 
 fn small_request(trace: [u8; 16], spans: usize, seed: u64) -> Vec<u8> {
@@ -41,17 +38,7 @@ fn small_request(trace: [u8; 16], spans: usize, seed: u64) -> Vec<u8> {
             ..Span::default()
         })
         .collect();
-    let scope_spans = vec![ScopeSpans {
-        spans,
-        ..ScopeSpans::default()
-    }];
-    ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans {
-            scope_spans,
-            ..ResourceSpans::default()
-        }],
-    }
-    .encode_to_vec()
+    export_request(spans)
 }
 
 fn still_fine(server: &Server) -> Result {

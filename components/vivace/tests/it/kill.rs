@@ -44,13 +44,7 @@ fn survive_kills(options: Options, kills: usize) -> Result<(Server, Ledger)> {
 
 #[test]
 fn acknowledged_spans_survive_kills_under_load() -> Result {
-    survive_kills(
-        Options {
-            extra_yaml: UNLIMITED.into(),
-            ..Options::default()
-        },
-        KILLS,
-    )?;
+    survive_kills(Options::yaml(UNLIMITED), KILLS)?;
     Ok(())
 }
 
@@ -71,12 +65,9 @@ fn acknowledged_spans_survive_kills_without_io_uring() -> Result {
 #[test]
 fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
     let (server, all) = survive_kills(
-        Options {
-            extra_yaml: format!(
-                "{UNLIMITED}    compaction: {{compaction_disabled: true}}\nlive_store: {{flush_check_period: 50ms, max_trace_idle: 20ms, max_trace_live: 50ms, max_block_duration: 50ms}}\n"
-            ),
-            ..Options::default()
-        },
+        Options::yaml(format!(
+            "{UNLIMITED}    compaction: {{compaction_disabled: true}}\nlive_store: {{flush_check_period: 50ms, max_trace_idle: 20ms, max_trace_live: 50ms, max_block_duration: 50ms}}\n"
+        )),
         10,
     )?;
     server.wait_for_blocks()?;

@@ -56,10 +56,7 @@ fn sigterm_ends_the_process_with_zero_and_keeps_the_data() -> Result {
 
 #[test]
 fn a_second_signal_ends_at_once() -> Result {
-    let mut server = Server::start_with(Options {
-        extra_yaml: "shutdown_delay: 60s\n".into(),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml("shutdown_delay: 60s\n")?;
     server.signal("TERM")?;
     eventually(Duration::from_secs(5), || {
         Ok(server
@@ -158,12 +155,7 @@ fn metrics_that_scrapers_expect_are_there_from_the_start() -> Result {
 
 #[test]
 fn servers_on_one_machine_share_its_cpus() -> Result {
-    let start = |yaml: &str| {
-        Server::start_with(Options {
-            extra_yaml: yaml.to_owned(),
-            ..Options::default()
-        })
-    };
+    let start = |yaml: &str| Server::with_yaml(yaml);
     let all = cpus::own()?;
     for server in [start("shards: 1\n")?, start("shards: 1\n")?] {
         assert_eq!(cpus::of_shards(&server)?, [all.as_str()]);
@@ -218,12 +210,10 @@ fn the_soft_limit_of_open_files_is_raised() -> Result {
 
 #[test]
 fn rings_as_pages_and_for_programs() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: "live_store: {ring: {instance_id: '<b>one</b>', instance_zone: a&b}}\n\
-                     overrides: {defaults: {ingestion: {rate_strategy: global}}}\n"
-            .into(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(
+        "live_store: {ring: {instance_id: '<b>one</b>', instance_zone: a&b}}\n\
+                     overrides: {defaults: {ingestion: {rate_strategy: global}}}\n",
+    )?;
     let json = [("accept", "application/json")];
     let ring = server.get_with("/live-store/ring", &json)?.json()?;
     assert!(ring["now"].is_string(), "{ring}");

@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use vivace_testkit::{Tool, installed};
 
-use crate::common::{Options, Result, Server, list};
+use crate::common::{Result, Server, list};
 use crate::load::unix_nanos;
 use crate::support::mcp::{ENABLED, call, message, post};
 
@@ -15,10 +15,7 @@ const SLOW: &str = "b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2";
 
 /// A server with two traces of one span. The slow one has a long attribute, full of what JSON escapes.
 fn start(extra_yaml: &str) -> Result<Server> {
-    let server = Server::start_with(Options {
-        extra_yaml: extra_yaml.to_owned(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(extra_yaml)?;
     for (id, millis, note) in [(FAST, 10, "short".to_owned()), (SLOW, 900, long_note())] {
         // Older than the default range of the query API.
         let start = unix_nanos() - 20 * 60 * 1_000_000_000;
@@ -94,7 +91,9 @@ fn the_official_sdk_uses_every_tool_and_resource() -> Result {
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mcp/client.py"))
         .args([&server.url("/api/mcp"), "unused", &json!(sent).to_string()])
         .output()
-        .map_err(|error| format!("the MCP SDK is missing; run core/testkit/install.sh clients: {error}"))?;
+        .map_err(|error| {
+            format!("the MCP SDK is missing; run core/testkit/install.sh clients: {error}")
+        })?;
     assert!(
         output.status.success(),
         "{}",

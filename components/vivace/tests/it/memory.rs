@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use vivace_bench::data::varied::{CHUNK_SPANS, Window, chunk};
 use vivace_testkit::eventually;
 
-use crate::common::{Options, Result, Server, StopOnDrop, agent, answer, list, with_params};
+use crate::common::{Result, Server, StopOnDrop, agent, answer, series_sum, with_params};
 use crate::load::unix_nanos;
 
 const MIB: u64 = 1 << 20;
@@ -135,15 +135,14 @@ fn count(server: &Server, from: u64) -> Result<u64> {
         return Ok(0);
     }
     let json = answer.json()?;
-    let series = list(&json["series"]).iter();
-    Ok(series.filter_map(|one| one["value"].as_f64()).sum::<f64>() as u64)
+    Ok(series_sum(&json) as u64)
 }
 
 fn stays_under(limit: u64) -> Result {
-    let server = Arc::new(Server::start_with(Options {
-        extra_yaml: format!("memory:\n  limit: {}MiB\n{CONFIG}", limit / MIB),
-        ..Options::default()
-    })?);
+    let server = Arc::new(Server::with_yaml(format!(
+        "memory:\n  limit: {}MiB\n{CONFIG}",
+        limit / MIB
+    ))?);
     let from = unix_nanos() / SECOND - 3600;
     let stop = AtomicBool::new(false);
     let sent = AtomicU64::new(0);

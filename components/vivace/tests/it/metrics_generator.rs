@@ -8,7 +8,7 @@ use vivace_bench::data::Random;
 use vivace_shards::time::unix_nanos;
 use vivace_testkit::eventually;
 
-use crate::common::{self, Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, list, with_params};
 use crate::support::prometheus::{Prometheus, increase};
 
 /// How long samples may take to come through.
@@ -55,13 +55,11 @@ fn request(spans: &[Span]) -> Vec<u8> {
 }
 
 fn send(server: &Server, tenant: &str, spans: &[Span]) -> Result {
-    let url = format!("http://127.0.0.1:{}/v1/traces", server.otlp_http);
-    let answer = common::agent()
-        .post(&url)
-        .header("content-type", "application/json")
-        .header("x-scope-orgid", tenant)
-        .send(&request(spans)[..])?;
-    let answer = common::answer(answer)?;
+    let headers = [
+        ("content-type", "application/json"),
+        ("x-scope-orgid", tenant),
+    ];
+    let answer = server.post("/v1/traces", &request(spans), &headers)?;
     match answer.status {
         200 => Ok(()),
         _ => Err(answer.text().into()),
@@ -84,10 +82,7 @@ fn tick(id: u64, name: &str) -> Span<'_> {
 }
 
 fn start(prometheus: &Prometheus, more: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: prometheus.generator(more),
-        ..Options::default()
-    })
+    Server::with_yaml(prometheus.generator(more))
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use serde_json::Value;
 use vivace_protocol::tempopb::{QueryRangeRequest, QueryRangeResponse};
 
-use crate::common::{self, Options, Result, Server, agent, list, with_params};
+use crate::common::{self, Result, Server, agent, list};
 use crate::load::unix_nanos;
 use crate::support::streams::stream;
 
@@ -15,10 +15,7 @@ const RANGE: &str = "/api/metrics/query_range";
 const INSTANT: &str = "/api/metrics/query";
 
 fn start(query_frontend: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!("query_frontend: {{{query_frontend}}}\n"),
-        ..Options::default()
-    })
+    Server::with_yaml(format!("query_frontend: {{{query_frontend}}}\n"))
 }
 
 /// Sends a span with an event and a link that starts so many nanoseconds from now.
@@ -36,13 +33,6 @@ fn send_span(server: &Server, name: &str, from_now: i64) -> Result {
     let request =
         serde_json::json!({"resourceSpans": [{"scopeSpans": [{"scope": scope, "spans": [span]}]}]});
     server.post_json(&request)
-}
-
-fn ask(server: &Server, path: &str, params: &[(&str, &str)]) -> Result<Value> {
-    let url = with_params(path, params);
-    let answer = server.get(&url)?;
-    assert_eq!(answer.status, 200, "{url}: {}", answer.text());
-    answer.json()
 }
 
 /// Time in milliseconds and value of all samples that are not 0.
@@ -68,14 +58,14 @@ fn a_span_is_in_every_answer_as_soon_as_it_was_acknowledged() -> Result {
         let filter = format!("{{ name = \"{name}\" }}");
         let range = [("q", filter.as_str()), ("start", &start), ("end", &end)];
         for params in [&range[..], &range[..1]] {
-            let found = ask(&server, SEARCH, params)?;
+            let found = server.query(SEARCH, params)?;
             assert_eq!(list(&found["traces"]).len(), 1, "{found}");
         }
     }
     // The hour that has begun is there with what it has so far; the other samples are where they always are.
     let text = "{} | count_over_time() by (name) | topk(30)";
     let range = [("q", text), ("since", "1h"), ("step", "1h")];
-    let found = ask(&server, RANGE, &range)?;
+    let found = server.query(RANGE, &range)?;
     let now = unix_nanos() / 1_000_000;
     let counted = samples(&found);
     assert_eq!(counted.iter().map(|(_, value)| value).sum::<f64>(), 20.0);
@@ -83,11 +73,7 @@ fn a_span_is_in_every_answer_as_soon_as_it_was_acknowledged() -> Result {
         assert!(time.is_multiple_of(HOUR * 1000) && time + HOUR * 1000 > now);
     }
     let text = "{} | rate()";
-    let found = ask(
-        &server,
-        RANGE,
-        &[("q", text), ("since", "1h"), ("step", "1h")],
-    )?;
+    let found = server.query(RANGE, &[("q", text), ("since", "1h"), ("step", "1h")])?;
     assert!(
         !list(&found["series"][0]["exemplars"]).is_empty(),
         "{found}"
@@ -95,7 +81,7 @@ fn a_span_is_in_every_answer_as_soon_as_it_was_acknowledged() -> Result {
     // A client whose clock is ahead.
     let end = (unix_nanos() / SECOND + 3).to_string();
     let params = [("q", "{} | count_over_time()"), ("end", &end)];
-    let found = ask(&server, INSTANT, &params)?;
+    let found = server.query(INSTANT, &params)?;
     assert_eq!(found["series"][0]["value"], 20, "{found}");
 
     let request = QueryRangeRequest {
@@ -123,11 +109,11 @@ fn a_configured_cutoff_leaves_the_newest_out_and_a_negative_one_reaches_ahead() 
     ] {
         let server = start(&format!("query_end_cutoff: {cutoff}"))?;
         send_span(&server, "one", from_now * SECOND as i64)?;
-        let found = ask(&server, SEARCH, &[("q", "{}")])?;
+        let found = server.query(SEARCH, &[("q", "{}")])?;
         // Behind a cutoff a range ends with its last whole step.
         let of_hour = [("q", "{} | count_over_time()"), ("step", "10s")];
-        let counted = samples(&ask(&server, RANGE, &of_hour)?);
-        let instant = ask(&server, INSTANT, &of_hour[..1])?;
+        let counted = samples(&server.query(RANGE, &of_hour)?);
+        let instant = server.query(INSTANT, &of_hour[..1])?;
         let seen = (
             list(&found["traces"]).len(),
             counted.iter().map(|(_, value)| *value).sum::<f64>(),
@@ -147,22 +133,14 @@ fn a_configured_cutoff_leaves_the_newest_out_and_a_negative_one_reaches_ahead() 
 fn names_of_a_filter_are_of_all_scopes() -> Result {
     let server = start("")?;
     send_span(&server, "one", 0)?;
-    let found = ask(
-        &server,
-        "/api/v2/search/tags",
-        &[("q", "{ name = \"one\" }")],
-    )?;
+    let found = server.query("/api/v2/search/tags", &[("q", "{ name = \"one\" }")])?;
     let mut scopes: Vec<_> = list(&found["scopes"])
         .iter()
         .filter_map(|scope| scope["name"].as_str())
         .collect();
     scopes.sort_unstable();
     assert_eq!(scopes, ["event", "instrumentation", "intrinsic", "link"]);
-    let found = ask(
-        &server,
-        "/api/v2/search/tags",
-        &[("q", "{ name = \"other\" }")],
-    )?;
+    let found = server.query("/api/v2/search/tags", &[("q", "{ name = \"other\" }")])?;
     assert_eq!(list(&found["scopes"]).len(), 1, "{found}");
     Ok(())
 }
@@ -225,10 +203,8 @@ fn parameters_may_come_as_a_posted_form() -> Result {
 /// Most roots come in the last request, where they rank before the traces that are in fact the newest.
 #[test]
 fn the_newest_of_traces_that_are_scattered_over_many_requests_come_first() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: "memory: {limit: 256MiB}\ningest_log: {embedded: {partitions: 1}}\n".into(),
-        ..Options::default()
-    })?;
+    let server =
+        Server::with_yaml("memory: {limit: 256MiB}\ningest_log: {embedded: {partitions: 1}}\n")?;
     let base = (unix_nanos() / SECOND - 100) * SECOND;
     let mut requests = vec![Vec::new(); 40];
     let mut starts = std::collections::BTreeMap::new();
@@ -264,7 +240,7 @@ fn the_newest_of_traces_that_are_scattered_over_many_requests_come_first() -> Re
             ("order", "newest"),
             ("limit", &limit.to_string()),
         ];
-        let found = ask(&server, SEARCH, &params)?;
+        let found = server.query(SEARCH, &params)?;
         let found = list(&found["traces"]).iter();
         let found: Vec<_> = found.map(|trace| trace["traceID"].as_str()).collect();
         let expected = newest[..limit].iter().map(|(id, _)| Some(id.as_str()));
@@ -278,10 +254,7 @@ const QUICK_BLOCKS: &str = "live_store:\n  flush_check_period: 100ms\n  max_trac
 /// Decoded parts of blocks stay in memory: the second query reads little, and looks at the same.
 #[test]
 fn a_repeated_query_says_what_it_looked_at() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: QUICK_BLOCKS.into(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(QUICK_BLOCKS)?;
     for number in 0..50 {
         send_span(&server, &format!("span {number}"), 0)?;
     }
@@ -304,11 +277,7 @@ fn a_repeated_query_says_what_it_looked_at() -> Result {
     ];
     for (path, query) in queries {
         let look = || -> Result<(String, String, String)> {
-            let found = ask(
-                &server,
-                path,
-                &[("q", query), ("since", "30m"), ("limit", "1000")],
-            )?;
+            let found = server.query(path, &[("q", query), ("since", "30m"), ("limit", "1000")])?;
             let figure = |name: &str| found["metrics"][name].to_string();
             Ok((
                 figure("inspectedBytes"),

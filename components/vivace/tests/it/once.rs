@@ -1,16 +1,15 @@
 //! Queries count each span once: however often it was sent, wherever its copies are, and whoever compacts the bucket.
 
 use std::fs;
-use std::path::Path;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_bench::data::{Generator, Shape};
 use vivace_test_data::conformance;
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{
+    Options, Result, Server, copy_tree, export_request, list, series_sum, with_params,
+};
 use crate::load::{spans_of, unix_nanos};
 
 /// Sections are cut as soon as nothing more comes.
@@ -19,10 +18,7 @@ const CONFIG: &str = "query_frontend: {query_end_cutoff: 0s}\n\
 const SECOND: u64 = 1_000_000_000;
 
 fn options() -> Options {
-    Options {
-        extra_yaml: CONFIG.to_owned(),
-        ..Options::default()
-    }
+    Options::yaml(CONFIG)
 }
 
 /// Spans by a metrics query, and by a search that looks at whole traces.
@@ -34,9 +30,7 @@ fn counts(server: &Server, from: u64, to: u64) -> Result<(u64, u64)> {
             ("end", &to),
             ("limit", "100000"),
         ];
-        let answer = server.get(&with_params(path, &params))?;
-        assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-        answer.json()
+        server.query(path, &params)
     };
     let query = "{ } | count_over_time()";
     let json = ask(
@@ -45,8 +39,7 @@ fn counts(server: &Server, from: u64, to: u64) -> Result<(u64, u64)> {
         from.to_string(),
         to.to_string(),
     )?;
-    let series = list(&json["series"]).iter();
-    let counted: f64 = series.filter_map(|one| one["value"].as_f64()).sum();
+    let counted = series_sum(&json);
     let (from, to) = (from / SECOND, to / SECOND + 1);
     let json = ask(
         "/api/search",
@@ -74,8 +67,7 @@ fn a_request_that_was_sent_again() -> Result {
         .collect();
     let mut sent = 0;
     let mut post = |server: &Server, number: usize, is_new: bool| -> Result<u64> {
-        let answer = server.post_otlp(&requests[number])?;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        server.ingest(&requests[number])?;
         let spans = spans_of(&requests[number])?;
         if is_new {
             sent += spans.values().map(|ids| ids.len() as u64).sum::<u64>();
@@ -118,17 +110,7 @@ fn a_request_that_was_sent_again() -> Result {
 }
 
 fn post_spans(server: &Server, spans: &[Span]) -> Result {
-    let scope_spans = vec![ScopeSpans {
-        spans: spans.to_vec(),
-        ..ScopeSpans::default()
-    }];
-    let resource_spans = vec![ResourceSpans {
-        scope_spans,
-        ..ResourceSpans::default()
-    }];
-    let answer = server.post_otlp(&ExportTraceServiceRequest { resource_spans }.encode_to_vec())?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    Ok(())
+    server.ingest(&export_request(spans.to_vec()))
 }
 
 #[test]
@@ -207,20 +189,6 @@ fn different_reports_with_one_span_id() -> Result {
     Ok(())
 }
 
-fn copy(from: &Path, to: &Path) -> Result {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy(&entry.path(), &target)?;
-        } else {
-            fs::write(target, fs::read(entry.path())?)?;
-        }
-    }
-    Ok(())
-}
-
 /// The bucket has blocks that were marked compacted just now, beside the one that took their place.
 #[test]
 fn a_bucket_that_others_compact() -> Result {
@@ -228,7 +196,7 @@ fn a_bucket_that_others_compact() -> Result {
     for without_marked in [true, false] {
         let server = Server::prepare(options())?;
         let blocks = server.data().join("blocks");
-        copy(&conformance().join("blocks/cut"), &blocks)?;
+        copy_tree(&conformance().join("blocks/cut"), &blocks)?;
         for block in fs::read_dir(blocks.join("single-tenant"))? {
             let block = block?.path();
             if without_marked && block.join("meta.compacted.json").exists() {
@@ -254,7 +222,7 @@ fn blocks_of_replicated_ingesters() -> Result {
     for is_replicated in [false, true] {
         let mut server = Server::prepare(options())?;
         let blocks = server.data().join("blocks");
-        copy(&conformance().join("blocks/cut"), &blocks)?;
+        copy_tree(&conformance().join("blocks/cut"), &blocks)?;
         for block in fs::read_dir(blocks.join("single-tenant"))? {
             let block = block?.path();
             for meta in ["meta.json", "meta.compacted.json"].map(|name| block.join(name)) {

@@ -12,16 +12,10 @@ const TENANT: [(&str, &str); 1] = [("x-scope-orgid", "shop")];
 
 /// With `yaml` at the top level, and lines inserted after others.
 fn prepare(yaml: &str, insertions: &[(&str, &str)]) -> Result<Server> {
-    let server = Server::prepare(Options {
-        extra_yaml: format!("multitenancy_enabled: true\n{yaml}"),
-        ..Options::default()
-    })?;
-    let mut config = std::fs::read_to_string(server.config_path())?;
+    let server = Server::prepare(Options::yaml(format!("multitenancy_enabled: true\n{yaml}")))?;
     for (after, lines) in insertions {
-        assert!(config.contains(after), "{config}");
-        config = config.replacen(after, &format!("{after}{lines}"), 1);
+        server.insert_config(after, lines)?;
     }
-    std::fs::write(server.config_path(), config)?;
     Ok(server)
 }
 

@@ -12,7 +12,7 @@ use vivace_protocol::access::table;
 use vivace_shards::grpc::client::{CallOptions, Client as GrpcClient};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::testing::on_shard;
-use vivace_testkit::{PATIENCE, Tool, eventually, free_ports, installed};
+use vivace_testkit::{PATIENCE, Tool, eventually, free_ports, installed, unhex};
 
 use crate::common::{self, Answer, Options, Result, Server};
 
@@ -27,8 +27,7 @@ const POST_SPANS: &str = "0acd010ab3010a10000000000000000100000000000000a3120800
 pub const POST_SPANS_TRACE: &str = "000000000000000100000000000000a3";
 
 fn hex(text: &str) -> Bytes {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(byte).collect()
+    unhex(text).into()
 }
 
 /// The ports of the receivers.
@@ -57,11 +56,7 @@ impl Receivers {
             at(binary),
             at(zipkin),
         );
-        let config = std::fs::read_to_string(server.config_path())?;
-        std::fs::write(
-            server.config_path(),
-            config.replacen("  receivers:\n", &block, 1),
-        )?;
+        server.edit_config(|config| config.replacen("  receivers:\n", &block, 1))?;
         Ok(Self {
             grpc,
             thrift_http,

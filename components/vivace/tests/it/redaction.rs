@@ -1,22 +1,19 @@
 //! What is redacted is in no answer from the acknowledgement on, and in no file some time later.
 
 use std::fs;
-use std::io;
 use std::io::ErrorKind;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
-use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_reader::OpenBlock;
 use vivace_pause::never;
 use vivace_testkit::eventually;
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, json_request, list, series_sum, trace_ids_of};
 use crate::load::unix_nanos;
 
 /// Removed as fast as it can be.
@@ -44,10 +41,9 @@ const STAYS: [&str; 2] = [
 ];
 
 fn start(live: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!("{QUICK}live_store: {{flush_check_period: 50ms, {live}}}\n"),
-        ..Options::default()
-    })
+    Server::with_yaml(format!(
+        "{QUICK}live_store: {{flush_check_period: 50ms, {live}}}\n"
+    ))
 }
 
 /// Sends a span of a trace; with the secret, if it is said to have it.
@@ -63,8 +59,7 @@ fn send(server: &Server, trace: &str, span: u8, has_secret: bool) -> Result {
         "traceId": trace, "spanId": format!("{span:016x}"), "name": "n", "attributes": attributes,
         "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
     });
-    let request = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
-    server.post_json(&request)
+    server.post_json(&json_request(&span))
 }
 
 /// Traces in a block and in live data: two with a span that has the secret, one of them in both places.
@@ -97,15 +92,7 @@ fn redact_at(port: u16, more: &[&str]) -> Result<String> {
 }
 
 fn search(server: &Server, query: &str) -> Result<Vec<String>> {
-    let answer = server.get(&with_params("/api/search", &[("q", query)]))?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let json = answer.json()?;
-    let ids = list(&json["traces"]).iter();
-    let mut ids: Vec<String> = ids
-        .map(|trace| trace["traceID"].as_str().unwrap_or_default().to_owned())
-        .collect();
-    ids.sort();
-    Ok(ids)
+    Ok(trace_ids_of(&server.query("/api/search", &[("q", query)])?))
 }
 
 /// No answer has anything of the two, and all answers have the others.
@@ -128,13 +115,8 @@ fn check_hidden(server: &Server) -> Result {
         ("start", &since),
         ("end", &until),
     ];
-    let answer = server.get(&with_params("/api/metrics/query", &params))?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let json = answer.json()?;
-    let count = list(&json["series"])
-        .iter()
-        .map(|series| series["value"].as_f64());
-    assert_eq!(count.flatten().sum::<f64>(), 2.0, "{json}");
+    let json = server.query("/api/metrics/query", &params)?;
+    assert_eq!(series_sum(&json), 2.0, "{json}");
     for path in [
         "/api/v2/search/tag/span.user/values",
         "/api/search/tag/user/values",
@@ -154,15 +136,6 @@ fn check_hidden(server: &Server) -> Result {
     Ok(())
 }
 
-struct Data(Bytes);
-
-#[async_trait(?Send)]
-impl Ranges for Data {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.0.slice(range.start as usize..range.end as usize))
-    }
-}
-
 /// Everything that a file says, without compression.
 fn unpacked(path: &Path) -> Result<Vec<u8>> {
     let mut bytes = fs::read(path)?;
@@ -173,7 +146,7 @@ fn unpacked(path: &Path) -> Result<Vec<u8>> {
             .iter()
             .find_map(|name| fs::read(folder.join(name)).ok());
         let meta = BlockMeta::from_json(&meta.ok_or("a block without a meta")?)?;
-        let data = Data(bytes.clone().into());
+        let data = Bytes::from(bytes.clone());
         let read = async {
             let block = OpenBlock::open(&meta, &data).await?;
             let mut traces = block.traces(&data);
@@ -286,12 +259,9 @@ fn redacted_traces_stay_hidden_after_a_crash() -> Result {
 
 #[test]
 fn traces_that_only_a_sampler_has_are_redacted_too() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: format!(
-            "{QUICK}adaptive_traces: {{decision: {{wait: 2s}}, recent: 15s, policies: [{{name: wide, type: span_count, body: {{min_spans: 2}}}}]}}\n"
-        ),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(format!(
+        "{QUICK}adaptive_traces: {{decision: {{wait: 2s}}, recent: 15s, policies: [{{name: wide, type: span_count, body: {{min_spans: 2}}}}]}}\n"
+    ))?;
     let decision = |trace: &str| server.get(&format!("/adaptive-traces/api/v1/decisions/{trace}"));
     send(&server, GONE[0], 1, true)?;
     eventually(Duration::from_secs(30), || {
@@ -382,8 +352,7 @@ fn trace_ids_are_redacted_while_kafka_is_unavailable() -> Result {
         "target: backend-scheduler\ningest: {{kafka: {{address: '{}', topic: spans}}}}\nmemberlist: {{bind_addr: [127.0.0.1], bind_port: {gossip}}}\n",
         silent.local_addr()?
     );
-    let config = fs::read_to_string(server.config_path())?;
-    fs::write(server.config_path(), config + &cluster)?;
+    server.edit_config(|config| config + &cluster)?;
     server.restart()?;
     eventually(Duration::from_secs(60), || {
         let refused = redact(&server, &["--apply"]);

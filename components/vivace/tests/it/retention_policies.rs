@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use vivace_testkit::eventually;
 
-use crate::common::{Options, Result, Server, hex};
+use crate::common::{Result, Server, export_request, hex};
 use crate::load::unix_nanos;
 
 /// Sections are cut as soon as nothing more comes, and blocks are not merged.
@@ -50,18 +48,7 @@ fn span(trace: u8, number: u8, hours: u64, is_error: bool) -> Span {
 
 /// As a block of its own.
 fn store(server: &Server, spans: Vec<Span>) -> Result {
-    let scope_spans = vec![ScopeSpans {
-        spans,
-        ..ScopeSpans::default()
-    }];
-    let request = ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans {
-            scope_spans,
-            ..ResourceSpans::default()
-        }],
-    };
-    let answer = server.post_otlp(&request.encode_to_vec())?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    server.ingest(&export_request(spans))?;
     server.wait_for_blocks()
 }
 
@@ -77,10 +64,7 @@ fn an_error_in_another_block_keeps_the_whole_trace() -> Result {
     const ALONE: u8 = 4;
     const FAILED_LONG_AGO: u8 = 5;
     const PROBE: u8 = 6;
-    let mut server = Server::start_with(Options {
-        extra_yaml: CONFIG.to_owned(),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml(CONFIG)?;
     store(
         &server,
         vec![span(FAILED, 2, 99, true), span(FINE, 2, 99, false)],
@@ -103,9 +87,9 @@ fn an_error_in_another_block_keeps_the_whole_trace() -> Result {
     )?;
     store(&server, vec![span(FAILED_LONG_AGO, 1, 220, true)])?;
     // From now on retention comes all the time.
-    let config = std::fs::read_to_string(server.config_path())?;
-    let config = config.replace("retention: {interval: 1h}", "retention: {interval: 1s}");
-    std::fs::write(server.config_path(), config)?;
+    server.edit_config(|config| {
+        config.replace("retention: {interval: 1h}", "retention: {interval: 1s}")
+    })?;
     assert!(server.stop(PATIENCE)?.success());
     server.restart()?;
     let gone = eventually(PATIENCE, || {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use vivace_protocol::tempopb::{SearchRequest, SearchResponse};
 use vivace_testkit::eventually;
 
-use crate::common::{Options, Result, Server, base64_to_hex, list, with_params};
+use crate::common::{Options, Result, Server, base64_to_hex, json_request, list};
 use crate::support::streams::stream_with;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -37,9 +37,8 @@ fn spans(server: &Server, trace: u8) -> Result<Vec<Value>> {
 }
 
 fn traces(server: &Server, query: &str) -> Result<usize> {
-    let found = server.get(&with_params("/api/search", &[("q", query)]))?;
-    assert_eq!(found.status, 200, "{}", found.text());
-    Ok(list(&found.json()?["traces"]).len())
+    let found = server.query("/api/search", &[("q", query)])?;
+    Ok(list(&found["traces"]).len())
 }
 
 fn counted(server: &Server, result: &str) -> Result<Option<f64>> {
@@ -61,16 +60,14 @@ fn queries_continue_the_callers_trace_and_are_flushed_at_shutdown() -> Result {
         ("RESOURCE_ATTRIBUTES", "cluster=eu"),
         ("BSP_SCHEDULE_DELAY", "3600000"),
     ]))?;
-    let config = std::fs::read_to_string(server.config_path())?;
-    let keys =
-        "server:\n  trace_request_headers: true\n  trace_request_exclude_headers_list: X-Private\n";
-    std::fs::write(server.config_path(), config.replacen("server:\n", keys, 1))?;
+    let keys = "  trace_request_headers: true\n  trace_request_exclude_headers_list: X-Private\n";
+    server.insert_config("server:\n", keys)?;
     server.launch()?;
     server.wait_ready()?;
 
     let now = crate::load::unix_nanos() - 1_000_000_000;
     let span = serde_json::json!({"traceId": "ab".repeat(16), "spanId": CALLER, "startTimeUnixNano": now, "endTimeUnixNano": now});
-    let write = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+    let write = json_request(&span);
     server.post_json(&write)?;
     let headers = [
         ("content-type", "application/json"),

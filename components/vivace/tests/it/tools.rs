@@ -57,18 +57,11 @@ fn the_load_generator_writes_reads_and_queries_over_tls() -> Result {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()])?;
     std::fs::write(folder.path().join("cert"), made.cert.pem())?;
     std::fs::write(folder.path().join("key"), made.signing_key.serialize_pem())?;
-    let mut server = Server::prepare(Options {
-        extra_yaml: "multitenancy_enabled: true\n".to_owned(),
-        ..Options::default()
-    })?;
+    let mut server = Server::prepare(Options::yaml("multitenancy_enabled: true\n"))?;
     let tls = format!(
         "          tls: {{cert_file: {place}/cert, key_file: {place}/key}}\n          endpoint:"
     );
-    let config = std::fs::read_to_string(server.config_path())?;
-    std::fs::write(
-        server.config_path(),
-        config.replace("          endpoint:", &tls),
-    )?;
+    server.edit_config(|config| config.replace("          endpoint:", &tls))?;
     server.launch()?;
     server.wait_ready()?;
     let generate = |line: String| {

@@ -1,15 +1,12 @@
 //! What the bucket of a simulated world has in the end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::ops::Range;
 
-use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_block::bloom::BloomShard;
 use vivace_block::keys::{self, BlockObject};
-use vivace_block_reader::{OpenBlock, Ranges, ReadError};
+use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_model::TraceId;
 use vivace_pause::never;
 use vivace_storage::sim::SimStore;
@@ -116,7 +113,7 @@ fn spans_of_block(
 ) -> Result<Vec<(String, String)>> {
     let meta = BlockMeta::from_json(&objects[&BlockObject::Meta])?;
     let bloom = BloomShard::parse(objects[&BlockObject::Bloom(0)].clone())?;
-    let data = Data(objects[&BlockObject::Data].clone());
+    let data = objects[&BlockObject::Data].clone();
     let read = async {
         let open = OpenBlock::open(&meta, &data).await?;
         let mut spans = Vec::new();
@@ -138,13 +135,4 @@ fn spans_of_block(
         Ok::<_, ReadError>(spans)
     };
     Ok(read.now_or_never().ok_or("reading from memory waits")??)
-}
-
-struct Data(bytes::Bytes);
-
-#[async_trait(?Send)]
-impl Ranges for Data {
-    async fn read(&self, range: Range<u64>) -> io::Result<bytes::Bytes> {
-        Ok(self.0.slice(range.start as usize..range.end as usize))
-    }
 }

@@ -12,7 +12,7 @@ use vivace_shards::http::client::{Client, Version};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::{BoxError, rand, time};
 
-use super::common::{list, with_params};
+use super::common::{list, series_sum, with_params};
 use super::load::{Ledger, Spans, found_is_right, span_ids_of, spans_of};
 
 /// Where the query front end listens, and the first distributor; the next one has the next port.
@@ -256,8 +256,7 @@ impl Books {
                 BTreeMap::from([(trace.clone(), found)])
             }
             Question::Count => {
-                let series = list(&json["series"]).iter();
-                let counted: f64 = series.filter_map(|one| one["value"].as_f64()).sum();
+                let counted = series_sum(&json);
                 let counted = counted as usize;
                 let (least, most) = (before.acknowledged_spans(), spans(&sent));
                 if !(least..=most).contains(&counted) {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::common::{Result, list, with_params};
+use super::common::{Result, series_sum, with_params};
 use super::load::{Ledger, Spans, found_is_right, span_ids_of, spans_of};
 use bytes::Bytes;
 use http::{Request, StatusCode};
@@ -154,8 +154,7 @@ async fn check(ledger: Rc<RefCell<Ledger>>, kept: Kept) -> std::result::Result<(
         ],
     );
     let json = ask(&client, &query).await?;
-    let counted = list(&json["series"]).iter();
-    let counted: f64 = counted.filter_map(|one| one["value"].as_f64()).sum();
+    let counted = series_sum(&json);
     if counted != spans as f64 {
         return Err(format!("{counted} spans are counted, {spans} are there").into());
     }

@@ -9,15 +9,14 @@ use vivace_shards::grpc::{Code, Status};
 use vivace_shards::http::client::{Client as Http, Version};
 use vivace_shards::testing::on_shard;
 
-use crate::common::{Options, Result, Server};
+use crate::common::{Result, Server};
 
 const REDACT: &str = "/tempopb.BackendScheduler/SubmitRedaction";
 
 fn start(yaml: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!("stream_over_http_enabled: true\nmultitenancy_enabled: true\n{yaml}"),
-        ..Options::default()
-    })
+    Server::with_yaml(format!(
+        "stream_over_http_enabled: true\nmultitenancy_enabled: true\n{yaml}"
+    ))
 }
 
 /// The status of a call with an empty message. None: it succeeds.

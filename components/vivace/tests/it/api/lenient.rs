@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::support::id;
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, list, with_params};
 use crate::load::unix_nanos;
 
 /// Posts a span in JSON: what its resource and the span itself have besides ids and times.
@@ -32,10 +32,7 @@ fn found(server: &Server, filter: &str) -> Result<Vec<String>> {
 
 /// The server answers for what was sent a moment ago.
 fn up_to_now() -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: "query_frontend:\n  query_end_cutoff: 0s\n".into(),
-        ..Options::default()
-    })
+    Server::with_yaml("query_frontend:\n  query_end_cutoff: 0s\n")
 }
 
 #[test]

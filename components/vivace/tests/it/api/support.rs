@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::Span;
+
+use crate::common::export_request;
 
 pub const LONG: Duration = Duration::from_secs(20);
 pub const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
@@ -28,15 +28,7 @@ pub fn export(trace: u8, first: u8, spans: u8) -> Vec<u8> {
         }],
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans {
-        spans: (first..first + spans).map(span).collect(),
-        ..ScopeSpans::default()
-    }];
-    let resource_spans = vec![ResourceSpans {
-        scope_spans,
-        ..ResourceSpans::default()
-    }];
-    ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+    export_request((first..first + spans).map(span).collect())
 }
 
 pub fn id(trace: u8) -> String {

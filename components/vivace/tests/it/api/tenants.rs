@@ -6,18 +6,15 @@ use std::path::Path;
 use vivace_testkit::eventually;
 
 use super::support::{LONG, PROTOBUF, export, id};
-use crate::common::{Options, Result, Server, list};
+use crate::common::{Result, Server, list};
 use crate::load::span_ids_of;
 
 /// A server with tenants and a file of their limits that is read again five times a second.
 fn with_tenants(file: &Path, extra: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!(
-            "multitenancy_enabled: true\n{extra}overrides:\n  per_tenant_override_config: {}\n  per_tenant_override_period: 200ms\n",
-            file.display()
-        ),
-        ..Options::default()
-    })
+    Server::with_yaml(format!(
+        "multitenancy_enabled: true\n{extra}overrides:\n  per_tenant_override_config: {}\n  per_tenant_override_period: 200ms\n",
+        file.display()
+    ))
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 use vivace_testkit::free_port;
 
-use super::{SECOND, import, local, query, request, run, span, start, vivace};
+use super::{SECOND, import, local, query, request, run, span, vivace};
 use crate::common::{Options, Result, Server, list};
 use crate::load::unix_nanos;
 
@@ -180,10 +180,7 @@ fn requests_shrink_and_wait_until_every_span_is_stored() -> Result {
         .into_iter()
         .flat_map(|protocol| limits.map(|limit| (protocol, limit)))
     {
-        let mut server = Server::prepare(Options {
-            extra_yaml: yaml.to_owned(),
-            ..Options::default()
-        })?;
+        let mut server = Server::prepare(Options::yaml(yaml))?;
         let config = fs::read_to_string(server.config_path())?
             .replace(
                 "distributor:\n",
@@ -233,7 +230,7 @@ fn a_large_trace_stays_whole_at_the_limit_of_live_traces() -> Result {
     let spans = large(1..101).chain([invalid]).chain(small);
     let file = request("shop", spans.chain(large(101..121))).to_string();
     for protocol in ["http", "grpc"] {
-        let server = start(
+        let server = Server::with_yaml(
             "live_store: {max_trace_idle: 300ms}\noverrides: {defaults: {global: {max_bytes_per_trace: 45000}, ingestion: {max_traces_per_user: 1000}}}\n",
         )?;
         let receiver = local(match protocol {
@@ -257,7 +254,7 @@ fn a_large_trace_stays_whole_at_the_limit_of_live_traces() -> Result {
 
 #[test]
 fn what_no_retry_can_help_is_reported() -> Result {
-    let server = start(
+    let server = Server::with_yaml(
         "multitenancy_enabled: true\noverrides: {defaults: {global: {max_bytes_per_trace: 2000}, ingestion: {rate_limit_bytes: 1, burst_size_bytes: 10000}}}\n",
     )?;
     import(&server, &[], &traces(1))?.expect(1, &["Imported 0 spans before", "--tenant"]);

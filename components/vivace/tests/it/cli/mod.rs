@@ -63,13 +63,6 @@ fn run(command: &mut Command, stdin: &[u8]) -> Result<Ran> {
     })
 }
 
-fn start(extra_yaml: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: extra_yaml.to_owned(),
-        ..Options::default()
-    })
-}
-
 fn local(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
@@ -107,10 +100,7 @@ fn every_command_takes_a_token_a_tenant_and_certificates() -> Result {
     let mount = Mount::new(&Authority::new("test")?.issue()?)?;
     let [ca, cert, key] = mount.paths();
     let extra_yaml = "multitenancy_enabled: true\ngateway: {enabled: true}\n".to_owned();
-    let mut server = Server::prepare(Options {
-        extra_yaml,
-        ..Options::default()
-    })?;
+    let mut server = Server::prepare(Options::yaml(extra_yaml))?;
     let files = format!("cert_file: {cert}, key_file: {key}, client_ca_file: {ca}");
     let config = std::fs::read_to_string(server.config_path())?
         .replacen("server:\n", &format!("server:\n  http_tls_config: {{{files}, client_auth_type: RequireAndVerifyClientCert}}\n"), 1)

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use serde_json::json;
 use vivace_testkit::free_port;
 
-use super::{SECOND, local, query, request, run, span, start, vivace};
+use super::{SECOND, local, query, request, run, span, vivace};
 use crate::common::{Result, Server, list};
 use crate::load::unix_nanos;
 
@@ -194,7 +194,7 @@ fn output_fits_the_width_and_has_no_control_characters() -> Result {
 
 #[test]
 fn errors_say_what_to_do() -> Result {
-    let server = start("multitenancy_enabled: true\n")?;
+    let server = Server::with_yaml("multitenancy_enabled: true\n")?;
     query(&server, &["search"])?.expect(1, &["401", "--tenant"]);
     let of_tenant = |arguments: &[&str]| query(&server, &[arguments, &["--tenant", "a"]].concat());
     of_tenant(&["search", "{ foo }"])?.expect(
@@ -232,7 +232,7 @@ fn errors_say_what_to_do() -> Result {
 
 #[test]
 fn a_partial_result_is_shown_and_said_to_be_partial() -> Result {
-    let server = start("query_frontend: {metrics: {max_response_series: 1}}\n")?;
+    let server = Server::with_yaml("query_frontend: {metrics: {max_response_series: 1}}\n")?;
     let at = unix_nanos() - 60 * SECOND;
     server.post_json(&request(
         "shop",
@@ -252,7 +252,7 @@ fn a_partial_result_is_shown_and_said_to_be_partial() -> Result {
 
 #[test]
 fn a_trace_is_whole_although_the_server_prunes_by_default() -> Result {
-    let server = start(
+    let server = Server::with_yaml(
         "query_frontend: {trace_by_id: {span_pruning_enabled: true, span_pruning_enabled_by_default: true}}\n",
     )?;
     let at = unix_nanos() - 60 * SECOND;

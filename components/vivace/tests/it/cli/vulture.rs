@@ -4,7 +4,7 @@ use std::fs;
 
 use vivace_testkit::{PATIENCE, Process, eventually, free_port};
 
-use super::{local, run, start, vivace};
+use super::{local, run, vivace};
 use crate::common::{Result, Server, send};
 
 const LOSSES: [&str; 4] = [
@@ -17,7 +17,7 @@ const LOSSES: [&str; 4] = [
 #[test]
 fn an_outage_is_no_loss_but_lost_data_is() -> Result {
     let (mut server, port, log) = (
-        start(
+        Server::with_yaml(
             "live_store: {max_block_duration: 300ms, max_trace_idle: 10ms, max_trace_live: 100ms}\n",
         )?,
         free_port()?,

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use vivace_testkit::free_ports;
 
-use crate::common::{self, Options, Result, Server, list, with_params};
+use crate::common::{self, Options, Result, Server, series_sum, with_params};
 use crate::load::{self, Load, SHAPE, check, unix_nanos};
 use crate::support::cluster::{Cluster, Size};
 use crate::support::memcached::Memcached;
@@ -119,8 +119,7 @@ impl Witness {
         match server.get(&with_params("/api/metrics/query", &params)) {
             Ok(answer) if answer.status == 200 => {
                 let json = answer.json().unwrap_or_default();
-                let values = list(&json["series"]).iter();
-                let counted: f64 = values.filter_map(|one| one["value"].as_f64()).sum();
+                let counted = series_sum(&json);
                 let right = (self.acknowledged * SPANS) as f64..=(self.sent * SPANS) as f64;
                 if !right.contains(&counted) && json["status"].is_null() {
                     let wrong = format!("{counted} spans counted, not {right:?}: {json}");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::common::{self, Options, Result, Server, list, with_params};
+use crate::common::{self, Options, Result, Server, series_sum, with_params};
 use crate::load::unix_nanos;
 use crate::support::cluster::Cluster;
 
@@ -146,8 +146,7 @@ impl Steady {
             if answer.status != 200 || json["status"] == "PARTIAL" {
                 return Err(format!("{}: {}", answer.status, answer.text()).into());
             }
-            let values = list(&json["series"]).iter();
-            let found: f64 = values.filter_map(|one| one["value"].as_f64()).sum();
+            let found = series_sum(&json);
             if found != right as f64 {
                 return Ok(Some(format!("at {now}, {query} is {found}, not {right}")));
             }

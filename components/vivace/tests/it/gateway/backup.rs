@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::json;
 use vivace_testkit::eventually;
 
-use super::{Guarded, bearer, configure, prepare, trace_id};
-use crate::common::{Result, Server, list};
+use super::{Guarded, bearer, prepare, trace_id};
+use crate::common::{Result, Server, json_request, trace_ids_of};
 use crate::load::unix_nanos;
 
 const MANUAL: &str = include_str!("../../../../../docs/storage.md");
@@ -37,7 +37,7 @@ fn send_error(own: &Guarded, token: &str, trace: u8) -> Result {
         "traceId": trace_id(trace), "spanId": "0000000000000001", "name": "charge", "status": {"code": 2},
         "startTimeUnixNano": (end - 1000).to_string(), "endTimeUnixNano": end.to_string(),
     });
-    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string();
+    let body = json_request(&span).to_string();
     let authorization = bearer(token);
     let headers = [
         ("authorization", authorization.as_str()),
@@ -50,13 +50,7 @@ fn send_error(own: &Guarded, token: &str, trace: u8) -> Result {
 
 fn stored(own: &Guarded, token: &str) -> Result<Vec<String>> {
     let found = own.get("/api/search?q=%7B%7D", token)?;
-    let found = found.json().unwrap_or_default();
-    let ids = list(&found["traces"]).iter();
-    let mut ids: Vec<String> = ids
-        .filter_map(|trace| Some(trace["traceID"].as_str()?.to_owned()))
-        .collect();
-    ids.sort();
-    Ok(ids)
+    Ok(trace_ids_of(&found.json().unwrap_or_default()))
 }
 
 #[test]
@@ -64,7 +58,7 @@ fn a_restore_has_undecided_traces_and_tokens() -> Result {
     let server = prepare("")?;
     // No trace is decided before the backup.
     let sampling = "adaptive_traces: {keep: 10%, decision: {wait: 2m}}\n";
-    configure(&server, "multitenancy_enabled: true\n", sampling)?;
+    server.insert_config("multitenancy_enabled: true\n", sampling)?;
     let mut own = Guarded::start(server)?;
     let token = own.token("app", "traces:read,traces:write", &[])?;
     let before = [0x11, 0x12, 0x13];
@@ -81,9 +75,8 @@ fn a_restore_has_undecided_traces_and_tokens() -> Result {
     assert!(own.server.stop(PATIENCE)?.success());
     follow_manual(&own.server, 1)?;
 
-    let config = std::fs::read_to_string(own.server.config_path())?;
-    let config = config.replace("wait: 2m", "wait: 1s");
-    std::fs::write(own.server.config_path(), config)?;
+    own.server
+        .edit_config(|config| config.replace("wait: 2m", "wait: 1s"))?;
     own.server.restart()?;
     eventually(PATIENCE, || {
         Ok(stored(&own, &token)? == before.map(trace_id))

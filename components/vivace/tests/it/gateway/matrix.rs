@@ -88,9 +88,9 @@ async fn call(
 fn each_endpoint_needs_its_scope_and_no_other() -> Result {
     let server = prepare("")?;
     let usage = "  usage: {cost_attribution: {enabled: true}}\n";
-    super::configure(&server, "distributor:\n", usage)?;
+    server.insert_config("distributor:\n", usage)?;
     let overrides = "overrides: {user_configurable_overrides: {enabled: true, client: {backend: local, local: {path: overrides}}}}\n";
-    super::configure(&server, "multitenancy_enabled: true\n", overrides)?;
+    server.insert_config("multitenancy_enabled: true\n", overrides)?;
     let receivers = Receivers::add(&server, "access_policy: agents")?;
     let others = [receivers.grpc, receivers.thrift_http, receivers.zipkin];
     let own = Guarded::start(server)?;

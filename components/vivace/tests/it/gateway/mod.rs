@@ -30,26 +30,12 @@ fn prepare(keys: &str) -> Result<Server> {
     let extra_yaml = format!(
         "multitenancy_enabled: true\nstream_over_http_enabled: true\nquery_frontend: {{mcp_server: {{enabled: true}}, query_end_cutoff: 0s}}\ngateway: {{enabled: true, {keys}}}\n"
     );
-    let server = Server::prepare(Options {
-        extra_yaml,
-        ..Options::default()
-    })?;
-    configure(
-        &server,
+    let server = Server::prepare(Options::yaml(extra_yaml))?;
+    server.insert_config(
         "server:\n",
         "  log_request_at_info_level_enabled: true\n  log_request_headers: true\n",
     )?;
     Ok(server)
-}
-
-/// Inserts lines into the configuration.
-fn configure(server: &Server, after: &str, lines: &str) -> Result {
-    let config = std::fs::read_to_string(server.config_path())?;
-    assert!(config.contains(after), "{config}");
-    Ok(std::fs::write(
-        server.config_path(),
-        config.replacen(after, &format!("{after}{lines}"), 1),
-    )?)
 }
 
 fn vivace(arguments: &[&str], token: &str) -> Result<Output> {

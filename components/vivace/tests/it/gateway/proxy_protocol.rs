@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_testkit::eventually;
 
-use super::{Guarded, configure, init, prepare};
+use super::{Guarded, init, prepare};
 use crate::common::{Options, Result, Server};
 
 const ENABLED: &str = "  proxy_protocol_enabled: true\n";
@@ -46,7 +46,7 @@ fn cut(server: &Server, reason: &str) -> Result<Option<f64>> {
 fn the_header_is_optional_and_its_wait_is_bounded() -> Result {
     let mut server = Server::prepare(Options::default())?;
     let keys = "  http_server_read_header_timeout: 1s\n  log_source_ips_enabled: true\n  log_request_at_info_level_enabled: true\n";
-    configure(&server, "server:\n", &format!("{ENABLED}{keys}"))?;
+    server.insert_config("server:\n", &format!("{ENABLED}{keys}"))?;
     server.launch()?;
     server.wait_ready()?;
     for header in [
@@ -93,7 +93,7 @@ fn only_listed_proxies_name_the_client_that_the_gateway_checks_and_audits() -> R
     let server = prepare(
         "auth: {modes: [token, trust]}, trust: {trusted_networks: [127.0.0.1, 10.0.0.0/8], policy: inside}",
     )?;
-    configure(&server, "server:\n", ENABLED)?;
+    server.insert_config("server:\n", ENABLED)?;
     let refused = init(&server, &[]).expect_err("anybody could forge an address");
     assert!(
         refused
@@ -102,8 +102,7 @@ fn only_listed_proxies_name_the_client_that_the_gateway_checks_and_audits() -> R
         "{refused}"
     );
 
-    configure(
-        &server,
+    server.insert_config(
         "server:\n",
         "  proxy_protocol_trusted_networks: [127.0.0.1/32]\n",
     )?;
@@ -121,11 +120,8 @@ fn only_listed_proxies_name_the_client_that_the_gateway_checks_and_audits() -> R
     })?;
 
     own.server.kill()?;
-    let config = std::fs::read_to_string(own.server.config_path())?;
-    std::fs::write(
-        own.server.config_path(),
-        config.replace("127.0.0.1/32", "10.0.0.9"),
-    )?;
+    own.server
+        .edit_config(|config| config.replace("127.0.0.1/32", "10.0.0.9"))?;
     own.server.restart()?;
     assert_eq!(status(&own.server, &v1("10.1.2.3"))?, "");
     assert_eq!(status(&own.server, &[])?, "200");

@@ -2,7 +2,7 @@
 
 use vivace_testkit::{PATIENCE, eventually};
 
-use super::{Guarded, bearer, configure, prepare};
+use super::{Guarded, bearer, prepare};
 use crate::common::Result;
 use crate::receivers::{PACKET_TRACE, POST_SPANS_TRACE, Receivers};
 use crate::support::cluster::{Cluster, Size};
@@ -91,7 +91,7 @@ fn a_gateway_forwards_them_as_otlp_over_http_or_grpc() -> Result {
         let server = prepare(&format!(
             "{key_file}, upstreams: {{{distributor}, {frontend}}}"
         ))?;
-        configure(&server, "multitenancy_enabled: true\n", "target: gateway\n")?;
+        server.insert_config("multitenancy_enabled: true\n", "target: gateway\n")?;
         let receivers = Receivers::add(&server, "access_policy: agents")?;
         let own = Guarded::start(server)?;
         match protocol {

@@ -14,16 +14,13 @@ use serde_json::Value;
 use vivace_protocol::tempopb::{SearchRequest, SearchResponse};
 use vivace_testkit::{PATIENCE, eventually, free_port};
 
-use super::{CART, Guarded, bearer, configure, init, prepare, printed, trace_id, vivace};
-use crate::common::{Options, Result, Server, list, send, with_params};
+use super::{CART, Guarded, bearer, init, prepare, printed, trace_id, vivace};
+use crate::common::{Result, Server, list, send, with_params};
 use crate::support::streams::stream_with;
 
 #[test]
 fn one_key_and_one_command_protect_a_server() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: "gateway: {enabled: true}".into(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml("gateway: {enabled: true}")?;
     let refused = server.get("/api/search")?;
     assert!(
         refused.status == 503 && refused.text().contains("vivace gateway init"),
@@ -200,8 +197,7 @@ fn a_team_reads_and_writes_only_its_own() -> Result {
 #[test]
 fn refusals_reach_browsers_and_come_before_the_body() -> Result {
     let server = prepare("")?;
-    configure(
-        &server,
+    server.insert_config(
         "        http:\n",
         "          cors: {allowed_origins: ['https://shop.example'], allowed_headers: [authorization]}\n",
     )?;
@@ -347,10 +343,9 @@ fn a_verified_certificate_is_a_credential() -> Result {
     let tls = format!(
         "  http_tls_config: {{cert_file: {folder}/cert, key_file: {folder}/key, client_ca_file: {folder}/ca, client_auth_type: VerifyClientCertIfGiven}}\n"
     );
-    configure(&server, "server:\n", &tls)?;
+    server.insert_config("server:\n", &tls)?;
     let probe = free_port()?;
-    configure(
-        &server,
+    server.insert_config(
         "multitenancy_enabled: true\n",
         &format!(
             "internal_server: {{enable: true, http_listen_address: 127.0.0.1, http_listen_port: {probe}}}\n"

@@ -19,7 +19,7 @@ use vivace_test_data::conformance;
 use vivace_testkit::{PATIENCE, eventually};
 
 use self::strict::{METRICS, assert_known};
-use crate::common::{Answer, Options, Result, Server, list, with_params};
+use crate::common::{Answer, Result, Server, list, with_params};
 use crate::support::streams::{LARGEST_MESSAGE, Sized, stream};
 
 const SECOND: u64 = 1_000_000_000;
@@ -48,10 +48,7 @@ impl Shop {
         let folder = conformance().join("otlp");
         let dataset: Value = serde_json::from_slice(&fs::read(folder.join("dataset.json"))?)?;
         let base = dataset["base_ns"].as_u64().ok_or("no base_ns")? / SECOND;
-        let server = Server::start_with(Options {
-            extra_yaml: format!("{SETTINGS}{more_settings}"),
-            ..Options::default()
-        })?;
+        let server = Server::with_yaml(format!("{SETTINGS}{more_settings}"))?;
         for number in 0..28 {
             let body = fs::read(folder.join(format!("{number:04}.pb")))?;
             let answer = server.post_otlp(&body)?;

@@ -298,10 +298,7 @@ fn refusal<A: std::fmt::Debug>(
 
 #[test]
 fn bad_streams_have_the_status_and_text_of_the_specification() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: SETTINGS.to_owned(),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(SETTINGS)?;
     let long = (1_700_000_000, 1_700_000_000 + 169 * 3600);
     let searches = [
         ("{foo}", 20, (0, 0)),
@@ -353,10 +350,7 @@ fn bad_streams_have_the_status_and_text_of_the_specification() -> Result {
 
 #[test]
 fn tenants_of_streams_and_queries() -> Result {
-    let server = Server::start_with(Options {
-        extra_yaml: format!("multitenancy_enabled: true\n{SETTINGS}"),
-        ..Options::default()
-    })?;
+    let server = Server::with_yaml(format!("multitenancy_enabled: true\n{SETTINGS}"))?;
     let folder = conformance().join("otlp");
     for (number, tenant) in [(0, "tenant-1"), (1, "tenant-2")] {
         let body = fs::read(folder.join(format!("{number:04}.pb")))?;

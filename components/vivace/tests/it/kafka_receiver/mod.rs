@@ -7,9 +7,9 @@ use rdkafka::client::DefaultClientContext;
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 use vivace_bench::data::Generator;
-use vivace_testkit::PATIENCE;
+use vivace_testkit::{PATIENCE, unhex};
 
-use crate::common::{Result, Server};
+use crate::common::{Result, Server, json_request};
 use crate::load::{self, Ledger, unix_nanos};
 use support::{Kafka, client, commits, prepare, reaches, start, sum, until};
 
@@ -29,11 +29,6 @@ const ZIPKIN_JSON: &str =
     r#"[{"traceId":"100000000000000a6","id":"a0","name":"get","timestamp":1700000000000000}]"#;
 const ZIPKIN_THRIFT: &str = "0c000000010a000100000000000000a70b0003000000036765740a000400000000000000a00a000a00060a24181e40000a000c000000000000000100";
 
-fn unhex(text: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(byte).collect()
-}
-
 fn trace_id(last: u8) -> String {
     format!("000000000000000100000000000000{last:02x}")
 }
@@ -41,7 +36,7 @@ fn trace_id(last: u8) -> String {
 fn otlp_json(trace: u8) -> Vec<u8> {
     let now = unix_nanos().to_string();
     let span = json!({"traceId": trace_id(trace), "spanId": "00000000000000a0", "name": "op", "startTimeUnixNano": now, "endTimeUnixNano": now});
-    let request = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+    let request = json_request(&span);
     request.to_string().into_bytes()
 }
 

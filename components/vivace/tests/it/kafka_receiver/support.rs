@@ -146,13 +146,8 @@ pub fn client(cluster: &Cluster) -> ClientConfig {
 }
 
 pub fn prepare(receivers: &str, extra_yaml: &str) -> Result<Server> {
-    let server = Server::prepare(Options {
-        extra_yaml: extra_yaml.to_owned(),
-        ..Options::default()
-    })?;
-    let config = std::fs::read_to_string(server.config_path())?;
-    let config = config.replacen("  receivers:\n", &format!("  receivers:\n{receivers}"), 1);
-    std::fs::write(server.config_path(), config)?;
+    let server = Server::prepare(Options::yaml(extra_yaml))?;
+    server.insert_config("  receivers:\n", receivers)?;
     Ok(server)
 }
 

@@ -3,13 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message as _;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_bench::data::Random;
 
 use super::support::{SECOND, count, post_spans, start};
-use crate::common::{Result, Server, list, with_params};
+use crate::common::{Result, Server, export_request, list};
 use crate::load::unix_nanos;
 
 /// Sections are cut as soon as nothing more comes.
@@ -27,9 +25,7 @@ fn search(server: &Server, filter: &str, from: u64) -> Result<(u64, u64)> {
         ("start", from.as_str()),
         ("end", &to),
     ];
-    let answer = server.get(&with_params("/api/search", &params))?;
-    assert_eq!(answer.status, 200, "{filter}: {}", answer.text());
-    let json = answer.json()?;
+    let json = server.query("/api/search", &params)?;
     let traces = list(&json["traces"]);
     let matched = traces.iter();
     let matched = matched.filter_map(|trace| trace["spanSet"]["matched"].as_u64());
@@ -49,16 +45,7 @@ fn one_span(seed: u64, name: &str) -> Vec<u8> {
         end_time_unix_nano: now,
         ..Span::default()
     };
-    ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans {
-            scope_spans: vec![ScopeSpans {
-                spans: vec![span],
-                ..ScopeSpans::default()
-            }],
-            ..ResourceSpans::default()
-        }],
-    }
-    .encode_to_vec()
+    export_request(vec![span])
 }
 
 /// Each span is looked for right after its acknowledgement.
@@ -66,8 +53,7 @@ fn read_your_writes(server: &Server, spans: u64) -> Result {
     let from = unix_nanos() / SECOND - 60;
     for number in 0..spans {
         let name = format!("write-{number}");
-        let answer = server.post_otlp(&one_span(unix_nanos(), &name))?;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        server.ingest(&one_span(unix_nanos(), &name))?;
         let filter = format!("{{ name = \"{name}\" }}");
         assert_eq!(search(server, &filter, from)?, (1, 1), "search {name}");
         let all = format!("{{ name =~ \"write-.*\" && name != \"{name}\" }}");

@@ -9,7 +9,7 @@ use serde_json::Value;
 use vivace_testkit::eventually;
 
 use super::support::{INSTANT, NAMES, SEARCH};
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, json_request, list};
 use crate::load::unix_nanos;
 
 /// Blocks are made at once, and are too few to be compacted.
@@ -27,7 +27,7 @@ fn send(server: &Server, trace: &str, span: u8) -> Result {
         "traceId": trace, "spanId": format!("{span:016x}"), "name": "n",
         "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
     });
-    server.post_json(&serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}))
+    server.post_json(&json_request(&span))
 }
 
 /// The first folder with a block's meta below a folder.
@@ -41,10 +41,7 @@ fn block_in(folder: &Path) -> Option<PathBuf> {
 
 /// A server whose first block has been damaged while it was down, and the id of that block.
 fn damaged(damage: impl FnOnce(&Path) -> std::io::Result<()>) -> Result<(Server, String)> {
-    let mut server = Server::start_with(Options {
-        extra_yaml: CONFIG.to_owned(),
-        ..Options::default()
-    })?;
+    let mut server = Server::with_yaml(CONFIG)?;
     send(&server, SPLIT, 1)?;
     server.wait_for_blocks()?;
     // It is published a moment after its commit.
@@ -64,9 +61,7 @@ fn damaged(damage: impl FnOnce(&Path) -> std::io::Result<()>) -> Result<(Server,
 
 /// The answer, which must name the block as its gap, or be complete.
 fn ask(server: &Server, path: &str, params: &[(&str, &str)], gap: Option<&str>) -> Result<Value> {
-    let answer = server.get(&with_params(path, params))?;
-    assert_eq!(answer.status, 200, "{path} {params:?}: {}", answer.text());
-    let json = answer.json()?;
+    let json = server.query(path, params)?;
     let message = json["message"].as_str().unwrap_or_default();
     let is_right = match gap {
         Some(block) => json["status"] == "PARTIAL" && message.contains(block),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use vivace_bench::data::{Generator, Shape};
 
-use crate::common::{Options, Result, Server, list, with_params};
+use crate::common::{Result, Server, series_sum};
 use crate::load::unix_nanos;
 
 const MIB: u64 = 1 << 20;
@@ -24,10 +24,7 @@ pub const INSTANT: &str = "/api/metrics/query";
 pub const NAMES: &str = "/api/v2/search/tags";
 
 pub fn start(extra: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!("{LIMITED}{NO_CUTOFF}{extra}"),
-        ..Options::default()
-    })
+    Server::with_yaml(format!("{LIMITED}{NO_CUTOFF}{extra}"))
 }
 
 /// Posts whole traces; gives the number of spans.
@@ -53,11 +50,8 @@ pub fn count(server: &Server, filter: &str, from: u64) -> Result<u64> {
     let query = format!("{filter} | count_over_time()");
     let (from, to) = ((from * SECOND).to_string(), unix_nanos().to_string());
     let params = [("q", query.as_str()), ("start", &from), ("end", &to)];
-    let answer = server.get(&with_params("/api/metrics/query", &params))?;
-    assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-    let json = answer.json()?;
-    let series = list(&json["series"]).iter();
-    Ok(series.filter_map(|one| one["value"].as_f64()).sum::<f64>() as u64)
+    let json = server.query("/api/metrics/query", &params)?;
+    Ok(series_sum(&json) as u64)
 }
 
 pub fn still_fine(server: &Server, spans: u64, from: u64, after: &str) -> Result {

@@ -75,10 +75,9 @@ fn close(server: &Server, id: &str) -> Result<Answer> {
 
 #[test]
 fn an_episode_is_restored_keeps_traces_and_stays_closed() -> Result {
-    let mut server = Server::prepare(Options {
-        extra_yaml: format!("{NO_CUTOFF}adaptive_traces: {{{SET}}}\n"),
-        ..Options::default()
-    })?;
+    let mut server = Server::prepare(Options::yaml(format!(
+        "{NO_CUTOFF}adaptive_traces: {{{SET}}}\n"
+    )))?;
     store_baselines(&server.data().join("blocks"))?;
     server.restart()?;
     let episode = open_episode(&server)?;

@@ -4,10 +4,9 @@ use super::*;
 
 fn forwards(is_http: bool) -> Result {
     let limits = "overrides: {defaults: {ingestion: {max_traces_per_user: 10}}}";
-    let mut backend = Server::prepare(Options {
-        extra_yaml: format!("{NO_CUTOFF}multitenancy_enabled: true\n{limits}\n"),
-        ..Options::default()
-    })?;
+    let mut backend = Server::prepare(Options::yaml(format!(
+        "{NO_CUTOFF}multitenancy_enabled: true\n{limits}\n"
+    )))?;
     let config = std::fs::read_to_string(backend.config_path())?;
     let trusting = config.replace(
         "distributor:\n",

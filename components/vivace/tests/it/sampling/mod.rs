@@ -15,7 +15,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use vivace_testkit::eventually;
 
-use crate::common::{self, Answer, Options, Result, Server, list, with_params};
+use crate::common::{
+    self, Answer, Options, Result, Server, list, post_to, series_sum, with_params,
+};
 use crate::load::unix_nanos;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -80,12 +82,11 @@ fn post(port: u16, tenant: &str, spans: &[Span]) -> Result<Answer> {
         "resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]},
         "scopeSpans": [{"spans": spans.iter().map(span).collect::<Vec<_>>()}],
     }]});
-    let response = common::agent()
-        .post(format!("http://127.0.0.1:{port}/v1/traces"))
-        .header("content-type", "application/json")
-        .header("x-scope-orgid", tenant)
-        .send(request.to_string())?;
-    common::answer(response)
+    let headers = [
+        ("content-type", "application/json"),
+        ("x-scope-orgid", tenant),
+    ];
+    post_to(port, "/v1/traces", request.to_string().as_bytes(), &headers)
 }
 
 fn send(port: u16, tenant: &str, spans: &[Span]) -> Result {
@@ -95,10 +96,7 @@ fn send(port: u16, tenant: &str, spans: &[Span]) -> Result {
 }
 
 fn start(yaml: &str) -> Result<Server> {
-    Server::start_with(Options {
-        extra_yaml: format!("{NO_CUTOFF}{yaml}\n"),
-        ..Options::default()
-    })
+    Server::with_yaml(format!("{NO_CUTOFF}{yaml}\n"))
 }
 
 fn get(server: &Server, tenant: &str, path: &str) -> Result<Answer> {
@@ -117,11 +115,7 @@ fn metric(server: &Server, tenant: &str, query: &str) -> Result<f64> {
     if answer.status != 200 {
         return Err(answer.text().into());
     }
-    let json = answer.json()?;
-    Ok(list(&json["series"])
-        .iter()
-        .filter_map(|series| series["value"].as_f64())
-        .sum())
+    Ok(series_sum(&answer.json()?))
 }
 
 /// Spans in live data and blocks, whatever their weight.

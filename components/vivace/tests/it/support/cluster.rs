@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use vivace_gateway_proxy::{ClusterKeys, assertion};
 use vivace_kafka::testing::Setup;
-use vivace_testkit::{eventually, free_ports};
+use vivace_testkit::{eventually, free_ports, metric_value};
 
 use crate::common::{Options, Result, Server, agent, answer};
 
@@ -600,8 +600,6 @@ storage:
     /// The value of a sample of a member's metrics.
     pub fn metric(&self, name: &str, sample: &str) -> Result<Option<f64>> {
         let (_, text) = self.page(name, "/metrics")?;
-        let found = text.lines().filter_map(|line| line.rsplit_once(' '));
-        let value = found.into_iter().find(|(name, _)| *name == sample);
-        Ok(value.and_then(|(_, value)| value.parse().ok()))
+        Ok(metric_value(&text, sample))
     }
 }

@@ -9,7 +9,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use vivace_bench::data::Random;
 
-use crate::common::{Result, Server, list, with_params};
+use crate::common::{Result, Server, list};
 use crate::load::unix_nanos;
 
 const SECOND: u64 = 1_000_000_000;
@@ -106,8 +106,7 @@ fn fill(server: &Server, random: &mut Random, from: u64, sent: &mut Sent) -> Res
                 ..ResourceSpans::default()
             }],
         };
-        let answer = server.post_otlp(&request.encode_to_vec())?;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        server.ingest(&request.encode_to_vec())?;
     }
     Ok(())
 }
@@ -133,9 +132,7 @@ pub fn check(server: &Server, blocks: usize, settle: impl Fn() -> Result) -> Res
                 let next = [("cursor", cursor.as_str()), ("spss", "1")];
                 let which = if cursor.is_empty() { first } else { next };
                 let params = [&[("q", query), ("limit", limit)][..], &which].concat();
-                let answer = server.get(&with_params("/api/search", &params))?;
-                assert_eq!(answer.status, 200, "{}", answer.text());
-                let answer = answer.json()?;
+                let answer = server.query("/api/search", &params)?;
                 let ids = list(&answer["traces"]).iter();
                 found.extend(ids.map(|trace| trace["traceID"].as_str().unwrap_or("").to_owned()));
                 match answer["nextCursor"].as_str() {
