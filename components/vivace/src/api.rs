@@ -7,8 +7,8 @@ use ::http::Method;
 use vivace_protocol::access::Part;
 use vivace_protocol::internal::wire;
 use vivace_querier::RequestMetrics;
+use vivace_querier_io::{JOIN, Joining, QueryService};
 use vivace_query_frontend::Frontend;
-use vivace_query_frontend_io::{Answers, JOIN, Joining};
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Methods, Router};
 use vivace_shards::limits::PEER_MESSAGE_BYTES;
@@ -16,7 +16,7 @@ use vivace_shards::{BoxError, peer};
 
 use crate::process::Process;
 use crate::request_log::RequestLog;
-use crate::roles::{Forwarding, Shard};
+use crate::start::{GatewayProxy, Shard};
 use crate::target::Target;
 use crate::{explorer, gate, grpc_over_http, status};
 
@@ -28,20 +28,20 @@ pub struct Served {
     /// Queries of clients.
     pub frontend: Option<Frontend>,
     /// For the decisions of samplers.
-    pub samplers: Rc<vivace_sampler_io::Client>,
+    pub samplers: Rc<vivace_sampler_io::SamplerClient>,
     /// For previews on stored traces.
-    pub traces: vivace_query_frontend_io::Late,
+    pub traces: vivace_query_frontend_io::DeferredSources,
     /// Questions of other processes.
-    pub answers: Option<Answers>,
+    pub answers: Option<QueryService>,
     /// What a gateway passes on to other processes.
-    pub forwarding: Option<Forwarding>,
+    pub proxy: Option<GatewayProxy>,
 }
 
 /// Everything on the HTTP port.
-pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
-    let (process, config) = (&shard.process, &shard.process.config);
+pub fn router(process: &Arc<Process>, shard: &Shard, served: &Served) -> Result<Router, BoxError> {
+    let config = &process.config;
     let mut router = Router::new(Rc::new(gate::of(shard)));
-    if let Some(own) = &served.forwarding {
+    if let Some(own) = &served.proxy {
         let otlp = own
             .forwarder
             .otlp_routes(&own.receiver, own.max_body_bytes)?;
@@ -66,11 +66,11 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
         let previews = vivace_sampler_io::preview_routes(
             &served.samplers,
             &served.traces,
-            &process.storage()?,
+            &process.store.storage()?,
         )?;
         let decisions = vivace_sampler_io::decision_routes(&served.samplers)?;
         let anomalies = vivace_sampler_io::anomaly_routes(&served.samplers)?;
-        let (storage, temporary) = (process.storage()?, Rc::clone(&served.samplers));
+        let (storage, temporary) = (process.store.storage()?, Rc::clone(&served.samplers));
         let policies = vivace_policy_store::routes(&process.policies, &storage, temporary)?;
         router = policies
             .into_iter()
@@ -82,7 +82,7 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
     if let (Some(overrides), Some(_)) = (&process.overrides, &served.frontend) {
         router = router.add_route(vivace_overrides::route(overrides)?);
     }
-    if let Some(usage) = &process.usage {
+    if let Some(usage) = &process.distributor.usage {
         router = router.add_route(usage.route()?);
     }
     if served.frontend.is_some() && config.explorer.enabled {
@@ -92,7 +92,7 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
         .prefix(&config.server.http_path_prefix)
         .log(Rc::new(RequestLog::new(&config.server)));
     (process.endpoints).get_or_init(|| router.endpoints().map(str::to_owned).collect());
-    if config.stream_over_http_enabled || served.forwarding.is_some() {
+    if config.stream_over_http_enabled || served.proxy.is_some() {
         let server = grpc_server(process, served)?;
         router =
             router.mount_grpc(server.restrict(|method| grpc_over_http::refusal(config, method)));
@@ -102,8 +102,7 @@ pub fn router(shard: &Shard, served: &Served) -> Result<Router, BoxError> {
 
 /// For probes (`internal_server`): `/ready`, and `/metrics` if it is asked for. With the gateway on, the other ports need credentials, so
 /// this one always has `/metrics`, `/usage_metrics`, and the downscale hooks of a live store.
-pub fn internal_router(shard: &Shard) -> Result<Router, BoxError> {
-    let process = &shard.process;
+pub fn internal_router(process: &Arc<Process>, shard: &Shard) -> Result<Router, BoxError> {
     let server = &process.config.internal_server.server;
     let has_gateway = process.config.gateway.enabled;
     let mut router = Router::new(Rc::new(gate::of(shard).internal()))
@@ -114,7 +113,7 @@ pub fn internal_router(shard: &Shard) -> Result<Router, BoxError> {
     }
     if has_gateway {
         router = status::add_downscale(router.same_origin(), process);
-        if let Some(usage) = &process.usage {
+        if let Some(usage) = &process.distributor.usage {
             router = router.add_route(usage.route()?);
         }
     }
@@ -143,7 +142,7 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
     if let Some(frontend) = &served.frontend {
         server = frontend.add_streaming(server);
     }
-    if let Some(own) = &served.forwarding {
+    if let Some(own) = &served.proxy {
         let (forwarder, largest) = (&own.forwarder, config.grpc_server_max_recv_msg_size);
         server = forwarder.add_methods(server, Part::Receiver, own.max_message_bytes);
         server = forwarder.add_methods(server, Part::QueryFrontend, largest);
@@ -174,7 +173,7 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
         });
     }
     if matches!(process.target, Target::All | Target::BackendScheduler) {
-        server = vivace_backend::add_methods(&process.desk, server);
+        server = vivace_backend_scheduler::add_methods(&process.backend.scheduler, server);
     }
     Ok(server)
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use vivace_api_client::{Credentials, read_token};
-use vivace_backend::offline::{Request, Work};
 use vivace_backend_scheduler::grpc::Client;
 use vivace_backend_scheduler::{Criteria, Submitted};
-use vivace_cli_files::split_flags;
+use vivace_backend_worker::offline::{Request, Work};
+use vivace_cli_files::blocks::split_flags;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_model::TraceId;
-use vivace_query_frontend_io::addresses_of;
+use vivace_querier_io::addresses_of;
 use vivace_shards::BoxError;
 use vivace_shards::grpc::client::Client as Connection;
 use vivace_shards::http::client::{Client as HttpClient, Version};

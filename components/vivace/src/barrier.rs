@@ -6,6 +6,32 @@ use std::time::Duration;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::timeout;
 
+/// The points of a start and a stop at which all shards wait for each other.
+pub struct Barriers {
+    /// All shards have replayed: from here on the process is ready.
+    pub started: Barrier,
+    /// No shard takes requests to ingest any more.
+    pub ingest_stopped: Barrier,
+    /// No shard takes queries any more.
+    pub queries_stopped: Barrier,
+    /// The last samples of metrics are made.
+    pub metrics_stopped: Barrier,
+    /// No shard forwards kept spans any more.
+    pub sampling_stopped: Barrier,
+}
+
+impl Barriers {
+    pub fn new(shards: usize) -> Self {
+        Self {
+            started: Barrier::new(shards),
+            ingest_stopped: Barrier::new(shards),
+            queries_stopped: Barrier::new(shards),
+            metrics_stopped: Barrier::new(shards),
+            sampling_stopped: Barrier::new(shards),
+        }
+    }
+}
+
 /// Passed once by each of a number of shards.
 pub struct Barrier {
     missing: AtomicUsize,

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::process::ExitCode;
 
 use bytes::Bytes;
-use vivace_cli_files::{ListedBlock, Source, SourceError};
+use vivace_cli_files::blocks::{ListedBlock, Source, SourceError};
 use vivace_config::Command;
 use vivace_shards::side;
 use vivace_storage::{Error as StorageError, Storage};
@@ -14,7 +14,7 @@ use crate::command::load_config;
 /// Does what the arguments after `block` ask for.
 pub fn run(arguments: &[String]) -> ExitCode {
     let (out, err) = (std::io::stdout(), std::io::stderr());
-    let code = vivace_cli_files::run(arguments, &connect, &mut out.lock(), &mut err.lock());
+    let code = vivace_cli_files::blocks::run(arguments, &connect, &mut out.lock(), &mut err.lock());
     ExitCode::from(code)
 }
 

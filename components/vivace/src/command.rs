@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_config::blocks::server::{LogFormat, LogLevel};
+use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::text::{self, TextError};
 use vivace_config::{Command, Config, Error as ConfigError, Invocation, Loaded, Source, load};
+use vivace_distributor::kafka_receiver::Receivers;
 use vivace_shards::runtime::{self, Cpus};
 use vivace_shards::{BoxError, shutdown};
 
@@ -16,10 +18,9 @@ use crate::cluster::Clients;
 use crate::listeners::{plan, refuse_ports_in_use};
 use crate::logging::{self, Format};
 use crate::process::{Given, Process};
-use crate::roles::metrics_endpoints;
 use crate::target::Target;
 use crate::{
-    backend_command, block_command, metrics, roles, sampling_command, settings, tls, version,
+    backend_command, block_command, metrics, sampling_command, settings, start, tls, version,
 };
 
 /// Patience of `-health`.
@@ -162,17 +163,20 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
         problems.extend(tls.map(|error| (error.to_string(), error.is_missing_file())));
         problems.extend(crate::gate::problems(&loaded.config, target));
         if target.receives() {
-            let errors = vivace_distributor::observers::ForwarderSettings::problems(&loaded.config);
+            let errors =
+                vivace_distributor::forwarders::ForwarderSettings::problems(&loaded.config);
             problems.extend(errors.map(|error| (error.to_string(), error.is_missing_file)));
         }
         if target.samples() {
-            problems.extend(vivace_sampler_io::Shared::problem(&loaded.config));
+            problems.extend(vivace_sampler_io::SamplingState::problem(&loaded.config));
         }
     }
     if let Err(error) = vivace_cache::Caches::check(&loaded.config.cache) {
         problems.push((error.to_string(), error.is_missing_file()));
     }
-    if let Err(problem) = metrics_endpoints(&loaded.config.metrics_generator) {
+    if let Err(problem) =
+        vivace_metrics_generator_io::configured_endpoints(&loaded.config.metrics_generator)
+    {
         problems.push((problem, false));
     }
     let mut is_usable = true;
@@ -258,7 +262,7 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
             "a client CA is set without client_auth_type, so clients without a certificate are accepted; for mTLS set client_auth_type: RequireAndVerifyClientCert"
         );
     }
-    metrics::announce(roles::FIRST_TENANT, &config.target);
+    metrics::announce(SINGLE_TENANT, &config.target);
     let plan = settings::shards(&config, Cpus::of_process());
     let shards = plan.shards;
     tracing::info!(msg = "shards", shards, pinned = plan.pinned, why = %plan);
@@ -268,13 +272,12 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
     }
     let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), shards);
     let mut process = Process::new(config, given, shards, listeners, seed)?;
-    process.kafka_receivers =
-        vivace_distributor::kafka_receiver::Receivers::start(&process.config)?;
+    process.distributor.kafka_receivers = Arc::new(Receivers::start(&process.config)?);
     let process = Arc::new(process);
     let runtime = settings::runtime(&process.config, plan, process.memory.budgets);
     shutdown::on_termination_signals()?;
     let all = Arc::clone(&process);
-    let outcome = runtime::run(runtime, move || roles::run(Arc::clone(&all)));
+    let outcome = runtime::run(runtime, move || start::run(Arc::clone(&all)));
     if let Some((module, why)) = process.modules.failure() {
         tracing::error!(msg = "module failed", module, err = why);
     }

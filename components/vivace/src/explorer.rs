@@ -283,8 +283,8 @@ impl Blocks {
             bytes: 0,
             oldest_unix_seconds: None,
         };
-        for tenant in process.blocklist.tenants() {
-            for meta in &process.blocklist.snapshot(&tenant).live {
+        for tenant in process.store.blocklist.tenants() {
+            for meta in &process.store.blocklist.snapshot(&tenant).live {
                 all.count += 1;
                 all.bytes += meta.size;
                 let start = meta.start_time.timestamp();

@@ -10,7 +10,7 @@ use vivace_shards::BoxError;
 use vivace_tenants::{Authority, TableGate, TenantHeader};
 
 use crate::process::Process;
-use crate::roles::Shard;
+use crate::start::Shard;
 use crate::target::Target;
 
 /// The authority of all listeners of a shard. A component behind a gateway also signs its calls from here on.
@@ -29,7 +29,7 @@ pub fn authority(process: &Arc<Process>) -> Result<Rc<dyn Authority>, BoxError> 
 
 /// The gate of one listener.
 pub fn of(shard: &Shard) -> TableGate {
-    let prefix = &shard.process.config.http_api_prefix;
+    let prefix = &shard.config.http_api_prefix;
     TableGate::new(Rc::clone(&shard.authority), prefix)
 }
 
@@ -37,7 +37,7 @@ pub fn of(shard: &Shard) -> TableGate {
 pub fn problems(config: &Config, target: Target) -> Vec<(String, bool)> {
     let mut problems = Vec::new();
     if config.gateway.enabled
-        && target.is_part()
+        && target.is_microservice()
         && let Err(error) = ClusterKeys::open(&config.gateway.cluster_key_file)
     {
         problems.push((error.to_string(), error.is_missing_file));

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use vivace_cli_files::split_flags;
+use vivace_cli_files::blocks::split_flags;
 use vivace_config::Command;
 use vivace_gateway::command::Arguments;
 

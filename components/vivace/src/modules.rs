@@ -1,10 +1,65 @@
 //! The state of every module on every shard: what `/ready` and `/status/services` answer from.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 use std::sync::{Mutex, PoisonError};
 
 use vivace_shards::time::unix_nanos;
+
+/// What a process starts and stops as a unit. A target is a list of these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Module {
+    Server,
+    /// Also stands for background work that has no module of its own.
+    Overrides,
+    Store,
+    PartitionRing,
+    IngestLog,
+    LiveStore,
+    BlockBuilder,
+    Sampler,
+    /// In no target's list: readiness does not wait for it.
+    Anomalies,
+    MetricsGenerator,
+    Querier,
+    QueryFrontend,
+    Distributor,
+    BackendScheduler,
+    BackendWorker,
+    Compactor,
+    GatewayProxy,
+}
+
+impl Module {
+    /// Its name in `/status/services`, `/ready` and logs.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Server => "server",
+            Self::Overrides => "overrides",
+            Self::Store => "store",
+            Self::PartitionRing => "partition-ring",
+            Self::IngestLog => "ingest-log",
+            Self::LiveStore => "live-store",
+            Self::BlockBuilder => "block-builder",
+            Self::Sampler => "sampler",
+            Self::Anomalies => "anomalies",
+            Self::MetricsGenerator => "metrics-generator",
+            Self::Querier => "querier",
+            Self::QueryFrontend => "query-frontend",
+            Self::Distributor => "distributor",
+            Self::BackendScheduler => "backend-scheduler",
+            Self::BackendWorker => "backend-worker",
+            Self::Compactor => "compactor",
+            Self::GatewayProxy => "forwarder",
+        }
+    }
+}
+
+impl fmt::Display for Module {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
 
 /// Life of a module, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,12 +93,12 @@ impl State {
 
 #[derive(Debug, Default)]
 struct Table {
-    states: BTreeMap<(&'static str, usize), State>,
+    states: BTreeMap<(Module, usize), State>,
     /// When a module became what it is on all shards, in nanoseconds since 1970.
-    since: BTreeMap<&'static str, u64>,
+    since: BTreeMap<Module, u64>,
     failure: Option<(String, String)>,
     /// What keeps a module from running, though it has not failed.
-    missing: Option<(&'static str, String)>,
+    missing: Option<(Module, String)>,
     stopping: bool,
 }
 
@@ -51,14 +106,14 @@ struct Table {
 #[derive(Debug)]
 pub struct Modules {
     /// In the order in which they start.
-    modules: &'static [&'static str],
+    modules: &'static [Module],
     shards: usize,
     table: Mutex<Table>,
 }
 
 impl Modules {
     /// All modules are New on all shards.
-    pub fn new(modules: &'static [&'static str], shards: usize) -> Self {
+    pub fn new(modules: &'static [Module], shards: usize) -> Self {
         let states = modules
             .iter()
             .flat_map(|module| (0..shards).map(move |shard| ((*module, shard), State::New)))
@@ -79,7 +134,7 @@ impl Modules {
     }
 
     /// Says where a module of one shard is. Returns true when the module just became this on all shards.
-    pub fn set(&self, module: &'static str, shard: usize, state: State) -> bool {
+    pub fn set(&self, module: Module, shard: usize, state: State) -> bool {
         self.with(|table| {
             table.states.insert((module, shard), state);
             let mut shards = 0..self.shards;
@@ -92,17 +147,17 @@ impl Modules {
     }
 
     /// The state of a module of the process.
-    pub fn state(&self, module: &'static str) -> State {
+    pub fn state(&self, module: Module) -> State {
         self.with(|table| self.state_of(table, module))
     }
 
     /// When it became that, in nanoseconds since 1970; none before it was anything on all shards.
-    pub fn since(&self, module: &'static str) -> Option<u64> {
+    pub fn since(&self, module: Module) -> Option<u64> {
         self.with(|table| table.since.get(module).copied())
     }
 
     /// A module cannot do its work in this configuration, or not yet: the process goes on with the others, and is not ready.
-    pub fn lacks(&self, module: &'static str, why: &str) {
+    pub fn lacks(&self, module: Module, why: &str) {
         self.with(|table| table.missing = Some((module, why.to_owned())));
     }
 
@@ -144,7 +199,7 @@ impl Modules {
             }
             let mut counts: BTreeMap<State, usize> = BTreeMap::new();
             for module in self.modules {
-                *counts.entry(self.state_of(table, module)).or_default() += 1;
+                *counts.entry(self.state_of(table, *module)).or_default() += 1;
             }
             counts.remove(&State::Running);
             if counts.is_empty() {
@@ -159,7 +214,7 @@ impl Modules {
     }
 
     /// The state of a module is that of the shard that is furthest from Running.
-    fn state_of(&self, table: &Table, module: &'static str) -> State {
+    fn state_of(&self, table: &Table, module: Module) -> State {
         let states =
             (0..self.shards).filter_map(|shard| table.states.get(&(module, shard)).copied());
         let mut worst = State::Running;
@@ -179,13 +234,13 @@ impl Modules {
         self.with(|table| {
             let rows = self.modules.iter().map(|module| {
                 let failure = match (&table.failure, &table.missing) {
-                    (Some((failed, why)), _) if failed == module => why.clone(),
+                    (Some((failed, why)), _) if failed == module.name() => why.clone(),
                     (_, Some((lacking, why))) if lacking == module => why.clone(),
                     _ => String::new(),
                 };
                 [
-                    (*module).to_owned(),
-                    self.state_of(table, module).name().to_owned(),
+                    module.name().to_owned(),
+                    self.state_of(table, *module).name().to_owned(),
                     failure,
                 ]
             });
@@ -198,7 +253,7 @@ impl Modules {
 mod tests {
     use super::*;
 
-    const MODULES: &[&str] = &["server", "live-store", "distributor"];
+    const MODULES: &[Module] = &[Module::Server, Module::LiveStore, Module::Distributor];
 
     #[test]
     fn ready_when_every_module_runs_on_every_shard() {
@@ -210,18 +265,18 @@ mod tests {
                 MODULES.len()
             ))
         );
-        for module in MODULES {
+        for &module in MODULES {
             assert!(!modules.set(module, 0, State::Running));
-            if *module != "live-store" {
+            if module != Module::LiveStore {
                 assert!(modules.set(module, 1, State::Running));
             }
         }
-        modules.set("live-store", 1, State::Starting);
+        modules.set(Module::LiveStore, 1, State::Starting);
         assert_eq!(
             modules.readiness(),
             Err("Some services are not Running:\nStarting: 1\n".to_owned())
         );
-        modules.set("live-store", 1, State::Running);
+        modules.set(Module::LiveStore, 1, State::Running);
         assert_eq!(modules.readiness(), Ok("ready\n"));
         modules.stopping();
         assert_eq!(
@@ -233,10 +288,10 @@ mod tests {
     #[test]
     fn what_a_module_lacks_keeps_the_process_from_being_ready() {
         let modules = Modules::new(MODULES, 1);
-        for module in MODULES {
+        for &module in MODULES {
             modules.set(module, 0, State::Running);
         }
-        modules.lacks("distributor", "no receiver");
+        modules.lacks(Module::Distributor, "no receiver");
         assert_eq!(
             modules.readiness(),
             Err("distributor is not ready: no receiver\n".to_owned())

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use vivace_backend::offline::{self, Request, Work};
+use vivace_backend_worker::offline::{self, Request, Work};
 use vivace_config::Command;
 use vivace_shards::BoxError;
 use vivace_shards::runtime::{self, Config as Runtime};
@@ -13,7 +13,6 @@ use vivace_tenants::ShardLimits;
 use crate::command::load_config;
 use crate::logging::{self, Format};
 use crate::process::{Given, Process};
-use crate::roles::{backend_context, block_querier};
 
 /// Does it, and gives what is to be printed in the end. Progress goes to standard error.
 pub fn run(flags: &[String], request: Request) -> Result<String, BoxError> {
@@ -62,6 +61,6 @@ pub fn run(flags: &[String], request: Request) -> Result<String, BoxError> {
 
 async fn work(process: &Process, request: &Request) -> Result<String, BoxError> {
     let limits = Rc::new(ShardLimits::new(Arc::clone(&process.limits)));
-    let context = backend_context(process, &limits)?;
-    offline::run(context, block_querier(process)?, &process.host, request).await
+    let context = process.backend.worker_context(&process.store, &limits)?;
+    offline::run(context, process.store.querier()?, &process.host, request).await
 }

@@ -1,4 +1,6 @@
-//! What this process is (`target`): the whole server, or one part of a cluster.
+//! What this process is (`target`): the whole server, or one component of a cluster.
+
+use crate::modules::Module::{self, *};
 
 /// The targets of Tempo 3, those of sampling, the compactor and the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,107 +21,83 @@ pub enum Target {
 }
 
 /// Modules by target, in the order in which they start.
-const MODULES: [(Target, &str, &[&str]); 13] = [
+const MODULES: [(Target, &str, &[Module]); 13] = [
     (
         Target::All,
         "all",
         &[
-            "server",
-            "overrides",
-            "store",
-            "ingest-log",
-            "live-store",
-            "sampler",
-            "metrics-generator",
-            "query-frontend",
-            "distributor",
-            "backend-scheduler",
-            "backend-worker",
+            Server,
+            Overrides,
+            Store,
+            IngestLog,
+            LiveStore,
+            Sampler,
+            MetricsGenerator,
+            QueryFrontend,
+            Distributor,
+            BackendScheduler,
+            BackendWorker,
         ],
     ),
     (
         Target::Distributor,
         "distributor",
-        &["server", "overrides", "partition-ring", "distributor"],
+        &[Server, Overrides, PartitionRing, Distributor],
     ),
     (
         Target::LiveStore,
         "live-store",
-        &[
-            "server",
-            "overrides",
-            "ingest-log",
-            "live-store",
-            "partition-ring",
-        ],
+        &[Server, Overrides, IngestLog, LiveStore, PartitionRing],
     ),
     (
         Target::BlockBuilder,
         "block-builder",
-        &["server", "overrides", "store", "block-builder"],
+        &[Server, Overrides, Store, BlockBuilder],
     ),
     (
         Target::MetricsGenerator,
         "metrics-generator",
-        &["server", "overrides", "partition-ring", "metrics-generator"],
+        &[Server, Overrides, PartitionRing, MetricsGenerator],
     ),
     (
         Target::Querier,
         "querier",
-        &["server", "overrides", "store", "partition-ring", "querier"],
+        &[Server, Overrides, Store, PartitionRing, Querier],
     ),
     (
         Target::QueryFrontend,
         "query-frontend",
-        &[
-            "server",
-            "overrides",
-            "store",
-            "partition-ring",
-            "query-frontend",
-        ],
+        &[Server, Overrides, Store, PartitionRing, QueryFrontend],
     ),
     (
         Target::BackendScheduler,
         "backend-scheduler",
-        &[
-            "server",
-            "overrides",
-            "store",
-            "partition-ring",
-            "backend-scheduler",
-        ],
+        &[Server, Overrides, Store, PartitionRing, BackendScheduler],
     ),
     (
         Target::BackendWorker,
         "backend-worker",
-        &["server", "overrides", "store", "backend-worker"],
+        &[Server, Overrides, Store, BackendWorker],
     ),
     (
         Target::Compactor,
         "compactor",
-        &["server", "overrides", "store", "compactor"],
+        &[Server, Overrides, Store, Compactor],
     ),
     (
         Target::SamplerGateway,
         "sampler-gateway",
-        &["server", "overrides", "partition-ring", "distributor"],
+        &[Server, Overrides, PartitionRing, Distributor],
     ),
     (
         Target::Sampler,
         "sampler",
-        &[
-            "server",
-            "overrides",
-            "partition-ring",
-            "sampler",
-            "metrics-generator",
-        ],
+        &[Server, Overrides, PartitionRing, Sampler, MetricsGenerator],
     ),
     (
         Target::Gateway,
         "gateway",
-        &["server", "overrides", "forwarder"],
+        &[Server, Overrides, GatewayProxy],
     ),
 ];
 
@@ -136,18 +114,18 @@ impl Target {
     }
 
     /// The modules that it has, in the order in which they start.
-    pub fn modules(self) -> &'static [&'static str] {
+    pub fn modules(self) -> &'static [Module] {
         let found = MODULES.iter().find(|(target, ..)| *target == self);
         found.map_or(&[], |(_, _, modules)| modules)
     }
 
     /// Whether it has a module.
-    pub fn has(self, module: &str) -> bool {
+    pub fn has(self, module: Module) -> bool {
         self.modules().contains(&module)
     }
 
     /// Whether it shares its work with other processes.
-    pub fn is_part(self) -> bool {
+    pub fn is_microservice(self) -> bool {
         self != Self::All
     }
 
@@ -185,7 +163,7 @@ mod tests {
     fn every_target_of_the_configuration_is_known() {
         for name in vivace_config::TARGETS {
             let target = Target::parse(name).unwrap();
-            assert!(target.has("server"), "{name}");
+            assert!(target.has(Server), "{name}");
         }
         assert_eq!(Target::parse("ingester"), None);
     }

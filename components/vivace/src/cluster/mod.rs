@@ -1,6 +1,5 @@
 //! What a process needs where it is one of several: the ingest log on Kafka, the rings, and whom to ask.
 
-mod assigned;
 mod clients;
 
 use std::path::{Path, PathBuf};
@@ -8,19 +7,21 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use vivace_block_builder::partition::{Mirror, ReportedSkips};
+use vivace_block_builder::partition::ReportedSkips;
+use vivace_commits::Mirror;
 use vivace_config::Config;
 use vivace_follower::{Health, needs_operator};
 use vivace_gateway_proxy::{ClusterKeys, Upstreams};
 use vivace_kafka::{Kafka, Topic};
-use vivace_live_store_io::Shortfalls;
+use vivace_messages::Shortfalls;
+use vivace_metrics_generator_io::GroupAssignment;
 use vivace_query_frontend_io::Joined;
 use vivace_ring::{Instance, Rings, Settings};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
-pub use self::assigned::Assigned;
 pub use self::clients::Clients;
+use crate::modules::Module;
 use crate::target::Target;
 
 /// Between two tries to reach Kafka at a start, and after how many of them the failure is logged again.
@@ -43,7 +44,7 @@ pub struct Cluster {
     /// Queriers that have told this front end of themselves.
     pub queriers: Arc<Joined>,
     /// The partitions of this process as a metrics generator.
-    pub assigned: Arc<Assigned>,
+    pub assigned: Arc<GroupAssignment>,
     /// This process as a live store.
     instance: Arc<Instance>,
     /// Before this offset of its partition no query needs a live store.
@@ -95,7 +96,7 @@ impl Cluster {
     /// Begins to follow the rings, where the target needs them.
     pub fn start(config: &Config, target: Target, host: &str) -> Result<Self, BoxError> {
         let settings = Settings::new(config, host);
-        let needs_rings = target.has("partition-ring");
+        let needs_rings = target.has(Module::PartitionRing);
         let rings = match needs_rings {
             true => Some(Rings::start(settings.clone())?),
             false => None,

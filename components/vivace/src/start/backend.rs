@@ -3,49 +3,79 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_backend::{CompactorJobs, Context, OwnScheduler, RemoteScheduler, RunningScheduler};
-use vivace_backend_worker::Jobs;
-use vivace_live_store_io::Message;
+use vivace_backend_scheduler::{RunningScheduler, SchedulerContext, SchedulerHandle};
+use vivace_backend_worker::{
+    CompactorJobs, Jobs, MergeSlots, OwnScheduler, RemoteScheduler, WorkerContext,
+};
+use vivace_messages::Message;
 use vivace_querier::Querier;
 use vivace_query_frontend_io::Queries;
 use vivace_shards::BoxError;
 use vivace_shards::peer::Peers;
 use vivace_tenants::ShardLimits;
 
-use super::{Role, Shard};
-use crate::modules::State;
-use crate::process::Process;
+use super::{RunningModule, Shard, Store};
+use crate::cluster::Cluster;
+use crate::modules::{Module, State};
+use crate::target::Target;
 use crate::version;
 
-pub fn context(process: &Process, limits: &Rc<ShardLimits>) -> Result<Context, BoxError> {
-    Ok(Context {
-        limits: Rc::clone(limits),
-        storage: process.storage()?,
-        blocklist: Arc::clone(&process.blocklist),
-        query_blocklist: Arc::clone(&process.query_blocklist),
-        redactions: Arc::clone(&process.redactions),
-        merge_slots: process.merge_slots.clone(),
-        has_retention: process.has_retention,
-        build: version::REVISION,
-    })
+/// What all shards share of the scheduler and the workers.
+pub struct BackendState {
+    pub scheduler: Arc<SchedulerHandle>,
+    merge_slots: MergeSlots,
+    /// Whether somebody has said for how long blocks are kept.
+    has_retention: bool,
+}
+
+impl BackendState {
+    pub fn new(target: Target, shards: usize, has_retention: bool) -> Self {
+        Self {
+            scheduler: Arc::default(),
+            merge_slots: MergeSlots::new(shards, !target.is_microservice()),
+            has_retention,
+        }
+    }
+
+    pub fn worker_context(
+        &self,
+        store: &Store,
+        limits: &Rc<ShardLimits>,
+    ) -> Result<WorkerContext, BoxError> {
+        Ok(WorkerContext {
+            limits: Rc::clone(limits),
+            storage: store.storage()?,
+            blocklist: Arc::clone(&store.blocklist),
+            redactions: Arc::clone(&store.redactions),
+            merge_slots: self.merge_slots.clone(),
+            has_retention: self.has_retention,
+            build: version::REVISION,
+        })
+    }
 }
 
 /// The scheduler runs on the first shard. `shards`: None in a cluster.
 pub fn start_scheduler(
     shard: &Shard,
+    state: &BackendState,
+    store: &Store,
     queries: Queries,
     shards: Option<Peers<Message>>,
-) -> Result<Role, BoxError> {
-    const MODULE: &str = "backend-scheduler";
-    let process = &shard.process;
+) -> Result<RunningModule, BoxError> {
     let mut running = None;
     if shard.id == 0 {
-        let context = context(process, &shard.limits)?;
-        let instance = format!("{}-{:08x}", process.host, process.since as u32);
-        running = RunningScheduler::start(&context, &process.desk, instance, queries, shards);
+        let context = SchedulerContext {
+            limits: Rc::clone(&shard.limits),
+            storage: store.storage()?,
+            blocklist: Arc::clone(&store.blocklist),
+            query_blocklist: Arc::clone(&store.query_blocklist),
+            redactions: Arc::clone(&store.redactions),
+        };
+        let instance = format!("{}-{:08x}", shard.host, shard.since as u32);
+        running = RunningScheduler::start(&context, &state.scheduler, instance, queries, shards);
     }
-    shard.set(MODULE, State::Running);
-    Ok(Role::new(MODULE, async move {
+    shard.set(Module::BackendScheduler, State::Running);
+    Ok(RunningModule::new(Module::BackendScheduler, async move {
         if let Some(running) = running {
             running.stopped().await;
         }
@@ -53,52 +83,54 @@ pub fn start_scheduler(
     }))
 }
 
-/// `shards`: None in a cluster.
-pub fn start_worker(
-    shard: &Shard,
-    querier: Querier,
-    shards: Option<Peers<Message>>,
-) -> Result<Role, BoxError> {
-    let process = &shard.process;
-    let worker = format!("{}-{}", process.host, shard.id);
-    let jobs: Rc<dyn Jobs> = match &process.cluster {
-        None => Rc::new(OwnScheduler {
-            desk: Arc::clone(&process.desk),
-            worker,
-        }),
-        Some(cluster) => {
-            let tls = cluster.clients.scheduler.clone();
-            Rc::new(RemoteScheduler::new(&process.config, tls, worker))
-        }
-    };
-    run_jobs(shard, "backend-worker", jobs, querier, shards)
+/// The jobs of the scheduler in this process.
+pub fn own_jobs(shard: &Shard, state: &BackendState) -> Rc<dyn Jobs> {
+    Rc::new(OwnScheduler {
+        scheduler: Arc::clone(&state.scheduler),
+        worker: worker_name(shard),
+    })
 }
 
-/// A worker that takes compactions only.
-pub fn start_compactor(shard: &Shard, querier: Querier) -> Result<Role, BoxError> {
-    let process = &shard.process;
-    let tls = process.cluster()?.clients.scheduler.clone();
-    let jobs = CompactorJobs::new(&process.config, tls, &process.host, shard.id);
+/// The jobs of a cluster's scheduler.
+pub fn remote_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn Jobs> {
+    let tls = cluster.clients.scheduler.clone();
+    Rc::new(RemoteScheduler::new(&shard.config, tls, worker_name(shard)))
+}
+
+/// Only its compactions.
+pub fn compaction_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn Jobs> {
+    let tls = cluster.clients.scheduler.clone();
+    let jobs = CompactorJobs::new(&shard.config, tls, &shard.host, shard.id);
     if shard.id == 0 {
         tracing::info!(
-            scheduler = process.config.backend_worker.backend_scheduler_addr,
+            scheduler = shard.config.backend_worker.backend_scheduler_addr,
             "a compactor runs compaction jobs only; retention, redaction and tenant indexes need a backend-worker"
         );
     }
-    run_jobs(shard, "compactor", Rc::new(jobs), querier, None)
+    Rc::new(jobs)
 }
 
-fn run_jobs(
+fn worker_name(shard: &Shard) -> String {
+    format!("{}-{}", shard.host, shard.id)
+}
+
+/// `shards`: None in a cluster.
+pub fn start_worker(
     shard: &Shard,
-    module: &'static str,
+    state: &BackendState,
+    store: &Store,
     jobs: Rc<dyn Jobs>,
     querier: Querier,
     shards: Option<Peers<Message>>,
-) -> Result<Role, BoxError> {
-    let context = context(&shard.process, &shard.limits)?;
-    let work = vivace_backend::start_worker(&context, jobs, querier, shards);
+) -> Result<RunningModule, BoxError> {
+    let module = match shard.target {
+        Target::Compactor => Module::Compactor,
+        _ => Module::BackendWorker,
+    };
+    let context = state.worker_context(store, &shard.limits)?;
+    let work = vivace_backend_worker::start_worker(&context, jobs, querier, shards);
     shard.set(module, State::Running);
-    Ok(Role::new(module, async move {
+    Ok(RunningModule::new(module, async move {
         work.await;
         Ok(())
     }))

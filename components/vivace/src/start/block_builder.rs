@@ -1,42 +1,106 @@
 //! What makes blocks of the shard's partitions.
 
-mod alone;
-
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chrono::{DateTime, SecondsFormat};
 use vivace_block_builder::Writer;
-use vivace_block_builder::partition::StoreUploads;
+use vivace_block_builder::partition::{Builder, Deps};
 use vivace_follower::Health;
-use vivace_live_store_io::BlockDeps;
-use vivace_shards::BoxError;
+use vivace_live_store_io::{BlockDeps, remove_copies};
+use vivace_querier::Querier;
+use vivace_shards::{BoxError, rand, shard_count};
 use vivace_storage::Storage;
 
-pub use self::alone::start_alone;
-use super::Shard;
+use super::{RunningModule, Shard, Store};
+use crate::cluster::Cluster;
+use crate::modules::{Module, State};
 use crate::{settings, version};
 
+const MODULE: Module = Module::BlockBuilder;
+
 fn writer(shard: &Shard, storage: Storage, health: Health) -> Writer {
-    let (process, limits) = (&shard.process, Rc::clone(&shard.limits));
+    let limits = Rc::clone(&shard.limits);
     let compacted = Rc::clone(&limits);
     Writer::new(
-        settings::block_builder(&process.config, &process.memory),
-        Rc::new(StoreUploads { storage, health }),
+        settings::block_builder(&shard.config, &shard.memory),
+        storage,
+        health,
         move |tenant| limits.block_options(tenant, version::REVISION),
         move |tenant| compacted.compaction_window(tenant),
     )
 }
 
 /// Where a single process writes its blocks.
-pub fn embedded(shard: &Shard) -> Result<BlockDeps, BoxError> {
-    let (process, storage) = (&shard.process, shard.process.storage()?);
+pub fn embedded(shard: &Shard, store: &Store) -> Result<BlockDeps, BoxError> {
+    let storage = store.storage()?;
     Ok(BlockDeps {
         // A single process stays ready without its bucket: it takes spans and answers from its log.
         writer: writer(shard, storage.clone(), Rc::new(|_| {})),
         storage,
-        blocklist: Arc::clone(&process.blocklist),
-        redactions: Arc::clone(&process.redactions),
+        blocklist: Arc::clone(&store.blocklist),
+        redactions: Arc::clone(&store.redactions),
     })
+}
+
+/// Begins to make blocks of the shard's share of `all` assigned partitions. Kafka is waited for.
+pub async fn start_microservice(
+    shard: &Shard,
+    store: &Store,
+    cluster: &Cluster,
+    all: Vec<u32>,
+    querier: Querier,
+) -> Result<RunningModule, BoxError> {
+    shard.set(MODULE, State::Starting);
+    let health = shard.health(MODULE);
+    cluster.topic(&health).await?;
+    if shard.id == 0 {
+        // Earlier releases kept copies of partitions there.
+        remove_copies(shard.config.block_builder.wal.path.clone().into(), None).await?;
+    }
+    let (storage, redactions) = (store.storage()?, Arc::clone(&store.redactions));
+    let deps = Deps {
+        kafka: cluster.kafka()?.clone(),
+        writer: writer(shard, storage.clone(), health.clone()),
+        querier,
+        blocklist: Arc::clone(&store.blocklist),
+        poller: store.poller(&storage),
+        storage,
+        // If they are not known yet, the block is looked at when they are.
+        redact: Box::new(
+            move |tenant, batch| match redactions.of(tenant).ok().flatten() {
+                Some(redaction) => redaction.removed_from(&batch),
+                None => Some(batch),
+            },
+        ),
+        health,
+        skips: Arc::clone(&cluster.skips),
+        identity: identity(shard),
+        lowest_partition: all.iter().copied().min().unwrap_or(0),
+    };
+    let own: Vec<u32> = all
+        .into_iter()
+        .skip(shard.id)
+        .step_by(shard_count())
+        .collect();
+    let builder = Builder::start(deps, &own, shard.id == 0);
+    shard.set(MODULE, State::Running);
+    Ok(RunningModule::new(MODULE, async move {
+        builder.stop().await;
+        Ok(())
+    }))
+}
+
+/// Tells this process from one with the same name, also on the same host.
+fn identity(shard: &Shard) -> String {
+    let (name, host) = (&shard.config.block_builder.instance_id, &shard.host);
+    let name = if name.is_empty() { host } else { name };
+    let since = DateTime::from_timestamp_nanos(shard.since.cast_signed());
+    let since = since.to_rfc3339_opts(SecondsFormat::Secs, true);
+    format!(
+        "{name} on {host}, started {since} ({:08x})",
+        rand::u64() as u32
+    )
 }
 
 /// The partitions of a block builder: those that it is assigned by its name, or as many as each has, by the number at the end of it.

@@ -3,59 +3,90 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_live_store_io::{Embedded, LiveDeps, Log, Message, ReplicaDeps, Replicated};
+use vivace_config::tenant::SINGLE_TENANT;
+use vivace_live_store_io::{BlockDeps, Embedded, LiveDeps, Log, ReplicaDeps, Replicated};
+use vivace_messages::{Inboxes, Message};
 use vivace_querier::Querier;
 use vivace_ring::InstanceState;
+use vivace_shards::mailbox::Receiver;
 use vivace_shards::peer::Peers;
 use vivace_shards::{BoxError, side};
 
-use super::{Role, Shard, block_builder};
+use super::{RunningModule, Shard};
 use crate::cluster::{Cluster, marker};
-use crate::modules::State;
+use crate::modules::{Module, State};
 use crate::settings;
 
-const LOG: &str = "ingest-log";
-const MODULE: &str = "live-store";
+const LOG: Module = Module::IngestLog;
+const MODULE: Module = Module::LiveStore;
+
+/// What all shards share of the embedded log and the live store.
+pub struct LiveStoreState {
+    log: vivace_ingest_log::Shared,
+    pub shared: Arc<vivace_live_store::Shared>,
+    /// The mailboxes of the shards. In a querier they carry jobs only.
+    pub inboxes: Arc<Inboxes>,
+}
+
+impl LiveStoreState {
+    /// `seed` is any secret number.
+    pub fn new(shards: usize, seed: u64) -> Self {
+        Self {
+            inboxes: Arc::new(Inboxes::new(shards)),
+            log: vivace_ingest_log::Shared::new(),
+            shared: vivace_live_store::Shared::new(seed, SINGLE_TENANT),
+        }
+    }
+}
+
+/// The shard's mailbox, for the one module that serves it.
+pub fn take_inbox(shard: &Shard, inboxes: &Inboxes) -> Result<Receiver<Message>, BoxError> {
+    let inbox = inboxes.take(shard.id);
+    inbox.ok_or_else(|| "a shard was started twice".into())
+}
 
 /// Opens the embedded log.
-pub async fn start_log(shard: &Shard) -> Result<(Role, Log), BoxError> {
+pub async fn start_log(
+    shard: &Shard,
+    state: &LiveStoreState,
+) -> Result<(RunningModule, Log), BoxError> {
     shard.set(LOG, State::Starting);
-    let log = Log::open(&shard.process.config, shard.process.log.clone()).await?;
+    let log = Log::open(&shard.config, state.log.clone()).await?;
     shard.set(LOG, State::Running);
     let handle = log.handle.clone();
-    let role = Role::new(LOG, async move {
+    let running = RunningModule::new(LOG, async move {
         handle.close().await;
         Ok(())
     });
-    Ok((role, log))
+    Ok((running, log))
 }
 
 /// The live store and block builder of a single process. Also returns the way to all shards.
 pub async fn start(
     shard: &Shard,
+    state: &LiveStoreState,
+    blocks: BlockDeps,
     log: &Log,
     querier: &Querier,
-) -> Result<(Role, Peers<Message>), BoxError> {
+) -> Result<(RunningModule, Peers<Message>), BoxError> {
     shard.set(MODULE, State::Starting);
-    let process = Arc::clone(&shard.process);
-    let all_started = async move { process.started.all().await };
-    let (live, blocks) = (deps(shard, querier), block_builder::embedded(shard)?);
-    let store = Embedded::start(live, blocks, log, shard.inbox()?, all_started).await?;
+    let (live, inbox) = (
+        deps(shard, state, querier),
+        take_inbox(shard, &state.inboxes)?,
+    );
+    let store = Embedded::start(live, blocks, log, inbox, shard.all_started()).await?;
     shard.set(MODULE, State::Running);
-    let shards = shard.process.inboxes.peers(store.handler());
-    let role = Role::new(MODULE, async move {
-        drop(store);
-        Ok(())
-    });
-    Ok((role, shards))
+    let shards = state.inboxes.peers(store.handler());
+    Ok((RunningModule::holding(MODULE, store), shards))
 }
 
 /// The live store of a cluster. Waits for Kafka. Also returns the way to all shards.
-pub async fn start_alone(
+pub async fn start_microservice(
     shard: &Shard,
+    state: &LiveStoreState,
     cluster: &Cluster,
     querier: &Querier,
-) -> Result<(Role, Peers<Message>), BoxError> {
+) -> Result<(RunningModule, Peers<Message>), BoxError> {
     shard.set(LOG, State::Starting);
     shard.set(MODULE, State::Starting);
     let replica = ReplicaDeps {
@@ -67,22 +98,22 @@ pub async fn start_alone(
         health: shard.health(MODULE),
         catch_up: shard.health(MODULE),
     };
-    let store = Replicated::start(deps(shard, querier), replica, shard.inbox()?).await?;
+    let inbox = take_inbox(shard, &state.inboxes)?;
+    let store = Replicated::start(deps(shard, state, querier), replica, inbox).await?;
     shard.set(LOG, State::Running);
     shard.set(MODULE, State::Running);
-    let shards = shard.process.inboxes.peers(store.handler());
-    let role = Role::new(MODULE, async move {
+    let shards = state.inboxes.peers(store.handler());
+    let running = RunningModule::new(MODULE, async move {
         store.stop().await;
         Ok(())
     });
-    Ok((role, shards))
+    Ok((running, shards))
 }
 
-fn deps(shard: &Shard, querier: &Querier) -> LiveDeps {
-    let process = &shard.process;
+fn deps(shard: &Shard, state: &LiveStoreState, querier: &Querier) -> LiveDeps {
     LiveDeps {
-        store: settings::live_store(&process.config, &process.memory),
-        shared: Arc::clone(&process.live_store),
+        store: settings::live_store(&shard.config, &shard.memory),
+        shared: Arc::clone(&state.shared),
         limits: Rc::clone(&shard.limits),
         querier: querier.clone(),
         began: shard.began,
@@ -90,14 +121,14 @@ fn deps(shard: &Shard, querier: &Querier) -> LiveDeps {
 }
 
 /// Makes this process an owner of its partition, which others then ask for recent spans.
-pub async fn member(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> {
+pub async fn own_partition(shard: &Shard, cluster: &Cluster) -> Result<RunningModule, BoxError> {
     let partition = cluster.live_store_partition()?;
     let rings = cluster.rings()?.clone();
     let mut instance = cluster.instance().clone();
     instance.state = InstanceState::Active;
     rings.register(instance).await?;
     // Whoever was about to go must not make a partition that was given up.
-    let file = marker(&shard.process.config);
+    let file = marker(&shard.config);
     let going = side::blocking(move || file.exists().then_some(file)).await?;
     if let Some(file) = &going {
         tracing::warn!(
@@ -107,7 +138,7 @@ pub async fn member(shard: &Shard, cluster: &Cluster) -> Result<Role, BoxError> 
         );
     }
     rings.own(partition, going.is_none()).await?;
-    Ok(Role::new("partition-ring", async move {
+    Ok(RunningModule::new(Module::PartitionRing, async move {
         rings.leave().await;
         Ok(())
     }))

@@ -1,10 +1,11 @@
-//! What runs on a shard: roles, started in order (`start.rs`) and stopped in reverse. Probes get answers from the beginning on.
+//! Starts the modules of a shard in the order of its target (`targets.rs`), and stops them in reverse. Each other file starts
+//! one component. Probes get answers from the beginning on.
 
+mod authentication;
 mod backend;
 mod block_builder;
 mod distributor;
-mod forwarder;
-mod gateway;
+mod gateway_proxy;
 mod live_store;
 mod metrics_generator;
 mod overrides;
@@ -13,7 +14,8 @@ mod query_frontend;
 mod receivers;
 mod sampler;
 mod servers;
-mod start;
+mod store;
+mod targets;
 
 use std::cell::Cell;
 use std::future::Future;
@@ -24,63 +26,66 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, LocalBoxFuture, select};
-use vivace_config::tenant::SINGLE_TENANT;
+use vivace_config::Config;
 use vivace_follower::Health;
-use vivace_live_store_io::Message;
-use vivace_shards::grpc::health::Serving;
-use vivace_shards::mailbox::Receiver;
+use vivace_limits::Backoff;
+use vivace_shards::grpc::health::{Health as GrpcHealth, Serving};
 use vivace_shards::shutdown::{self, Signal};
-use vivace_shards::time::{Instant, sleep, timeout};
-use vivace_shards::{BoxError, Class, driver_name, shard_count, shard_id, spawn};
-
-pub use backend::context as backend_context;
-pub use forwarder::Forwarding;
-pub use metrics_generator::endpoints as metrics_endpoints;
-pub use querier::with_blocks as block_querier;
+use vivace_shards::time::{Instant, sleep};
+use vivace_shards::{BoxError, shard_count, shard_id};
 use vivace_tenants::{Authority, ShardLimits};
 
-use crate::barrier::Barrier;
-use crate::modules::State;
+pub use self::backend::BackendState;
+pub use self::distributor::DistributorState;
+pub use self::gateway_proxy::GatewayProxy;
+pub use self::live_store::LiveStoreState;
+pub use self::store::Store;
+use crate::barrier::{Barrier, Barriers};
+use crate::listeners::Listener;
+use crate::memory_plan::MemoryPlan;
+use crate::modules::{Module, Modules, State};
 use crate::process::Process;
-use crate::{gate, memory_guard, settings};
+use crate::target::Target;
+use crate::{gate, settings};
 
 /// Longest wait for the other shards at each step of a stop.
 const STEP_MAX: Duration = Duration::from_secs(12);
-/// Longest wait for the list of blocks at a start. Ingest must not wait for a store that is down: queries say so instead.
-const FIRST_POLL_MAX: Duration = Duration::from_secs(10);
-const FIRST_POLL_STEP: Duration = Duration::from_millis(2);
-/// Longest pause between two looks at modules that are not running yet.
-const LATE_MODULES_STEP: Duration = Duration::from_secs(1);
+/// First and longest pause between two checks of modules that are not running yet.
+const READY_STEP_MIN: Duration = Duration::from_millis(2);
+const READY_STEP_MAX: Duration = Duration::from_secs(1);
 
-/// The tenant of a process without multi-tenancy.
-pub const FIRST_TENANT: &str = SINGLE_TENANT;
-
-/// A shard of the process, as its roles see it.
+/// What every module may use. It has no state of any component.
 #[derive(Clone)]
 pub struct Shard {
-    pub process: Arc<Process>,
     pub id: usize,
+    pub config: Arc<Config>,
+    pub target: Target,
+    /// The name of the machine.
+    pub host: String,
+    /// When the process started, in nanoseconds since 1970.
+    pub since: u64,
+    pub memory: MemoryPlan,
+    pub listeners: Arc<[Listener]>,
     pub limits: Rc<ShardLimits>,
     /// Decides on the requests of all its listeners.
     pub authority: Rc<dyn Authority>,
+    modules: Arc<Modules>,
+    barriers: Arc<Barriers>,
+    grpc_health: GrpcHealth,
     began: Instant,
 }
 
-/// What has started on a shard.
-pub struct Role {
-    /// Its name in `/status/services`.
-    module: &'static str,
-    /// Runs when the role is to stop, and has everything that the role keeps.
+/// A module, or a piece of one, that has started on a shard.
+pub struct RunningModule {
+    module: Module,
+    /// Runs when the module is to stop, and owns everything that it keeps.
     stop: LocalBoxFuture<'static, Result<(), BoxError>>,
-    /// Where all shards wait for each other: other shards use what comes after this role until they have stopped it too.
-    stopped: Option<fn(&Process) -> &Barrier>,
+    /// Where all shards wait for each other: other shards use what stops after this module until they have stopped it too.
+    stopped: Option<fn(&Barriers) -> &Barrier>,
 }
 
-impl Role {
-    pub fn new(
-        module: &'static str,
-        stop: impl Future<Output = Result<(), BoxError>> + 'static,
-    ) -> Self {
+impl RunningModule {
+    pub fn new(module: Module, stop: impl Future<Output = Result<(), BoxError>> + 'static) -> Self {
         Self {
             module,
             stop: stop.boxed_local(),
@@ -88,7 +93,12 @@ impl Role {
         }
     }
 
-    /// Keeps something until the role begins to stop.
+    /// A module that stops by dropping what it keeps, such as its tasks.
+    pub fn holding(module: Module, kept: impl Sized + 'static) -> Self {
+        Self::new(module, async { Ok(()) }).with(kept)
+    }
+
+    /// Keeps something until the module begins to stop.
     pub fn with(self, kept: impl Sized + 'static) -> Self {
         let stop = self.stop;
         let stop = async move {
@@ -101,7 +111,7 @@ impl Role {
         }
     }
 
-    pub fn stopped_together(self, barrier: fn(&Process) -> &Barrier) -> Self {
+    pub fn stopped_together(self, barrier: fn(&Barriers) -> &Barrier) -> Self {
         Self {
             stopped: Some(barrier),
             ..self
@@ -113,21 +123,30 @@ impl Role {
 pub async fn run(process: Arc<Process>) -> Result<(), BoxError> {
     let shard = Shard {
         id: shard_id(),
+        config: Arc::clone(&process.config),
+        target: process.target,
+        host: process.host.clone(),
+        since: process.since,
+        memory: process.memory,
+        listeners: Arc::clone(&process.listeners),
         limits: Rc::new(ShardLimits::new(Arc::clone(&process.limits))),
         authority: gate::authority(&process)?,
-        process,
+        modules: Arc::clone(&process.modules),
+        barriers: Arc::clone(&process.barriers),
+        grpc_health: process.health.clone(),
         began: Instant::now(),
     };
-    let outcome = shard.run().await;
+    let outcome = shard.run(&process).await;
     if let Err(error) = &outcome {
-        shard.process.modules.fail("vivace", &error.to_string());
+        process.modules.fail("vivace", &error.to_string());
     }
     outcome
 }
 
 impl Shard {
-    pub fn set(&self, module: &'static str, state: State) {
-        if self.process.modules.set(module, self.id, state) {
+    fn set(&self, module: Module, state: State) {
+        if self.modules.set(module, self.id, state) {
+            let module = module.name();
             match state {
                 State::Running => tracing::debug!(msg = "module running", module),
                 State::Terminated => tracing::info!(msg = "module stopped", module),
@@ -136,123 +155,72 @@ impl Shard {
         }
     }
 
-    async fn run(&self) -> Result<(), BoxError> {
+    async fn run(&self, process: &Arc<Process>) -> Result<(), BoxError> {
         let stop = shutdown::signal();
-        let start = pin!(start::start(self));
-        let roles = match self.process.target.is_part() {
-            false => start.await?,
-            true => match select(start, pin!(stop.wait())).await {
-                Either::Left((roles, _)) => roles?,
+        let start = pin!(targets::start(process, self));
+        let running = if self.target.is_microservice() {
+            match select(start, pin!(stop.wait())).await {
+                Either::Left((running, _)) => running?,
                 // Others may be waited for, for as long as it takes. Nothing here has to be kept.
                 Either::Right(_) => return Ok(()),
-            },
+            }
+        } else {
+            start.await?
         };
         if self.id == 0 {
-            self.first_poll(&stop).await;
+            store::first_poll(self, &process.store, &stop).await;
+            self.announce_ready(&stop).await;
         }
         stop.wait().await;
-        self.stop(roles).await
+        self.stop(running).await
     }
 
     /// For a module to say that it can't work until an operator acts. Meanwhile the process is not ready.
-    fn health(&self, module: &'static str) -> Health {
-        let (process, is_lacking) = (Arc::clone(&self.process), Cell::new(false));
+    fn health(&self, module: Module) -> Health {
+        let (modules, is_lacking) = (Arc::clone(&self.modules), Cell::new(false));
         Rc::new(move |why| match (why, is_lacking.replace(why.is_some())) {
-            (Some(why), _) => process.modules.lacks(module, why),
-            (None, true) => process.modules.lacks_nothing(),
+            (Some(why), _) => modules.lacks(module, why),
+            (None, true) => modules.lacks_nothing(),
             (None, false) => {}
         })
     }
 
-    /// The shard's mailbox, for the one role that serves it.
-    fn inbox(&self) -> Result<Receiver<Message>, BoxError> {
-        let inbox = self.process.inboxes.take(self.id);
-        inbox.ok_or_else(|| "a shard was started twice".into())
+    /// Resolves when all shards have started.
+    fn all_started(&self) -> LocalBoxFuture<'static, ()> {
+        let barriers = Arc::clone(&self.barriers);
+        async move { barriers.started.all().await }.boxed_local()
     }
 
-    /// What the process does beside its work: limits that change while it runs, and memory that nobody has counted.
-    fn housekeeping(&self) -> Role {
-        let process = &self.process;
-        let mut tasks = Vec::new();
-        let memory = process.memory;
-        if memory.process > 0 && driver_name() != "sim" {
-            tasks.push(spawn(Class::Ingest, memory_guard::give_back()));
-            if self.id == 0 {
-                let limit = memory_guard::Limit {
-                    bytes: memory.process,
-                    set_aside: memory.set_aside(),
-                    is_configured: memory.is_configured,
-                };
-                let caches = Arc::clone(&process.caches);
-                let reserved = move || caches.bytes().saturating_sub(caches.used());
-                tasks.push(spawn(Class::Ingest, memory_guard::watch(limit, reserved)));
-            }
-        }
-        if self.id == 0 {
-            let (limits, stop) = (Arc::clone(&process.limits), shutdown::signal());
-            tasks.push(spawn(Class::Background, async move {
-                limits.reload(stop).await
-            }));
-            let gauges = query_frontend::report_peers(Arc::clone(process));
-            tasks.push(spawn(Class::Background, gauges));
-        }
-        self.set("overrides", State::Running);
-        Role::new("overrides", async move {
-            drop(tasks);
-            Ok(())
-        })
-    }
-
-    /// Waits for the first list of blocks before the process calls itself ready, but not for ever: spans are taken without it.
-    async fn first_poll(&self, stop: &Signal) {
-        let (process, list) = (&self.process, &self.process.blocklist);
-        let has_list = process.target.has("store");
-        let first = async {
-            while has_list
-                && !(list.is_complete() && process.query_blocklist.is_complete())
-                && !stop.is_set()
-            {
-                sleep(FIRST_POLL_STEP).await;
-            }
-        };
-        if timeout(FIRST_POLL_MAX, first).await.is_err() {
-            tracing::warn!(
-                msg = "the first blocklist poll has not completed; ingestion continues, and queries of blocks fail until it does",
-                why = list.why_incomplete(),
-            );
-        }
-        self.set("store", State::Running);
-        // Other shards may still start what does not wait for this one.
-        let mut pause = FIRST_POLL_STEP;
-        while process.modules.readiness().is_err() && !stop.is_set() {
-            sleep(pause).await;
-            pause = (pause * 2).min(LATE_MODULES_STEP);
+    /// Other shards may still start what does not wait for this one.
+    async fn announce_ready(&self, stop: &Signal) {
+        let mut backoff = Backoff::new(READY_STEP_MIN, READY_STEP_MAX);
+        while self.modules.readiness().is_err() && !stop.is_set() {
+            sleep(backoff.next_delay()).await;
         }
         if !stop.is_set() {
-            process.health.set_all(Serving::Serving);
+            self.grpc_health.set_all(Serving::Serving);
             tracing::info!(msg = "Tempo started", shards = shard_count());
         }
     }
 
     /// Ingest first, then queries, then the log.
-    async fn stop(&self, roles: Vec<Role>) -> Result<(), BoxError> {
-        let process = &self.process;
-        process.modules.stopping();
-        process.health.set_all(Serving::NotServing);
-        let delay = settings::span(process.config.shutdown_delay);
+    async fn stop(&self, running: Vec<RunningModule>) -> Result<(), BoxError> {
+        self.modules.stopping();
+        self.grpc_health.set_all(Serving::NotServing);
+        let delay = settings::span(self.config.shutdown_delay);
         if !delay.is_zero() {
             sleep(delay).await;
         }
         let mut outcome = Ok(());
-        for role in roles.into_iter().rev() {
-            self.set(role.module, State::Stopping);
-            outcome = outcome.and(role.stop.await);
-            if let Some(stopped) = role.stopped {
-                stopped(process).pass(STEP_MAX).await;
+        for one in running.into_iter().rev() {
+            self.set(one.module, State::Stopping);
+            outcome = outcome.and(one.stop.await);
+            if let Some(stopped) = one.stopped {
+                stopped(&self.barriers).pass(STEP_MAX).await;
             }
-            self.set(role.module, State::Terminated);
+            self.set(one.module, State::Terminated);
         }
-        self.set("server", State::Terminated);
+        self.set(Module::Server, State::Terminated);
         outcome
     }
 }

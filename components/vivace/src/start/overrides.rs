@@ -1,45 +1,72 @@
-//! User-configurable overrides, the usage tracker and forwarders.
+//! The limits of tenants, user-configurable overrides, and other background work of every target.
 
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_distributor::Observer;
-use vivace_distributor::observers::{Forwarders, Tracker};
+use vivace_distributor::usage::Usage;
+use vivace_overrides::Overrides;
+use vivace_querier::Caches;
 use vivace_shards::time::timeout;
-use vivace_shards::{Class, spawn};
+use vivace_shards::{Class, driver_name, shutdown, spawn};
+use vivace_tenants::SharedLimits;
 
-use super::{Role, Shard};
+use super::{RunningModule, Shard, query_frontend};
+use crate::cluster::Cluster;
+use crate::memory_guard;
+use crate::modules::{Module, State};
 
 /// Longest wait for the stored overrides at a start. Ingest must not wait for a store that is down.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// Reloads the limits, watches memory that no budget counts, and updates the gauges of peers.
+pub fn housekeeping(
+    shard: &Shard,
+    limits: &Arc<SharedLimits>,
+    caches: &Arc<Caches>,
+    cluster: Option<&Cluster>,
+) -> RunningModule {
+    let mut tasks = Vec::new();
+    let memory = shard.memory;
+    if memory.process > 0 && driver_name() != "sim" {
+        tasks.push(spawn(Class::Ingest, memory_guard::give_back()));
+        if shard.id == 0 {
+            let limit = memory_guard::Limit {
+                bytes: memory.process,
+                set_aside: memory.set_aside(),
+                is_configured: memory.is_configured,
+            };
+            let caches = Arc::clone(caches);
+            let reserved = move || caches.bytes().saturating_sub(caches.used());
+            tasks.push(spawn(Class::Ingest, memory_guard::watch(limit, reserved)));
+        }
+    }
+    if shard.id == 0 {
+        let (limits, stop) = (Arc::clone(limits), shutdown::signal());
+        tasks.push(spawn(Class::Background, async move {
+            limits.reload(stop).await
+        }));
+        let gauges = query_frontend::report_peers(shard.target, cluster.cloned());
+        tasks.push(spawn(Class::Background, gauges));
+    }
+    shard.set(Module::Overrides, State::Running);
+    RunningModule::holding(Module::Overrides, tasks)
+}
+
 /// Polls the overrides and purges usage series. Whoever applies overrides to spans waits for the first poll.
-pub async fn start(shard: &Shard) -> Role {
-    let process = &shard.process;
+pub async fn start(
+    shard: &Shard,
+    overrides: Option<&Overrides>,
+    usage: Option<&Usage>,
+) -> RunningModule {
     let mut tasks = Vec::new();
     if shard.id == 0 {
-        let (overrides, usage) = (process.overrides.clone(), process.usage.clone());
-        tasks.extend(overrides.map(|overrides| spawn(Class::Background, overrides.run())));
-        tasks.extend(usage.map(|usage| spawn(Class::Background, usage.run())));
+        tasks.extend(overrides.map(|overrides| spawn(Class::Background, overrides.clone().run())));
+        tasks.extend(usage.map(|usage| spawn(Class::Background, usage.clone().run())));
     }
-    if let Some(overrides) = &process.overrides
-        && (process.target.receives() || process.target.has("metrics-generator"))
+    if let Some(overrides) = overrides
+        && (shard.target.receives() || shard.target.has(Module::MetricsGenerator))
     {
         let _ = timeout(PATIENCE, overrides.until_loaded()).await;
     }
-    Role::new("overrides", async { Ok(()) }).with(tasks)
-}
-
-/// What sees the accepted requests of a shard, and what drains it after the receivers have stopped.
-pub fn observers(shard: &Shard) -> (Vec<Rc<dyn Observer>>, impl Future<Output = ()> + use<>) {
-    let (process, limits) = (&shard.process, || Rc::clone(&shard.limits));
-    let forwarders = Rc::new(Forwarders::new(&process.forwarders, limits()));
-    let mut observers: Vec<Rc<dyn Observer>> = Vec::new();
-    if !process.forwarders.is_empty() {
-        observers.push(forwarders.clone());
-    }
-    if let Some(usage) = process.usage.clone() {
-        observers.push(Rc::new(Tracker::new(usage, limits())));
-    }
-    (observers, async move { forwarders.drain().await })
+    RunningModule::holding(Module::Overrides, tasks)
 }

@@ -1,7 +1,9 @@
 //! The receivers that translate to OTLP, in a distributor or in a gateway.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
+use vivace_distributor::kafka_receiver::Receivers;
 use vivace_distributor::{Intake, jaeger, zipkin};
 use vivace_shards::BoxError;
 use vivace_shards::http::Router;
@@ -15,14 +17,15 @@ use crate::listeners::{ListenError, Surface};
 pub fn start(
     shard: &Shard,
     servers: &mut Servers,
+    kafka: &Arc<Receivers>,
     intake: &Rc<dyn Intake>,
 ) -> Result<(), BoxError> {
-    for listener in &shard.process.listeners {
+    for listener in shard.listeners.iter() {
         let (intake, gate) = (Rc::clone(intake), Rc::new(gate::of(shard)));
         let router = match &listener.surface {
             Surface::JaegerGrpc(largest) => {
                 let grpc = jaeger::grpc_server(*largest, intake);
-                Router::new(gate).mount_grpc(grpc.health(shard.process.health.clone()))
+                Router::new(gate).mount_grpc(grpc.health(shard.grpc_health.clone()))
             }
             Surface::JaegerHttp(http) => {
                 jaeger::router(&http.receiver, http.max_body_bytes, intake, gate)?
@@ -68,10 +71,10 @@ pub fn start(
         };
         servers.add(listener, router)?;
     }
-    let (shard, intake) = (shard.clone(), Rc::clone(intake));
+    let (kafka, intake) = (Arc::clone(kafka), Rc::clone(intake));
+    let authority = Rc::clone(&shard.authority);
     servers.run(async move |stop| {
-        let kafka = &shard.process.kafka_receivers;
-        kafka.serve(intake, shard.authority, stop).await;
+        kafka.serve(intake, authority, stop).await;
     });
     Ok(())
 }

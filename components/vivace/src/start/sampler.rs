@@ -3,31 +3,40 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_distributor::PartitionSink;
-use vivace_live_store_io::{KafkaPartitions, Log, Message, Owners, Spread};
+use vivace_distributor::{KafkaPartitions, ShardPartitions, Spread};
+use vivace_live_store_io::Log;
+use vivace_messages::Message;
+use vivace_policy_store::Policies;
 use vivace_querier::Querier;
-use vivace_sampler_io::{AnomalyService, Client, Deps, Destination, Member, Node, ordinal};
+use vivace_sampler_io::{
+    AnomalyService, ClusterSampler, SamplerClient, SamplerResources, SamplingState, ShardSamplers,
+    SpanDestination, ordinal,
+};
 use vivace_shards::peer::Peers;
-use vivace_shards::{BoxError, Class, spawn};
+use vivace_shards::{BoxError, Class, shard_count, spawn};
 
-use super::{Role, Shard};
+use super::{LiveStoreState, RunningModule, Shard, Store};
 use crate::cluster::Cluster;
-use crate::modules::State;
+use crate::modules::{Module, State};
 use crate::settings;
 use crate::target::Target;
 
-const MODULE: &str = "sampler";
+const MODULE: Module = Module::Sampler;
 
 /// Keeps the policies up to date, and in a cluster's sampler the pending redactions, which other targets read with the blocklist.
 /// A query frontend also looks for samplers.
-pub fn poll_bucket(shard: &Shard) -> Result<Role, BoxError> {
-    let process = &shard.process;
-    let (policies, storage) = (process.policies.clone(), process.storage()?);
-    let redactions = (process.target == Target::Sampler)
-        .then(|| Arc::clone(&process.redactions).load(storage.clone(), true));
+pub fn poll_bucket(
+    shard: &Shard,
+    sampling: &Arc<SamplingState>,
+    policies: &Policies,
+    store: &Store,
+) -> Result<RunningModule, BoxError> {
+    let (policies, storage) = (policies.clone(), store.storage()?);
+    let redactions = (shard.target == Target::Sampler)
+        .then(|| Arc::clone(&store.redactions).load(storage.clone(), true));
     let redactions = redactions.map(|loading| spawn(Class::Background, loading));
-    let discovery = (process.target == Target::QueryFrontend).then(|| {
-        let (shared, storage) = (Arc::clone(&process.sampling), storage.clone());
+    let discovery = (shard.target == Target::QueryFrontend).then(|| {
+        let (shared, storage) = (Arc::clone(sampling), storage.clone());
         let discovery = async move { shared.discover_samplers(&storage).await };
         spawn(Class::Background, discovery)
     });
@@ -35,22 +44,23 @@ pub fn poll_bucket(shard: &Shard) -> Result<Role, BoxError> {
         Class::Background,
         async move { policies.run(&storage).await },
     );
-    Ok(Role::new("overrides", async move {
-        drop((polling, redactions, discovery));
-        Ok(())
-    }))
+    let tasks = (polling, redactions, discovery);
+    Ok(RunningModule::holding(Module::Overrides, tasks))
 }
 
 /// Anomaly detection for all samplers of the process. It stops after them.
-pub fn detect_anomalies(shard: &Shard) -> Result<Role, BoxError> {
-    let (process, shared) = (&shard.process, Arc::clone(&shard.process.sampling));
-    let in_cluster = process.target == Target::Sampler;
-    let ordinal = in_cluster.then(|| ordinal(&process.config, &process.host));
-    let service = AnomalyService::new(shared, process.storage()?, ordinal.transpose()?);
+pub fn detect_anomalies(
+    shard: &Shard,
+    sampling: &Arc<SamplingState>,
+    store: &Store,
+) -> Result<RunningModule, BoxError> {
+    let in_cluster = shard.target == Target::Sampler;
+    let ordinal = in_cluster.then(|| ordinal(&shard.config, &shard.host));
+    let service = AnomalyService::new(Arc::clone(sampling), store.storage()?, ordinal.transpose()?);
     let service = Rc::new(service);
     let own = Rc::clone(&service);
     let running = spawn(Class::Background, async move { own.run().await });
-    Ok(Role::new("anomalies", async move {
+    Ok(RunningModule::new(Module::Anomalies, async move {
         drop(running);
         service.stop().await;
         Ok(())
@@ -58,95 +68,100 @@ pub fn detect_anomalies(shard: &Shard) -> Result<Role, BoxError> {
 }
 
 /// The way to the samplers.
-pub fn client(shard: &Shard) -> Rc<Client> {
-    let process = &shard.process;
-    let tls = process
-        .cluster
-        .as_ref()
-        .and_then(|cluster| cluster.clients.live_stores.clone());
-    Rc::new(Client::new(Arc::clone(&process.sampling), tls))
+pub fn client(sampling: &Arc<SamplingState>, cluster: Option<&Cluster>) -> Rc<SamplerClient> {
+    let tls = cluster.and_then(|cluster| cluster.clients.live_stores.clone());
+    Rc::new(SamplerClient::new(Arc::clone(sampling), tls))
 }
 
-/// Where spans go that are to be stored. `own`: the log and the shards of a single process.
-pub fn destination(
-    shard: &Shard,
-    own: Option<(&Log, &Peers<Message>)>,
-) -> Result<Destination, BoxError> {
-    if let Some(exporter) = shard.process.sampling.exporter() {
-        return Ok(Destination::Otlp(exporter));
-    }
-    let (config, limits) = (&shard.process.config, Rc::clone(&shard.limits));
-    let sink: Rc<dyn PartitionSink> = match own {
-        Some((log, shards)) => Rc::new(Owners {
+/// Where a single process sends the spans that are to be stored: to its own log, unless it forwards them to an endpoint.
+pub fn log_destination(
+    sampling: &SamplingState,
+    log: &Log,
+    shards: &Peers<Message>,
+) -> SpanDestination {
+    match sampling.exporter() {
+        Some(exporter) => SpanDestination::Otlp(exporter),
+        None => SpanDestination::Log(Rc::new(ShardPartitions {
             placement: log.placement(),
             shards: shards.clone(),
-        }),
-        None => Rc::new(KafkaPartitions {
-            kafka: shard.process.cluster()?.kafka()?.clone(),
-            format: config.ingest_log.record_format,
-            record_bytes: config.ingest.kafka.producer_max_record_size_bytes,
-            spread: Spread::Ring(shard.process.cluster()?.rings()?.clone(), limits),
-        }),
-    };
-    Ok(Destination::Log(sink))
+        })),
+    }
+}
+
+/// The same in a cluster, whose log is the ingest topic.
+pub fn kafka_destination(
+    shard: &Shard,
+    sampling: &SamplingState,
+    cluster: &Cluster,
+) -> Result<SpanDestination, BoxError> {
+    Ok(match sampling.exporter() {
+        Some(exporter) => SpanDestination::Otlp(exporter),
+        None => SpanDestination::Log(Rc::new(KafkaPartitions {
+            kafka: cluster.kafka()?.clone(),
+            format: shard.config.ingest_log.record_format,
+            record_bytes: shard.config.ingest.kafka.producer_max_record_size_bytes,
+            spread: Spread::Ring(cluster.rings()?.clone(), Rc::clone(&shard.limits)),
+        })),
+    })
+}
+
+/// What the samplers of a shard need, whichever log they read.
+pub fn resources(
+    shard: &Shard,
+    sampling: &Arc<SamplingState>,
+    live_store: &LiveStoreState,
+    destination: SpanDestination,
+    querier: &Querier,
+) -> SamplerResources {
+    SamplerResources {
+        shared: Arc::clone(sampling),
+        destination,
+        limits: Rc::clone(&shard.limits),
+        store: settings::live_store(&shard.config, &shard.memory),
+        live_store: Arc::clone(&live_store.shared),
+        querier: querier.clone(),
+        memory_bytes: shard.memory.sampler,
+    }
 }
 
 /// The samplers of a single process.
 pub async fn start(
     shard: &Shard,
+    resources: SamplerResources,
     log: &Log,
-    destination: Destination,
-    querier: &Querier,
-) -> Result<(Role, Node), BoxError> {
+) -> Result<(RunningModule, ShardSamplers), BoxError> {
     shard.set(MODULE, State::Starting);
     let partitions = log.handle.partitions();
-    let block_bytes = shard.process.memory.section * shard.process.shards as u64;
-    let node = Node::embedded(deps(shard, destination, querier), partitions, block_bytes).await?;
-    Ok(running(shard, node))
+    let block_bytes = shard.memory.section * shard_count() as u64;
+    let samplers = ShardSamplers::embedded(resources, partitions, block_bytes).await?;
+    Ok(running(shard, samplers))
 }
 
 /// The samplers of a cluster.
-pub fn start_alone(
+pub fn start_microservice(
     shard: &Shard,
+    resources: SamplerResources,
     cluster: &Cluster,
-    destination: Destination,
-    querier: &Querier,
-) -> Result<(Role, Node), BoxError> {
-    let process = &shard.process;
-    let member = Member {
-        ordinal: ordinal(&process.config, &process.host)?,
+    store: &Store,
+    ordinal: u32,
+) -> Result<(RunningModule, ShardSamplers), BoxError> {
+    let member = ClusterSampler {
+        ordinal,
         address: cluster.instance().address.clone(),
-        storage: process.storage()?,
+        storage: store.storage()?,
     };
     let own = shard.clone();
-    let node = Node::in_cluster(deps(shard, destination, querier), member, move || {
-        own.health(MODULE)
-    })?;
-    Ok(running(shard, node))
+    let samplers = ShardSamplers::in_cluster(resources, member, move || own.health(MODULE))?;
+    Ok(running(shard, samplers))
 }
 
-fn running(shard: &Shard, node: Node) -> (Role, Node) {
+fn running(shard: &Shard, samplers: ShardSamplers) -> (RunningModule, ShardSamplers) {
     shard.set(MODULE, State::Running);
-    let own = node.clone();
-    let role = Role::new(MODULE, async move {
+    let own = samplers.clone();
+    let running = RunningModule::new(MODULE, async move {
         own.stop().await;
         Ok(())
     });
-    (
-        role.stopped_together(|process| &process.sampling_stopped),
-        node,
-    )
-}
-
-fn deps(shard: &Shard, destination: Destination, querier: &Querier) -> Deps {
-    let process = &shard.process;
-    Deps {
-        shared: Arc::clone(&process.sampling),
-        destination,
-        limits: Rc::clone(&shard.limits),
-        store: settings::live_store(&process.config, &process.memory),
-        live_store: Arc::clone(&process.live_store),
-        querier: querier.clone(),
-        memory_bytes: process.memory.sampler,
-    }
+    let running = running.stopped_together(|barriers| &barriers.sampling_stopped);
+    (running, samplers)
 }

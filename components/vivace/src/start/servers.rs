@@ -1,35 +1,46 @@
-//! The listeners of a role.
+//! The listeners of a module.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use vivace_shards::http::{self, Router};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::{BoxError, Class, Task, shard_count, spawn};
 
-use super::{Role, Shard};
+use super::{RunningModule, Shard};
 use crate::api::{self, Served};
 use crate::gate;
 use crate::listeners::{ListenError, Listener, Surface};
+use crate::modules::Module;
+use crate::process::Process;
+use crate::target::Target;
 
 /// Opens the listeners of queries, probes, operators and other processes. They are open before there is anything to ask, so that probes and
-/// operators get answers. `module` is what stops with them.
-pub fn open(shard: &Shard, module: &'static str, served: &Served) -> Result<Role, BoxError> {
-    let process = &shard.process;
+/// operators get answers.
+pub fn open(
+    process: &Arc<Process>,
+    shard: &Shard,
+    served: &Served,
+) -> Result<RunningModule, BoxError> {
     let mut servers = Servers::default();
-    for listener in &process.listeners {
+    for listener in shard.listeners.iter() {
         let router = match listener.surface {
             _ if listener.surface.is_ingest() => continue,
-            Surface::Internal => api::internal_router(shard)?,
+            Surface::Internal => api::internal_router(process, shard)?,
             Surface::Grpc => {
                 Router::new(Rc::new(gate::of(shard))).mount_grpc(api::grpc_server(process, served)?)
             }
-            _ => api::router(shard, served)?,
+            _ => api::router(process, shard, served)?,
         };
         servers.add(listener, router)?;
     }
-    let role = Role::new(module, servers.stop());
-    Ok(role.stopped_together(|process| &process.queries_stopped))
+    let module = match shard.target {
+        Target::All => Module::QueryFrontend,
+        _ => Module::Server,
+    };
+    let running = RunningModule::new(module, servers.stop());
+    Ok(running.stopped_together(|barriers| &barriers.queries_stopped))
 }
 
 /// What serves on this shard until it is stopped.

@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use http::StatusCode;
 use serde_json::json;
-use vivace_backend::Question;
 use vivace_backend_scheduler::{JobState, JobStatus, Role, Status};
 use vivace_shards::http::{RequestContext, Response, response};
 
 use super::ascii_table;
 use super::html::{page, table, text, wants_json};
+use crate::modules::Module;
 use crate::process::Process;
 
 /// Tables for terminals, as in Tempo; a page for browsers, JSON for programs.
 pub async fn scheduler(process: &Process, request: &RequestContext) -> Response {
-    let status = match process.target.has("backend-scheduler") {
-        true => process.desk.ask(|reply| Question::Status { reply }).await,
+    let status = match process.target.has(Module::BackendScheduler) {
+        true => process.backend.scheduler.status().await,
         false => None,
     };
     let Some(status) = status else {

@@ -9,7 +9,7 @@ use vivace_shards::http::{RequestContext, Response, response};
 use vivace_shards::time::unix_nanos;
 
 use super::html::{page, table, text, wants_json};
-use crate::modules::State;
+use crate::modules::{Module, State};
 use crate::process::Process;
 
 /// Tokens of a partition, and how far apart they are where there is no other.
@@ -53,7 +53,7 @@ impl MemberState {
 }
 
 impl Member {
-    fn new(process: &Process, module: &'static str, ring: &Ring) -> Self {
+    fn new(process: &Process, module: Module, ring: &Ring) -> Self {
         let server = &process.config.server;
         let host = match server.grpc_listen_address.as_str() {
             _ if !ring.instance_addr.is_empty() => ring.instance_addr.clone(),
@@ -86,14 +86,14 @@ fn instance_id<'n>(process: &'n Process, ring: &'n Ring) -> &'n str {
 /// `/live-store/ring`.
 pub fn live_store(process: &Process, request: &RequestContext) -> Response {
     let ring = &process.config.live_store.ring;
-    let member = Member::new(process, "live-store", ring);
+    let member = Member::new(process, Module::LiveStore, ring);
     members(process, request, "Live store ring", &[member])
 }
 
 /// `/distributor/ring`, which is there where the distributors share their rate limits.
 pub fn distributor(process: &Process, request: &RequestContext) -> Response {
     let ring = &process.config.distributor.ring;
-    let member = Member::new(process, "distributor", ring);
+    let member = Member::new(process, Module::Distributor, ring);
     members(process, request, "Distributor ring", &[member])
 }
 
@@ -155,12 +155,17 @@ pub fn partitions(process: &Process, request: &RequestContext) -> Response {
         );
     }
     let owner = instance_id(process, &process.config.live_store.ring);
-    let (state, number) = match MemberState::of(process.modules.state("live-store")) {
+    let (state, number) = match MemberState::of(process.modules.state(Module::LiveStore)) {
         MemberState::Active => ("Active", 2),
         MemberState::Leaving => ("Inactive", 3),
         MemberState::Pending | MemberState::Joining => ("Pending", 1),
     };
-    let since = rfc3339(process.modules.since("live-store").unwrap_or(process.since));
+    let since = rfc3339(
+        process
+            .modules
+            .since(Module::LiveStore)
+            .unwrap_or(process.since),
+    );
     if wants_json(request) {
         let tokens: Vec<u32> = (0..TOKENS).map(|number| number * TOKEN_STEP).collect();
         return answer(&json!({

@@ -6,22 +6,30 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_distributor::{self as distributor, Intake, Route, Service};
-use vivace_sampler_io::{Destination, Gateway};
+use vivace_config::Config;
+use vivace_config::tenant::SINGLE_TENANT;
+use vivace_distributor::forwarders::{ForwarderSettings, Forwarders};
+use vivace_distributor::kafka_receiver::Receivers;
+use vivace_distributor::usage::{Tracker, Usage};
+use vivace_distributor::{self as distributor, Intake, Observer, Route, Service};
+use vivace_policy_store::Policies;
+use vivace_sampler_gateway::SamplerGateway;
+use vivace_sampler_io::{SamplingState, SpanDestination};
 use vivace_shards::http::Router;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, Class, Task, spawn};
 use vivace_tenants::ShardLimits;
 
 use super::servers::Servers;
-use super::{Role, Shard};
+use super::{RunningModule, Shard};
 use crate::api;
 use crate::cluster::{self, Cluster};
 use crate::listeners::Surface;
-use crate::modules::State;
-use crate::process::Process;
+use crate::modules::{Module, State};
+use crate::target::Target;
 use crate::{gate, settings};
 
+const MODULE: Module = Module::Distributor;
 /// What `/ready` says when nothing listens for spans.
 const NO_RECEIVER: &str =
     "no receiver is listening; add otlp, jaeger, zipkin or kafka to distributor.receivers";
@@ -29,90 +37,137 @@ const NO_RECEIVER: &str =
 const POLICIES_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Where the requests of a tenant go.
-type Routing = Rc<dyn Fn(&str) -> Route>;
+pub type Routing = Rc<dyn Fn(&str) -> Route>;
 
-/// Sends spans to the shards of this process, or through its samplers. `partitions`: of the ingest log.
-pub async fn start(
-    shard: &Shard,
-    destination: Destination,
-    partitions: u32,
-) -> Result<Role, BoxError> {
-    let gateway = gateway(shard, destination, partitions).await;
-    receive(shard, gateway, || 1)
+/// What all shards share of the distributor.
+pub struct DistributorState {
+    shared: Arc<distributor::Shared>,
+    /// The usage tracker and the forwarders of a process that receives spans.
+    pub usage: Option<Usage>,
+    forwarders: Vec<ForwarderSettings>,
+    /// The consumers of the Kafka receivers. Only a server has any.
+    pub kafka_receivers: Arc<Receivers>,
 }
 
-async fn gateway(shard: &Shard, destination: Destination, partitions: u32) -> Routing {
-    let gateway = Gateway::new(Arc::clone(&shard.process.sampling), destination, partitions);
+impl DistributorState {
+    /// `seed` is any secret number.
+    pub fn new(config: &Arc<Config>, target: Target, seed: u64) -> Self {
+        Self {
+            usage: Usage::new(config).filter(|_| target.receives()),
+            forwarders: match target.receives() {
+                true => ForwarderSettings::all(config),
+                false => Vec::new(),
+            },
+            shared: distributor::Shared::new(seed, SINGLE_TENANT),
+            kafka_receivers: Arc::default(),
+        }
+    }
+}
+
+/// Sends the spans of tenants with sampling policies to the adaptive log, and the others to `destination`. `partitions`: of the
+/// embedded log.
+pub async fn through_samplers(
+    sampling: &Arc<SamplingState>,
+    policies: &Policies,
+    destination: SpanDestination,
+    partitions: u32,
+) -> Routing {
+    let gateway = SamplerGateway::new(Arc::clone(sampling), destination, partitions);
     if gateway.has_adaptive_log() {
         // Without them, all tenants' spans wait in the adaptive log.
-        let _ = timeout(POLICIES_PATIENCE, shard.process.policies.until_known()).await;
+        let _ = timeout(POLICIES_PATIENCE, policies.until_known()).await;
     }
     Rc::new(move |tenant| gateway.route(tenant))
 }
 
-/// A distributor or a sampler gateway of a cluster. Its ingest topic is open.
-pub async fn start_alone(
+/// The distributor of a single process.
+pub fn start(
     shard: &Shard,
+    state: &DistributorState,
+    route: Routing,
+) -> Result<RunningModule, BoxError> {
+    receive(shard, state, route, || 1)
+}
+
+/// A distributor or a sampler gateway of a cluster. Its ingest topic is open.
+pub async fn start_microservice(
+    shard: &Shard,
+    state: &DistributorState,
     cluster: &Cluster,
-    destination: Destination,
-) -> Result<Role, BoxError> {
-    let process = &shard.process;
-    let route = match (&process.sampling.topics, destination) {
+    sampling: &Arc<SamplingState>,
+    policies: &Policies,
+    destination: SpanDestination,
+) -> Result<RunningModule, BoxError> {
+    let route = match (&sampling.topics, destination) {
         (Some(topics), destination) => {
-            cluster::open(&topics.spans, &shard.health("distributor")).await?;
-            gateway(shard, destination, 0).await
+            cluster::open(&topics.spans, &shard.health(MODULE)).await?;
+            through_samplers(sampling, policies, destination, 0).await
         }
-        (None, Destination::Log(sink)) => {
+        (None, SpanDestination::Log(sink)) => {
             Rc::new(move |_: &str| Route::Partitions(Rc::clone(&sink)))
         }
-        (None, Destination::Otlp(_)) => {
+        (None, SpanDestination::Otlp(_)) => {
             return Err("internal error: a distributor does not forward".into());
         }
     };
     let rings = cluster.rings()?.clone();
-    let mut role = receive(shard, route, move || rings.limit_shares())?;
+    let mut running = receive(shard, state, route, move || rings.limit_shares())?;
     // Without a receiver it is not ready in any case.
-    if shard.id == 0 && has_receiver(process) {
-        let mut watching = Vec::from_iter(watch_ingest_topic(shard, cluster)?);
-        if let Some(topics) = &process.sampling.topics {
-            let needed = process.config.adaptive_traces.partitions;
+    if shard.id == 0 && has_receiver(shard) {
+        let mut watching = Vec::from_iter(watch_ingest_topic(shard, cluster, MODULE)?);
+        if let Some(topics) = &sampling.topics {
+            let needed = shard.config.adaptive_traces.partitions;
             let check = move |partitions| topic::too_few_for_sampling(partitions, needed);
-            let watch = topic::watch(
-                topics.spans.clone(),
-                check,
-                "distributor",
-                Arc::clone(process),
-            );
+            let modules = Arc::clone(&shard.modules);
+            let watch = topic::watch(topics.spans.clone(), check, MODULE, modules);
             watching.push(spawn(Class::Background, watch));
         }
-        role = role.with(watching);
+        running = running.with(watching);
     }
-    Ok(role)
+    Ok(running)
 }
 
-/// For a process that writes to the ingest topic, unless it forwards to an endpoint instead.
-pub fn watch_ingest_topic(shard: &Shard, cluster: &Cluster) -> Result<Option<Task<()>>, BoxError> {
-    if !shard.process.writes_ingest_topic() {
+/// Whether the process produces records for Kafka's ingest topic.
+fn writes_ingest_topic(shard: &Shard) -> bool {
+    match shard.target {
+        Target::Distributor => true,
+        Target::SamplerGateway | Target::Sampler => {
+            shard.config.adaptive_traces.forward.endpoint.is_empty()
+        }
+        _ => false,
+    }
+}
+
+/// Waits for the ingest topic, unless the process forwards to an endpoint instead.
+pub async fn open_ingest_topic(shard: &Shard, cluster: &Cluster) -> Result<(), BoxError> {
+    if writes_ingest_topic(shard) {
+        cluster.topic(&shard.health(MODULE)).await?;
+    }
+    Ok(())
+}
+
+/// On the first shard of a process that writes to the ingest topic: `module` is not ready while the topic is unusable.
+pub fn watch_ingest_topic(
+    shard: &Shard,
+    cluster: &Cluster,
+    module: Module,
+) -> Result<Option<Task<()>>, BoxError> {
+    if shard.id != 0 || !writes_ingest_topic(shard) {
         return Ok(None);
     }
     let (kafka, rings) = (cluster.kafka()?.clone(), cluster.rings()?.clone());
     kafka.export_producer_metrics();
     let check =
         move |partitions| topic::missing_partition(partitions, topic::highest_active(&rings));
-    let module = if shard.process.target.receives() {
-        "distributor"
-    } else {
-        "sampler"
-    };
-    let watch = topic::watch(kafka, check, module, Arc::clone(&shard.process));
+    let watch = topic::watch(kafka, check, module, Arc::clone(&shard.modules));
     Ok(Some(spawn(Class::Background, watch)))
 }
 
 /// Stops after the receivers: this distributor has no share of the limits of rates any more.
-pub fn member(cluster: &Cluster) -> Result<Option<Role>, BoxError> {
+pub fn ring_member(cluster: &Cluster) -> Result<Option<RunningModule>, BoxError> {
     let rings = cluster.rings()?.clone();
     Ok(rings.distributors().map(|_| {
-        Role::new("partition-ring", async move {
+        RunningModule::new(Module::PartitionRing, async move {
             rings.leave().await;
             Ok(())
         })
@@ -122,26 +177,34 @@ pub fn member(cluster: &Cluster) -> Result<Option<Role>, BoxError> {
 /// `shares`: by what the limits of rates are divided.
 fn receive(
     shard: &Shard,
+    state: &DistributorState,
     route: Routing,
     shares: impl Fn() -> u64 + Clone + 'static,
-) -> Result<Role, BoxError> {
-    shard.set("distributor", State::Starting);
-    let process = &shard.process;
+) -> Result<RunningModule, BoxError> {
+    shard.set(MODULE, State::Starting);
     let mut servers = Servers::default();
-    let (observers, drain) = super::overrides::observers(shard);
+    let limits = || Rc::clone(&shard.limits);
+    let forwarders = Rc::new(Forwarders::new(&state.forwarders, limits()));
+    let mut observers: Vec<Rc<dyn Observer>> = Vec::new();
+    if !state.forwarders.is_empty() {
+        observers.push(forwarders.clone());
+    }
+    if let Some(usage) = state.usage.clone() {
+        observers.push(Rc::new(Tracker::new(usage, limits())));
+    }
     let service = |config| {
-        let (limits, shares, route) = (Rc::clone(&shard.limits), shares.clone(), Rc::clone(&route));
+        let (limits, shares, route) = (limits(), shares.clone(), Rc::clone(&route));
         let service = Service::new(
             config,
-            Arc::clone(&process.distributor),
+            Arc::clone(&state.shared),
             move |tenant| limits_of(&limits, tenant, shares()),
             move |tenant| route(tenant),
         );
         (observers.iter()).for_each(|observer| service.observe(Rc::clone(observer)));
         service
     };
-    for listener in &process.listeners {
-        let mut config = settings::distributor(&process.config);
+    for listener in shard.listeners.iter() {
+        let mut config = settings::distributor(&shard.config);
         let gate = Rc::new(gate::of(shard));
         let router = match &listener.surface {
             Surface::OtlpHttp(http) => {
@@ -153,7 +216,7 @@ fn receive(
                 config.grpc_max_message_bytes = *largest;
                 let grpc = distributor::grpc_server(&service(config));
                 let grpc = grpc
-                    .health(process.health.clone())
+                    .health(shard.grpc_health.clone())
                     .reflection(api::DESCRIPTORS)?;
                 Router::new(gate).mount_grpc(grpc)
             }
@@ -161,12 +224,12 @@ fn receive(
         };
         servers.add(listener, router)?;
     }
-    let intake: Rc<dyn Intake> = Rc::new(service(settings::distributor(&process.config)));
-    super::receivers::start(shard, &mut servers, &intake)?;
-    if has_receiver(process) {
-        shard.set("distributor", State::Running);
+    let intake: Rc<dyn Intake> = Rc::new(service(settings::distributor(&shard.config)));
+    super::receivers::start(shard, &mut servers, &state.kafka_receivers, &intake)?;
+    if has_receiver(shard) {
+        shard.set(MODULE, State::Running);
     } else {
-        process.modules.lacks("distributor", NO_RECEIVER);
+        shard.modules.lacks(MODULE, NO_RECEIVER);
         if shard.id == 0 {
             tracing::error!(
                 msg = "the distributor cannot receive spans",
@@ -174,16 +237,16 @@ fn receive(
             );
         }
     }
-    let role = Role::new("distributor", async move {
+    let running = RunningModule::new(MODULE, async move {
         let stopped = servers.stop().await;
-        drain.await;
+        forwarders.drain().await;
         stopped
     });
-    Ok(role.stopped_together(|process| &process.ingest_stopped))
+    Ok(running.stopped_together(|barriers| &barriers.ingest_stopped))
 }
 
-fn has_receiver(process: &Process) -> bool {
-    let (config, mut listeners) = (&process.config, process.listeners.iter());
+fn has_receiver(shard: &Shard) -> bool {
+    let (config, mut listeners) = (&shard.config, shard.listeners.iter());
     let others = config.distributor.receivers.without_credentials();
     listeners.any(|listener| listener.surface.is_ingest())
         || (config.starts_receivers_without_credentials() && !others.is_empty())

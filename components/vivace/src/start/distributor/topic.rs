@@ -7,15 +7,15 @@ use vivace_kafka::{Error, Kafka};
 use vivace_ring::{PartitionState, Rings};
 use vivace_shards::time::sleep;
 
-use crate::process::Process;
+use crate::modules::{Module, Modules};
 
 /// Creates the topic again if it was deleted. The module is not ready while the topic is missing or unusable, or while `check`
 /// finds fault with its number of partitions.
 pub async fn watch(
     kafka: Kafka,
     check: impl Fn(u32) -> Option<String>,
-    module: &'static str,
-    process: Arc<Process>,
+    module: Module,
+    modules: Arc<Modules>,
 ) {
     let mut reported = None;
     loop {
@@ -29,14 +29,14 @@ pub async fn watch(
         };
         match problem {
             Some((kind, error)) => {
-                process.modules.lacks(module, &error);
+                modules.lacks(module, &error);
                 if reported.replace(kind) != Some(kind) {
                     tracing::error!(%error, "cannot use the Kafka topic; the {module} is not ready; retrying");
                 }
             }
             None if reported.take().is_some() => {
                 tracing::info!("the Kafka topic is usable again; the {module} is ready");
-                process.modules.lacks_nothing();
+                modules.lacks_nothing();
             }
             None => {}
         }

@@ -5,59 +5,61 @@ mod peer_gauges;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_live_store_io::Message;
 use vivace_querier::Querier;
-use vivace_query_frontend_io::{Connections, Deps, Late, LiveStores, Others, Queries, Workers};
-use vivace_shards::peer::Peers;
+use vivace_query_frontend_io::{
+    Connections, DeferredSources, Deps, LiveStores, Others, Queries, Workers,
+};
+use vivace_sampler_io::SamplerClient;
 use vivace_shards::{BoxError, Class};
 
 pub use self::peer_gauges::report_peers;
-use super::Shard;
+use super::{LiveStoreState, Shard, Store};
 use crate::cluster::Cluster;
-use crate::modules::State;
+use crate::modules::{Module, State};
 use crate::target::Target;
 use crate::version::{REVISION, VIVACE_VERSION};
 
-/// From now on `late` answers queries. `shards`: the workers of a single process.
+/// From now on `sources` answers queries.
 pub fn connect(
     shard: &Shard,
-    late: &Late,
+    sources: &DeferredSources,
+    store: &Store,
+    live_store: &LiveStoreState,
+    workers: Workers,
     querier: Querier,
-    shards: Option<Peers<Message>>,
-) -> Result<Queries, BoxError> {
-    shard.set("query-frontend", State::Starting);
-    let process = &shard.process;
-    let workers = match shards {
-        Some(shards) => Workers::of_process(shards),
-        None => others(shard, process.cluster()?)?,
-    };
+    samplers: Rc<SamplerClient>,
+) -> Queries {
+    shard.set(Module::QueryFrontend, State::Starting);
     let deps = Deps {
         workers,
         querier,
         limits: Rc::clone(&shard.limits),
-        redactions: Arc::clone(&process.redactions),
-        live_store: Arc::clone(&process.live_store),
-        caches: process.cache_servers.clone(),
-        samplers: Some(super::sampler::client(shard)),
+        redactions: Arc::clone(&store.redactions),
+        live_store: Arc::clone(&live_store.shared),
+        caches: store.cache_servers.clone(),
+        samplers: Some(samplers),
         build: format!("{VIVACE_VERSION}:{REVISION}"),
     };
-    let queries = vivace_query_frontend_io::connect(late, deps);
-    shard.set("query-frontend", State::Running);
-    Ok(queries)
+    let queries = vivace_query_frontend_io::connect(sources, deps);
+    shard.set(Module::QueryFrontend, State::Running);
+    queries
 }
 
 /// The queriers and live stores of a cluster.
-fn others(shard: &Shard, cluster: &Cluster) -> Result<Workers, BoxError> {
+pub fn cluster_workers(
+    shard: &Shard,
+    cluster: &Cluster,
+    store: &Store,
+) -> Result<Workers, BoxError> {
     let live_stores = LiveStores::new(
         cluster.kafka().ok().cloned(),
         cluster.rings()?.clone(),
-        Arc::clone(&shard.process.query_blocklist),
+        Arc::clone(&store.query_blocklist),
         Connections::new(Class::Query, cluster.clients.live_stores.clone()),
-        &shard.process.config,
+        &shard.config,
     );
     Ok(Workers::Others(Others {
-        queriers: (shard.process.target == Target::QueryFrontend)
-            .then(|| Arc::clone(&cluster.queriers)),
+        queriers: (shard.target == Target::QueryFrontend).then(|| Arc::clone(&cluster.queriers)),
         connections: Connections::new(Class::Query, cluster.clients.queriers.clone()),
         live_stores,
     }))

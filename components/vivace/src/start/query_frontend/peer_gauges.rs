@@ -1,20 +1,18 @@
 //! Gauges of the queriers and live stores that queries can use.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_shards::metrics::gauge;
 use vivace_shards::time::{sleep, unix_nanos};
 
-use crate::process::Process;
+use crate::cluster::Cluster;
 use crate::target::Target;
 
 /// Between two updates.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// Keeps them up to date, in the targets that have them.
-pub async fn report_peers(process: Arc<Process>) {
-    let target = process.target;
+pub async fn report_peers(target: Target, cluster: Option<Cluster>) {
     if !matches!(
         target,
         Target::All | Target::QueryFrontend | Target::Querier
@@ -37,7 +35,7 @@ pub async fn report_peers(process: Arc<Process>) {
             queriers.set(joined as i64);
         }
     };
-    let Some(cluster) = &process.cluster else {
+    let Some(cluster) = cluster else {
         // The process is its own querier and live store.
         return set(1, 1);
     };
