@@ -27,7 +27,7 @@ impl Credentials {
         configure: &dyn Fn(ClientBuilder) -> ClientBuilder,
     ) -> Result<Client, String> {
         let ca_file = self.ca_file.as_deref().unwrap_or_default();
-        crate::build(url.as_str(), ca_file, self.identity()?.as_ref(), configure)
+        crate::with_ca_file(url.as_str(), ca_file, self.identity()?.as_ref(), configure)
     }
 
     fn identity(&self) -> Result<Option<Identity>, String> {

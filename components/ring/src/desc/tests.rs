@@ -1,11 +1,8 @@
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
+use vivace_testkit::hex;
 
 use super::*;
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
 
 #[test]
 fn the_partition_ring_has_tempos_bytes() {

@@ -1,12 +1,13 @@
 //! The HTTP client of an endpoint, or of the server that gives tokens for it.
 
-use std::sync::{Mutex, Once, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use http::header::HOST;
 use reqwest::redirect::Policy;
 use reqwest::{
     Certificate, ClientBuilder, Identity, NoProxy, Proxy, RequestBuilder, StatusCode, Url,
 };
+use vivace_api_client::{chain, describe};
 use vivace_config::blocks::remote_write::PrometheusTls;
 use vivace_config::types::Any;
 
@@ -14,7 +15,7 @@ use super::headers::of_proxy;
 use super::refused::{Refused, refused};
 use super::secrets::{Secret, blocking};
 use super::target::Target;
-use crate::limits::{ANSWER_BYTES, CONNECT_TIMEOUT, REDIRECTS};
+use crate::limits::{CONNECT_TIMEOUT, REDIRECTS};
 
 /// How a client connects, in the words of the configuration.
 #[derive(Clone)]
@@ -135,33 +136,18 @@ fn build(
     target: &Target,
     pem: &Pem<Vec<u8>>,
 ) -> Result<reqwest::Client, Refused> {
-    let client = with_roots(connection, target, pem);
-    // An image without authorities can send where no TLS is spoken.
-    if client.is_err() && target.url.scheme() == "http" && pem.ca.is_none() {
-        let nobody = Pem {
-            ca: Some(Vec::new()),
-            ..pem.clone()
-        };
-        return with_roots(connection, target, &nobody);
-    }
-    client
+    vivace_api_client::build(
+        target.url.as_str(),
+        &|| configured(connection, target, pem),
+        |why| refused("tls_config", why),
+    )
 }
 
-/// Has to be called before an HTTP client is built.
-pub fn install_tls_provider() {
-    static PROVIDER: Once = Once::new();
-    PROVIDER.call_once(|| {
-        // Fails if the process has one already, which serves as well.
-        let _ = vivace_shards::tls::provider().install_default();
-    });
-}
-
-fn with_roots(
+fn configured(
     connection: &Connection,
     target: &Target,
     pem: &Pem<Vec<u8>>,
-) -> Result<reqwest::Client, Refused> {
-    install_tls_provider();
+) -> Result<ClientBuilder, Refused> {
     let redirects = match connection.follow_redirects {
         // Others turn a POST into a GET, which writes nothing and may still be answered with 200.
         true => Policy::custom(|attempt| match attempt.status() {
@@ -174,10 +160,9 @@ fn with_roots(
         }),
         false => Policy::none(),
     };
-    let mut builder = reqwest::Client::builder()
+    let mut builder = vivace_api_client::builder()
         .connect_timeout(CONNECT_TIMEOUT)
-        .redirect(redirects)
-        .user_agent(concat!("vivace/", env!("CARGO_PKG_VERSION")));
+        .redirect(redirects);
     // HTTP/2 says the host of the URL only.
     if !connection.http2 || target.host.is_some() {
         builder = builder.http1_only();
@@ -186,9 +171,7 @@ fn with_roots(
         builder = builder.dns_resolver(names.clone());
     }
     builder = with_proxy(builder, connection)?;
-    builder = with_tls(builder, &connection.tls, pem)?;
-    let client = builder.build();
-    client.map_err(|error| refused("tls_config", chain(&error)))
+    with_tls(builder, &connection.tls, pem)
 }
 
 fn with_proxy(builder: ClientBuilder, connection: &Connection) -> Result<ClientBuilder, Refused> {
@@ -219,7 +202,7 @@ fn with_proxy(builder: ClientBuilder, connection: &Connection) -> Result<ClientB
             parsed.scheme()
         )));
     }
-    let proxy = Proxy::all(parsed).map_err(|error| bad(chain(&error.without_url())))?;
+    let proxy = Proxy::all(parsed).map_err(|error| bad(describe(error)))?;
     let proxy = proxy.no_proxy(NoProxy::from_string(&connection.no_proxy));
     Ok(builder.proxy(match headers.is_empty() {
         true => proxy,
@@ -235,7 +218,7 @@ fn with_tls(
     if let Some(ca) = &pem.ca {
         let certificates = Certificate::from_pem_bundle(ca)
             .map_err(|error| refused("tls_config.ca", chain(&error)))?;
-        if certificates.is_empty() && !ca.is_empty() {
+        if certificates.is_empty() {
             return Err(refused("tls_config.ca", "has no certificate"));
         }
         builder = builder.tls_certs_only(certificates);
@@ -267,30 +250,4 @@ fn with_tls(
         }
     };
     Ok(builder.tls_danger_accept_invalid_certs(tls.insecure_skip_verify))
-}
-
-/// The whole body of a response with a token or credentials.
-pub async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, String> {
-    let mut body = Vec::new();
-    let text = |error: reqwest::Error| chain(&error.without_url());
-    while let Some(part) = response.chunk().await.map_err(text)? {
-        body.extend(part);
-        if body.len() > ANSWER_BYTES {
-            return Err(format!(
-                "the response exceeds the limit of {ANSWER_BYTES} bytes"
-            ));
-        }
-    }
-    Ok(body)
-}
-
-/// An error with all its causes.
-pub fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text = format!("{text}: {error}");
-        cause = error.source();
-    }
-    text
 }

@@ -27,8 +27,8 @@ use vivace_shards::SharedThrottle;
 
 use crate::limits::{CHUNK_SAMPLES, REQUESTS_AT_ONCE};
 pub use auth::Auth;
+pub use client::Client;
 use client::Connection;
-pub use client::{Client, chain};
 pub use headers::{header, is_protocol};
 use refused::{Refused, refused};
 use relabel::Step;

@@ -7,13 +7,14 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::Url;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use vivace_api_client::{describe, read_body};
 use vivace_config::blocks::remote_write::Oauth2 as Written;
 use vivace_config::yaml::Value;
 
-use super::client::{Client, Connection, chain, read_body};
+use super::client::{Client, Connection};
 use super::refused::{Refused, refused};
 use super::secrets::Secret;
-use crate::limits::{ANSWER_TEXT_BYTES, CONNECT_TIMEOUT, TOKEN_MARGIN, TOKEN_TIME};
+use crate::limits::{ANSWER_BYTES, ANSWER_TEXT_BYTES, CONNECT_TIMEOUT, TOKEN_MARGIN, TOKEN_TIME};
 
 pub struct Oauth2 {
     client: Client,
@@ -191,11 +192,8 @@ impl Oauth2 {
             };
             request = request.basic_auth(encoded(&self.id), Some(encoded(secret)));
         }
-        let answer = request
-            .send()
-            .await
-            .map_err(|error| chain(&error.without_url()))?;
-        Ok((answer.status(), read_body(answer).await?))
+        let answer = request.send().await.map_err(describe)?;
+        Ok((answer.status(), read_body(answer, ANSWER_BYTES).await?))
     }
 }
 

@@ -4,13 +4,14 @@ use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
 use http::{HeaderValue, StatusCode};
 use tokio::time::Instant;
+use vivace_api_client::describe;
 use vivace_limits::{Backoff, jitter};
 
 use super::answer::{Answer, Written};
 use super::encode::encode;
 use super::series::{Counts, Series};
 use super::{Link, now_ms};
-use crate::endpoint::{Protocol, chain};
+use crate::endpoint::Protocol;
 use crate::limits::ANSWER_BYTES;
 use crate::metrics::Dropped;
 use crate::queue::Header;
@@ -164,8 +165,7 @@ impl Link {
                 .await?;
         }
         let request = endpoint.client.post().await?.headers(headers);
-        let text = |error: reqwest::Error| chain(&error.without_url());
-        let mut response = request.body(body.clone()).send().await.map_err(text)?;
+        let mut response = request.body(body.clone()).send().await.map_err(describe)?;
         let (status, headers) = (response.status(), response.headers().clone());
         let mut said = Vec::new();
         // Read to its end, so that the connection can be used again; but not for ever.

@@ -11,10 +11,10 @@ use object_store::RetryConfig;
 use object_store::aws::{
     AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider,
 };
+use vivace_api_client::{chain, install_tls_provider};
 use vivace_config::blocks::remote_write::SigV4;
 
 use self::sts::Role;
-use super::client::{chain, install_tls_provider};
 use super::refused::{Refused, refused};
 use super::secrets::Secret;
 

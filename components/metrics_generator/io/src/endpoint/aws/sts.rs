@@ -12,15 +12,16 @@ use reqwest::Url;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use vivace_api_client::{describe, read_body};
 use vivace_config::blocks::remote_write::PrometheusTls;
 use vivace_config::types::Any;
 
 use super::Environment;
-use crate::endpoint::client::{Client, Connection, chain, read_body};
+use crate::endpoint::client::{Client, Connection};
 use crate::endpoint::refused::{Refused, refused};
 use crate::endpoint::secrets::Secret;
 use crate::endpoint::sigv4::signature;
-use crate::limits::{CONNECT_TIMEOUT, STS_RENEWAL, STS_RETRY};
+use crate::limits::{ANSWER_BYTES, CONNECT_TIMEOUT, STS_RENEWAL, STS_RETRY};
 
 type Session = (Arc<AwsCredential>, Duration);
 
@@ -207,9 +208,9 @@ impl Role {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(body);
         let response = request.send().await;
-        let response = response.map_err(|error| chain(&error.without_url()))?;
+        let response = response.map_err(describe)?;
         let status = response.status();
-        let body = read_body(response).await?;
+        let body = read_body(response, ANSWER_BYTES).await?;
         if !status.is_success() {
             return Err(match quick_xml::de::from_reader(&body[..]) {
                 Ok(ErrorResponse { error }) => format!("status {status}: {:.100}", error.code),
