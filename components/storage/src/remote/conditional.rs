@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use http::StatusCode;
 use object_store::path::Path;
 use object_store::{
     Error as StoreError, GetOptions, ObjectStore, PutMode, PutOptions, UpdateVersion,
 };
 
-use super::failure::NOT_IMPLEMENTED;
+use super::failure::is_refused_with;
 use super::{Hedge, Remote};
 use crate::conditional::{BORDER, CONDITIONAL_WRITE, Version};
 use crate::error::Error;
@@ -105,25 +106,22 @@ impl Remote {
             let (payload, options) = (bytes.clone().into(), options.clone());
             async move {
                 match store.put_opts(&path, payload, options).await {
-                    Ok(done) => Ok(Some(version(done.e_tag, done.version))),
+                    Ok(done) => Ok(Ok(Some(version(done.e_tag, done.version)))),
                     Err(
                         StoreError::AlreadyExists { .. }
                         | StoreError::Precondition { .. }
                         // It was deleted.
                         | StoreError::NotFound { .. },
-                    ) => Ok(None),
+                    ) => Ok(Ok(None)),
+                    // The store has no conditional writes: reported below, as the failure of that operation.
+                    Err(error) if is_refused_with(&error, StatusCode::NOT_IMPLEMENTED) => {
+                        Ok(Err(error))
+                    }
                     Err(error) => Err(error),
                 }
             }
         };
-        let mut written = self.run("write", key, put).await;
-        if let Err(Error::Refused {
-            operation, cause, ..
-        }) = &mut written
-            && cause.starts_with(NOT_IMPLEMENTED)
-        {
-            *operation = CONDITIONAL_WRITE;
-        }
-        written
+        let written = self.run("write", key, put).await?;
+        written.map_err(|error| self.subject(CONDITIONAL_WRITE, key).error(error))
     }
 }

@@ -60,12 +60,6 @@ fn in_region(region: &Option<String>) -> String {
     region.as_ref().map(named).unwrap_or_default()
 }
 
-/// How the text of a failure begins when a range lies behind the end of its object.
-pub(super) const BEYOND_END: &str = "HTTP 416";
-
-/// How it begins when a store does not know conditional writes.
-pub(super) const NOT_IMPLEMENTED: &str = "HTTP 501";
-
 /// Which operation failed on what; turned into an error by [`Subject::error`].
 #[derive(Clone, Debug)]
 pub(super) struct Subject {
@@ -151,6 +145,11 @@ pub(super) fn other_region(error: &StoreError) -> Option<&str> {
         Failure::Refused { region, .. } => region.as_deref(),
         _ => None,
     }
+}
+
+/// Whether the store refused the request with this status, and named no other region.
+pub(super) fn is_refused_with(error: &StoreError, expected: StatusCode) -> bool {
+    matches!(find(error), Some(Failure::Refused { status, region: None, .. }) if *status == expected.as_u16())
 }
 
 /// Our own failure among an error's sources.

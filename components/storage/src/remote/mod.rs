@@ -26,6 +26,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
+use http::StatusCode;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{
@@ -43,7 +44,7 @@ use crate::error::Error;
 use crate::info::{ObjectInfo, Page, PageRequest};
 use crate::limits::{GET_BYTES, MOST_HEDGES, MOST_LISTINGS, RANGE_BYTES};
 use crate::metrics;
-use failure::{BEYOND_END, Subject};
+use failure::{Subject, is_refused_with};
 use resumable::Resumable;
 use site::{Client, Site};
 
@@ -283,8 +284,6 @@ impl Remote {
         {
             Ok(bytes) if bytes.len() as u64 == asked => return Ok(bytes),
             Ok(bytes) => bytes.len() as u64,
-            // The object ends before the range begins.
-            Err(Error::Refused { cause, .. }) if cause.starts_with(BEYOND_END) => 0,
             Err(error) => return Err(error),
         };
         Err(Error::WrongLength {
@@ -302,7 +301,19 @@ impl Remote {
         };
         let get = |store: Arc<dyn ObjectStore>, path: Path| {
             let options = options.clone();
-            async move { store.get_opts(&path, options).await?.bytes().await }
+            async move {
+                let has_range = options.range.is_some();
+                match store.get_opts(&path, options).await {
+                    // The object ends before the range begins.
+                    Err(error)
+                        if has_range
+                            && is_refused_with(&error, StatusCode::RANGE_NOT_SATISFIABLE) =>
+                    {
+                        Ok(Bytes::new())
+                    }
+                    got => got?.bytes().await,
+                }
+            }
         };
         self.run("read", key, get).await
     }
