@@ -238,17 +238,23 @@ impl World {
         Ok(())
     }
 
-    /// Posts until the server crashes at its k-th I/O step from now, or later.
-    pub fn crash_under_load(&self) -> Result {
+    /// Starts the server, and posts 2 to `spread + 1` requests or until it crashes at a random I/O step.
+    fn post_until_crash(&self, spread: u64) -> Result {
         self.start_server()?;
         let (ledger, source) = (Rc::clone(&self.ledger), Rc::clone(&self.requests));
-        let requests = 2 + self.sim.below(20) as usize;
+        let requests = 2 + self.sim.below(spread) as usize;
         self.sim.start(self.client, move || {
             post(Rc::clone(&ledger), Rc::clone(&source), requests)
         });
         self.sim
             .crash_at_io(Sim::MAIN, 1 + self.sim.below(self.steps));
         self.sim.run_until_ended(self.client)?;
+        Ok(())
+    }
+
+    /// Posts until the server crashes at its k-th I/O step from now, or later.
+    pub fn crash_under_load(&self) -> Result {
+        self.post_until_crash(20)?;
         self.sim.crash(Sim::MAIN);
         Ok(())
     }
@@ -263,16 +269,7 @@ impl World {
     }
 
     pub fn verify(&self) -> Result {
-        self.start_server()?;
-        let (ledger, kept) = (Rc::clone(&self.ledger), self.kept);
-        self.sim
-            .start(self.client, move || check(Rc::clone(&ledger), kept));
-        match self.sim.run_until_ended(self.client)? {
-            Ended::Finished => {}
-            Ended::Crashed => return Err("the client crashed".into()),
-        }
-        self.sim.crash(Sim::MAIN);
-        Ok(())
+        self.verify_beside(&[])
     }
 
     /// As [`World::verify`], while others do something: each action after some time.
@@ -286,22 +283,17 @@ impl World {
                 .run_for(Duration::from_millis(self.sim.below(1500)))?;
             action();
         }
-        self.sim.run_until_ended(self.client)?;
+        match self.sim.run_until_ended(self.client)? {
+            Ended::Finished => {}
+            Ended::Crashed => return Err("the client crashed".into()),
+        }
         self.sim.crash(Sim::MAIN);
         Ok(())
     }
 
     /// Posts, lets blocks be made for a while, and crashes at some step between; the server may also live until the end.
     pub fn crash_while_flushing(&self) -> Result {
-        self.start_server()?;
-        let (ledger, source) = (Rc::clone(&self.ledger), Rc::clone(&self.requests));
-        let requests = 2 + self.sim.below(12) as usize;
-        self.sim.start(self.client, move || {
-            post(Rc::clone(&ledger), Rc::clone(&source), requests)
-        });
-        self.sim
-            .crash_at_io(Sim::MAIN, 1 + self.sim.below(self.steps));
-        self.sim.run_until_ended(self.client)?;
+        self.post_until_crash(12)?;
         self.sim
             .run_for(Duration::from_millis(self.sim.below(600)))?;
         self.sim.crash(Sim::MAIN);
