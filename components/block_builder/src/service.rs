@@ -10,6 +10,7 @@ use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Origin, id};
 use vivace_boxed::boxed;
+use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
 use vivace_shards::disk;
 use vivace_shards::event::Event;
@@ -127,7 +128,7 @@ impl BlockBuilder {
             }
             while let Some((partition, section)) = inner.oldest() {
                 inner.report();
-                let mut pause = RETRY_FIRST;
+                let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
                 let mut again = section.planned;
                 while let Err(error) = inner.take_over(partition, section, again).await {
                     if again {
@@ -135,12 +136,12 @@ impl BlockBuilder {
                     }
                     again = true;
                     inner.writer.metrics.completion_failed.inc();
+                    let pause = backoff.next_delay();
                     tracing::warn!(
                         partition, from = section.from, to = section.to, %error, retry_in = ?pause,
                         "failed to write an ingest log section to blocks; its records stay in the log; retrying"
                     );
                     sleep(pause).await;
-                    pause = (pause * 2).min(RETRY_MOST);
                     inner.writer.metrics.completion_retries.inc();
                 }
                 if let Some(sections) = inner.partitions.borrow_mut().get_mut(&partition) {

@@ -10,6 +10,7 @@ use vivace_block::{BlockMeta, Origin};
 use vivace_block_writer::Options;
 use vivace_boxed::boxed;
 use vivace_follower::Health;
+use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
 use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Charge, Kind};
@@ -198,8 +199,7 @@ impl Writer {
     /// Uploads until it succeeds: the block is built, and giving it up would only mean building it again.
     async fn upload(&self, local: &LocalBlock, meta_by: MetaBy) {
         let meta = &local.built.meta;
-        let mut pause = RETRY_FIRST;
-        let mut attempt = 0_u64;
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
         loop {
             let started = Instant::now();
             let bound = self.config.upload_timeout;
@@ -227,14 +227,14 @@ impl Writer {
                 },
             };
             self.metrics.flush_failed.inc();
-            if attempt > 0 {
+            if backoff.failures() > 0 {
                 self.metrics.flush_retries_failed.inc();
             }
-            attempt += 1;
+            let pause = backoff.next_delay();
+            let attempt = backoff.failures();
             tracing::warn!(%error, attempt, retry_in = ?pause, "failed to upload a block; ingestion continues; retrying");
             sleep(pause).await;
             self.metrics.flush_retries.inc();
-            pause = (pause * 2).min(RETRY_MOST);
         }
     }
 

@@ -15,9 +15,7 @@ const LOG_PERIOD: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Backoff {
     partition: u32,
-    longest: Duration,
-    pause: Duration,
-    attempts: u64,
+    delays: vivace_limits::Backoff,
     logged: Option<Instant>,
 }
 
@@ -30,9 +28,7 @@ impl Backoff {
     pub fn up_to(partition: u32, longest: Duration) -> Self {
         Self {
             partition,
-            longest,
-            pause: FIRST_PAUSE,
-            attempts: 0,
+            delays: vivace_limits::Backoff::new(FIRST_PAUSE, longest),
             logged: None,
         }
     }
@@ -40,20 +36,19 @@ impl Backoff {
     /// Logs `failed to <operation>; retrying`, unless that was logged a moment ago, and waits.
     #[boxed]
     pub async fn failed(&mut self, operation: &str, error: &dyn Display) {
-        self.attempts += 1;
+        let pause = self.delays.next_delay();
         if self.logged.is_none_or(|at| at.elapsed() >= LOG_PERIOD) {
             self.logged = Some(Instant::now());
-            let (partition, attempts) = (self.partition, self.attempts);
+            let (partition, attempts) = (self.partition, self.delays.failures());
             tracing::warn!(partition, %error, attempts, "failed to {operation}; retrying");
         }
-        let pause = self.pause;
-        self.pause = (pause * 2).min(self.longest);
         sleep(pause).await;
     }
 
     /// The operation has succeeded: the next failure is a new outage.
     pub fn reset(&mut self) {
-        *self = Self::up_to(self.partition, self.longest);
+        self.delays.reset();
+        self.logged = None;
     }
 
     /// Runs an operation until it succeeds.

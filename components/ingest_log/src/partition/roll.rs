@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use vivace_limits::Backoff;
 use vivace_shards::disk::{self, File};
 use vivace_shards::time::sleep;
 
@@ -127,7 +128,7 @@ impl Partition {
 
     /// Keeps a spare ready, and gives back what sealed segments reserved. Runs for ever.
     pub(crate) async fn prepare_on(self: Rc<Self>) {
-        let mut backoff = PREPARE_BACKOFF_MIN;
+        let mut backoff = Backoff::new(PREPARE_BACKOFF_MIN, PREPARE_BACKOFF_MAX);
         loop {
             self.trim().await;
             self.erase_old().await;
@@ -143,13 +144,13 @@ impl Partition {
                     self.state.borrow_mut().stale.spare = Some(spare);
                 }
                 Ok((file, capacity)) => {
-                    if backoff > PREPARE_BACKOFF_MIN {
+                    if backoff.failures() > 0 {
                         tracing::info!(
                             partition = self.id,
                             "ingest log: preallocated the next segment after earlier failures"
                         );
                     }
-                    backoff = PREPARE_BACKOFF_MIN;
+                    backoff.reset();
                     self.set_spare(Spare::Ready { file, capacity });
                     // The writer may wait for it to end the newest segment.
                     if self.can_end() {
@@ -157,12 +158,11 @@ impl Partition {
                     }
                 }
                 Err(error) => {
-                    if backoff == PREPARE_BACKOFF_MIN {
+                    if backoff.failures() == 0 {
                         tracing::warn!(partition = self.id, %error, "ingest log: failed to preallocate the next segment; retrying with backoff");
                     }
                     self.set_spare(Spare::Failed(error));
-                    sleep(backoff).await;
-                    backoff = (backoff * 2).min(PREPARE_BACKOFF_MAX);
+                    sleep(backoff.next_delay()).await;
                 }
             }
         }

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use futures_util::StreamExt as _;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
+use vivace_limits::Backoff;
 use vivace_protocol::internal::{Cost, Gaps};
 use vivace_shards::time::{Sleep, sleep};
 use vivace_shards::trace::{self, Span};
@@ -325,7 +326,7 @@ fn in_order<T>(lists: Vec<Vec<Job<T>>>) -> Vec<Waiting<T>> {
 
 /// Runs a job, again if it failed in a way that may pass.
 async fn tries<T>(start: &Start<T>, rules: &Rules) -> Result<(T, Cost), SourceError> {
-    let mut wait = RETRY_AFTER;
+    let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
     let mut retries = 0;
     loop {
         let result = start().await;
@@ -339,7 +340,6 @@ async fn tries<T>(start: &Start<T>, rules: &Rules) -> Result<(T, Cost), SourceEr
             }
         }
         retries += 1;
-        sleep(wait).await;
-        wait = (wait * 2).min(RETRY_AFTER_MAX);
+        sleep(backoff.next_delay()).await;
     }
 }
