@@ -185,12 +185,10 @@ impl Api {
     ) -> Vec<vivace_protocol::tempopb::TraceSearchMetadata> {
         let ids: Vec<Ids> = callers
             .iter()
-            .map(
-                |caller| match self.deps.tenants.query_limits(&caller.tenant) {
-                    limits if limits.left_pad_trace_ids => Ids::Whole,
-                    _ => Ids::Short,
-                },
-            )
+            .map(|caller| match self.deps.limits.of(&caller.tenant) {
+                own if own.limits.read.left_pad_trace_ids => Ids::Whole,
+                _ => Ids::Short,
+            })
             .collect();
         let mut traces = Vec::with_capacity(found.len());
         for (tenant, trace) in found {

@@ -11,6 +11,7 @@ use vivace_shards::http::response;
 use vivace_shards::http::{BodyError, RequestContext, Response};
 use vivace_shards::time::{Instant, timeout};
 use vivace_shards::trace::Span;
+use vivace_tenants::ShardLimits;
 
 use crate::config::QueryConfig;
 use crate::error::QueryError;
@@ -20,7 +21,7 @@ use crate::limits::RUNNING_JOBS;
 use crate::metrics::{Metrics, Objective};
 use crate::query::{self, Question};
 use crate::run::Queue;
-use crate::source::{Tenants, TraceSource, tenant_label};
+use crate::source::{TraceSource, tenant_label};
 
 /// What the query API needs.
 pub struct Deps {
@@ -41,7 +42,9 @@ pub struct Deps {
     /// Finds pieces of traces.
     pub traces: Rc<dyn TraceSource>,
     /// The limits of tenants.
-    pub tenants: Rc<dyn Tenants>,
+    pub limits: Rc<ShardLimits>,
+    /// Whether a tenant has or had sampling policies: metrics queries weight its spans unless they say otherwise.
+    pub is_sampled: Box<dyn Fn(&str) -> bool>,
     /// Another backend in which traces are looked up as well.
     pub external: Option<External>,
     /// Search, tags and metrics; None: only traces by id are served.

@@ -87,7 +87,13 @@ impl Api {
             return Ok(None);
         };
         let is_enabled = |caller: &Caller| {
-            let own = self.deps.tenants.query_limits(&caller.tenant).span_pruning;
+            let own = self
+                .deps
+                .limits
+                .of(&caller.tenant)
+                .limits
+                .read
+                .span_pruning_enabled;
             own.unwrap_or(queries.config.span_pruning)
         };
         match callers.iter().all(is_enabled) {
@@ -212,7 +218,7 @@ impl Api {
         };
         for caller in callers {
             // A trace of several tenants may be as large as the largest of them allows; 0 is no limit.
-            let limit = self.deps.tenants.max_bytes_per_trace(&caller.tenant);
+            let limit = self.deps.limits.of(&caller.tenant).max_bytes_per_trace;
             max_bytes = match (max_bytes, limit) {
                 (_, 0) => u64::MAX,
                 (so_far, limit) => limit.max(so_far),

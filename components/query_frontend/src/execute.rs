@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use vivace_config::blocks::tenant_limits::ReadLimits;
 use vivace_protocol::internal::{Caller, MetricsQuestion, TagsQuestion, WantedTags};
 use vivace_query_metrics::MetricsPlan;
 use vivace_shards::time::unix_nanos;
@@ -17,7 +18,7 @@ use crate::params::{
     plan_metrics, plan_names, plan_search, plan_values,
 };
 use crate::run::{MetricsRun, Rules, Runner, SearchRun, TagBounds, TagsRun};
-use crate::source::{QueryLimits, SourceError, is_restricted, tenant_label};
+use crate::source::{SourceError, is_restricted, tenant_label};
 use crate::traced;
 
 /// Which of the tag endpoints.
@@ -53,10 +54,10 @@ impl Api {
         }
     }
 
-    fn limits(&self, callers: &[Caller]) -> Vec<QueryLimits> {
+    fn limits(&self, callers: &[Caller]) -> Vec<ReadLimits> {
         let limits = callers
             .iter()
-            .map(|caller| self.deps.tenants.query_limits(&caller.tenant));
+            .map(|caller| self.deps.limits.of(&caller.tenant).limits.read.clone());
         limits.collect()
     }
 
@@ -81,7 +82,7 @@ impl Api {
         let limits = self.limits(callers);
         let own = limits
             .iter()
-            .map(|limits| nanos(limits.max_search_duration));
+            .map(|limits| nanos(limits.max_search_duration.as_std()));
         Ok(Bounds {
             now: unix_nanos(),
             default_range: config.search.default_range,
@@ -112,7 +113,7 @@ impl Api {
         let limits = self.limits(callers);
         let own = limits
             .iter()
-            .map(|limits| nanos(limits.max_metrics_duration));
+            .map(|limits| nanos(limits.max_metrics_duration.as_std()));
         let bounds = Bounds {
             now: unix_nanos(),
             default_range: 0,
@@ -138,7 +139,7 @@ impl Api {
                 && queries.source.has_unsampled(&caller.tenant);
             let question = MetricsQuestion {
                 allow_unsafe_hints: limits.unsafe_query_hints,
-                query: call.text(limits.is_sampled && !is_unsampled),
+                query: call.text((self.deps.is_sampled)(&caller.tenant) && !is_unsampled),
                 ..call.question.clone()
             };
             jobs.push(queries.source.metrics(caller, question).await?);

@@ -42,4 +42,4 @@ pub use metrics::Objective;
 pub use params::{BadParameter, Mode, TraceByIdParams, TraceFilter, parse_trace_by_id};
 pub use partial::{LivePolicy, SharedGaps};
 pub use routes::{Frontend, routes};
-pub use source::{QueryLimits, Recent, SourceError, Tenants, TraceSource};
+pub use source::{Recent, SourceError, TraceSource};

@@ -16,7 +16,6 @@ use vivace_tenants::ShardLimits;
 use crate::late::{DeferredSources, Sources};
 use crate::queries::{Queries, Workers};
 use crate::samplers::Samplers;
-use crate::tenants::QueryTenants;
 use crate::timeout::JobTimeout;
 use crate::traces::Traces;
 
@@ -90,10 +89,8 @@ pub fn frontend(
             .map(HeaderName::try_from)
             .collect::<Result<_, _>>()?,
         traces: Rc::new(late.clone()),
-        tenants: Rc::new(QueryTenants {
-            limits: Rc::clone(limits),
-            is_sampled: Box::new(is_sampled),
-        }),
+        limits: Rc::clone(limits),
+        is_sampled: Box::new(is_sampled),
         external: external.transpose()?,
         queries: Some(vivace_query_frontend::Queries {
             source: Rc::new(late.clone()),

@@ -5,7 +5,6 @@ mod frontend;
 mod late;
 mod queries;
 mod samplers;
-mod tenants;
 #[cfg(test)]
 mod tests;
 mod timeout;

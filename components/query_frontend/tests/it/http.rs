@@ -8,7 +8,6 @@ use vivace_protocol::tempopb::{
     SearchResponse, SearchTagValuesV2Response, SearchTagsResponse, TraceByIdResponse,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_query_frontend::QueryLimits;
 use vivace_shards::time::unix_nanos;
 
 use crate::support::*;
@@ -49,16 +48,9 @@ fn a_search_is_answered_in_every_form() {
         assert_eq!(answer.text(), want);
 
         // By tags: no span sets. With whole ids, if the tenant wants them.
-        let limits = QueryLimits {
-            left_pad_trace_ids: true,
-            ..QueryLimits::default()
-        };
         world
             .script
-            .0
-            .limits
-            .borrow_mut()
-            .insert("a".into(), limits);
+            .set_limits("a", |read| read.left_pad_trace_ids = true);
         let answer = world.get("a", "/api/search?tags=a%3Db").await;
         assert!(!answer.text().contains("spanSet"));
         assert!(answer.text().contains(&format!("{:032x}", 0x1f)));
@@ -84,16 +76,9 @@ fn tenants_are_searched_together() {
         let answer = world.get("a|b", "/api/search?q=%7B%7D").await;
         assert_eq!(answer.numbers(), [1, 3, 2]);
         assert_eq!(answer.json()["traces"][2]["startTimeUnixNano"], "700");
-        let limits = QueryLimits {
-            max_search_duration: std::time::Duration::from_secs(50),
-            ..QueryLimits::default()
-        };
-        world
-            .script
-            .0
-            .limits
-            .borrow_mut()
-            .insert("b".into(), limits);
+        world.script.set_limits("b", |read| {
+            read.max_search_duration = "50s".parse().unwrap()
+        });
         let search = "/api/search?q=%7B%7D&start=100&end=200";
         assert_eq!(world.get("a", search).await.status, 200);
         let answer = world.get("a|b", search).await;

@@ -1,7 +1,6 @@
 //! Metrics queries of sampled tenants are weighted by default.
 
 use vivace_protocol::tempopb::{QueryRangeRequest, QueryRangeResponse};
-use vivace_query_frontend::QueryLimits;
 use vivace_shards::time::unix_nanos;
 
 use crate::support::*;
@@ -10,16 +9,7 @@ use crate::support::*;
 fn only_sampled_tenants_get_the_hint_and_the_query_can_opt_out() {
     simulate(async || {
         let world = World::start(config());
-        let sampled = QueryLimits {
-            is_sampled: true,
-            ..QueryLimits::default()
-        };
-        world
-            .script
-            .0
-            .limits
-            .borrow_mut()
-            .insert("a".into(), sampled);
+        world.script.0.sampled.borrow_mut().insert("a");
         let now = unix_nanos();
         for tenant in ["a", "b"] {
             let spans = vec![(now - 30 * SECOND, "shop")];

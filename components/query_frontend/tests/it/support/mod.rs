@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use http::request::Builder;
 use vivace_columns::ServiceStats;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
 use vivace_config::blocks::query_frontend::QueryFrontend;
+use vivace_config::blocks::tenant_limits::{Limits, ReadLimits};
 use vivace_engine::{FoundTags, SpanResult, SpanSetResult, TraceResult};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, TraceId, Value};
 use vivace_pause::never;
@@ -31,6 +33,7 @@ use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::{sleep, unix_nanos};
 use vivace_shards::{BoxError, Class, shutdown, spawn};
+use vivace_tenants::{ShardLimits, SharedLimits, UserOverrides};
 use vivace_testkit::span_row;
 use vivace_traceql::{Hint, Query, parse};
 
@@ -74,7 +77,25 @@ pub struct State {
     pub block_gaps: RefCell<Gaps>,
     /// Lookups by id can't read this partition.
     pub outage: Cell<Option<u32>>,
-    pub limits: RefCell<BTreeMap<String, QueryLimits>>,
+    /// Tenants with sampling policies.
+    pub sampled: RefCell<BTreeSet<&'static str>>,
+    limits: Overrides,
+}
+
+/// No tenant has a limit until a test sets one.
+struct Overrides(Arc<SharedLimits>);
+
+impl Default for Overrides {
+    fn default() -> Self {
+        let mut config = vivace_config::Config::default();
+        let defaults = &mut config.overrides.defaults;
+        defaults.global.max_bytes_per_trace = 0;
+        defaults.read.max_bytes_per_tag_values_query = 0;
+        defaults.read.max_condition_groups_per_tag_query = 0;
+        Self(Arc::new(
+            SharedLimits::start(Arc::new(config), false).unwrap(),
+        ))
+    }
 }
 
 /// The double.
@@ -97,6 +118,13 @@ impl Drop for Running {
 }
 
 impl Script {
+    pub fn set_limits(&self, tenant: &str, change: fn(&mut ReadLimits)) {
+        let overrides: UserOverrides =
+            Arc::new(move |limits: &mut Limits| change(&mut limits.read));
+        let limits = &self.0.limits.0;
+        limits.change_user_overrides(vec![(tenant.to_owned(), Some(overrides))]);
+    }
+
     pub fn set(&self, tenant: &str, steps: Vec<Step>) {
         self.0.jobs.borrow_mut().insert(tenant.to_owned(), steps);
     }
@@ -372,17 +400,6 @@ impl TraceSource for Script {
     }
 }
 
-impl Tenants for Script {
-    fn max_bytes_per_trace(&self, _: &str) -> u64 {
-        0
-    }
-
-    fn query_limits(&self, tenant: &str) -> QueryLimits {
-        let limits = self.0.limits.borrow();
-        limits.get(tenant).copied().unwrap_or_default()
-    }
-}
-
 /// The usual settings, without a cutoff.
 pub fn config() -> QueryConfig {
     QueryConfig {
@@ -397,6 +414,7 @@ pub struct World {
 }
 
 pub fn deps(script: &Script, config: QueryConfig) -> Deps {
+    let state = Rc::clone(&script.0);
     Deps {
         prefix: String::new(),
         api_timeout: Duration::from_secs(30),
@@ -406,7 +424,8 @@ pub fn deps(script: &Script, config: QueryConfig) -> Deps {
         url_deny_list: vec![regex::Regex::new("denied").unwrap()],
         log_headers: Vec::new(),
         traces: Rc::new(script.clone()),
-        tenants: Rc::new(script.clone()),
+        limits: Rc::new(ShardLimits::new(Arc::clone(&state.limits.0))),
+        is_sampled: Box::new(move |tenant| state.sampled.borrow().contains(tenant)),
         external: None,
         queries: Some(Queries {
             source: Rc::new(script.clone()),
