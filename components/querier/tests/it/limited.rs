@@ -1,35 +1,22 @@
 //! Searches with a limit over a large row group.
 
-use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
-use vivace_block_writer::{Options, Sink, write_block};
+use vivace_block_writer::{Options, write_block};
 use vivace_engine::{AnswerOptions, TraceResult};
 use vivace_model::{Owner, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
 use vivace_pause::never;
 use vivace_protocol::internal::*;
 use vivace_querier::{Caches, Querier};
-use vivace_testkit::span_row;
 
-use crate::support::{BoxError, Bucket, TENANT, simulate};
+use crate::support::{BoxError, Bucket, Data, TENANT, simulate};
 
 const TRACES: u64 = 25_000;
 const SPANS_PER_TRACE: u64 = 4;
-
-struct Data(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for Data {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
 
 async fn block() -> Result<(Arc<BlockMeta>, Bytes), BoxError> {
     let mut builder = SpanBatchBuilder::new();

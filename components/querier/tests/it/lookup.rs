@@ -14,13 +14,11 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, Gap};
 use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
-use vivace_shards::sim::{Ended, Sim};
 use vivace_test_data::conformance;
 
-const TENANT: &str = "single-tenant";
-const CACHE_BYTES: u64 = 64 << 20;
+use crate::support::{BoxError, TENANT, simulate};
 
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+const CACHE_BYTES: u64 = 64 << 20;
 
 /// A bucket in memory.
 #[derive(Default)]
@@ -114,13 +112,6 @@ fn trace_ids() -> Result<Vec<(TraceId, usize)>, BoxError> {
         .into_iter()
         .map(|(id, spans)| Ok((TraceId::from_hex(&id)?, spans)));
     ids.collect()
-}
-
-fn simulate<F: Future<Output = Result<(), BoxError>> + 'static>(main: impl Fn() -> F + 'static) {
-    match Sim::new(1).run(main) {
-        Ok(Ended::Finished) => {}
-        other => panic!("{other:?}"),
-    }
 }
 
 #[test]

@@ -1,41 +1,28 @@
 //! Queries with the value index of sidecars and without it: the same answers, for fewer reads.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
-use std::io;
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use bytes::Bytes;
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{
     AnyValue, ArrayValue, InstrumentationScope, KeyValue,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, span};
-use prost::Message as _;
 use uuid::Uuid;
+use vivace_block::Format;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
-use vivace_block::keys::{self, BlockObject};
-use vivace_block::{BlockMeta, Countable, Format};
-use vivace_block_reader::Ranges;
-use vivace_block_writer::{Options, Sink, write_block};
-use vivace_columns::OwnLimit;
+use vivace_block::keys::{self};
+use vivace_block_writer::Options;
 use vivace_engine::{AnswerOptions, FoundTags, Met};
-use vivace_model::{Partitions, TraceId};
-use vivace_pause::never;
+use vivace_model::TraceId;
 use vivace_protocol::internal::*;
-use vivace_protocol::otlp::{ScanOptions, Scanner};
-use vivace_querier::{Blocks, Caches, Part, Querier, StoreError, View};
+use vivace_querier::{Caches, Querier, View};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::Field;
 
-use crate::support::{BoxError, TENANT, simulate};
+use crate::support::{BoxError, Sections, Store, TENANT, simulate};
 
 const SECOND: u64 = 1_000_000_000;
 const START: u64 = 1_790_000_000 * SECOND;
@@ -177,121 +164,24 @@ fn needles(n: u64) -> Vec<String> {
     texts.into_iter().chain(others).collect()
 }
 
-#[derive(Default)]
-struct Data(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for Data {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
+/// The first block has a row group for each trace, and so several segments; the second has the older format.
+async fn new_store() -> Result<Store, BoxError> {
+    let mut store = Store::default();
+    for block in 0..BLOCKS {
+        let spans = (0..SPANS).filter(|span| block_of(*span) == block);
+        let id = Uuid::from_u128(u128::from(block) + 1);
+        let format = [Format::VParquet5, Format::VParquet4][block as usize % 2];
+        let mut options = Options::new(format, TENANT, id);
+        options.row_group_bytes = if block == 0 { 1 } else { 2500 };
+        options.dedicated = vec![
+            DedicatedColumn::new(Scope::Span, "dedicated", Kind::String),
+            DedicatedColumn::new(Scope::Span, "dedicated.int", Kind::Int),
+        ];
+        let spans = spans.map(resource_spans).collect();
+        store.add(spans, &options, Sections::All).await?;
     }
-}
-
-#[async_trait(?Send)]
-impl Ranges for Data {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(Bytes::copy_from_slice(
-            &self.0[range.start as usize..range.end as usize],
-        ))
-    }
-}
-
-#[derive(Clone, Default)]
-struct Store {
-    objects: HashMap<String, Bytes>,
-    metas: Vec<Arc<BlockMeta>>,
-    /// The keys of all reads.
-    reads: RefCell<Vec<String>>,
-    fails_sidecars: Cell<bool>,
-    stalls_sidecars: Cell<bool>,
-}
-
-impl Store {
-    /// The first block has a row group for each trace, and so several segments; the second has the older format.
-    async fn new() -> Result<Self, BoxError> {
-        let mut store = Self::default();
-        for block in 0..BLOCKS {
-            let spans = (0..SPANS).filter(|span| block_of(*span) == block);
-            let resource_spans = spans.map(resource_spans).collect();
-            let request = ExportTraceServiceRequest { resource_spans }.encode_to_vec();
-            let scan = ScanOptions {
-                max_attribute_bytes: 2048,
-                partitions: Partitions::new(1),
-            };
-            let batches = Scanner::new().scan(TENANT, &request, &scan)?.batches;
-            let batches: Vec<_> = batches.into_iter().map(|(_, batch)| batch).collect();
-            let id = Uuid::from_u128(u128::from(block) + 1);
-            let format = [Format::VParquet5, Format::VParquet4][block as usize % 2];
-            let mut options = Options::new(format, TENANT, id);
-            options.row_group_bytes = if block == 0 { 1 } else { 2500 };
-            options.dedicated = vec![
-                DedicatedColumn::new(Scope::Span, "dedicated", Kind::String),
-                DedicatedColumn::new(Scope::Span, "dedicated.int", Kind::Int),
-            ];
-            let mut data = Data::default();
-            let built = write_block(&batches, &options, &mut data, never).await?;
-            let mut sidecar: Vec<(u32, Bytes)> = Vec::new();
-            let room = Rc::new(OwnLimit);
-            vivace_sidecar::build(&built.meta, &data, &mut sidecar, room, never).await?;
-            let mut put = |object, bytes| {
-                store
-                    .objects
-                    .insert(keys::block_object(TENANT, id, object), bytes);
-            };
-            put(BlockObject::Data, data.0.into());
-            for (number, bytes) in sidecar {
-                put(BlockObject::Sidecar(number), bytes);
-            }
-            for (number, bloom) in (0..).zip(&built.blooms) {
-                put(BlockObject::Bloom(number), Bytes::copy_from_slice(bloom));
-            }
-            store.metas.push(Arc::new(built.meta));
-        }
-        assert!(store.metas[0].total_records > 64);
-        Ok(store)
-    }
-
-    fn without_sidecars(&self) -> Self {
-        let mut store = self.clone();
-        store.objects.retain(|key, _| !key.contains("sidecar"));
-        store
-    }
-}
-
-impl Blocks for Store {
-    fn of_tenant(&self, _: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
-        Ok(self.metas.clone().into())
-    }
-
-    fn countable(&self, _: &str) -> Result<Countable, String> {
-        Err("not asked for".into())
-    }
-
-    fn is_gone<'a>(&'a self, _: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {
-        async { false }.boxed_local()
-    }
-
-    fn read<'a>(
-        &'a self,
-        key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
-        self.reads.borrow_mut().push(key.into());
-        if self.stalls_sidecars.get() && key.contains("sidecar") {
-            return std::future::pending().boxed_local();
-        }
-        if self.fails_sidecars.get() && key.contains("sidecar") {
-            let (text, retryable) = ("HTTP 503".into(), true);
-            return std::future::ready(Err(StoreError::Other { text, retryable })).boxed_local();
-        }
-        let object = self.objects.get(key).ok_or(StoreError::NotFound);
-        let read = object.map(|object| match part.range() {
-            Some(range) => object.slice(range.start as usize..range.end as usize),
-            None => object.clone(),
-        });
-        std::future::ready(read).boxed_local()
-    }
+    assert!(store.metas[0].total_records > 64);
+    Ok(store)
 }
 
 fn querier(store: &Rc<Store>) -> Querier {
@@ -373,7 +263,7 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
 #[test]
 fn a_needle_of_any_kind_is_found_in_few_row_groups() {
     simulate(|| async {
-        let store = Rc::new(Store::new().await?);
+        let store = Rc::new(new_store().await?);
         let querier = querier(&store);
         let mut inspected = vec![0; needles(0).len()];
         for n in (0..SPANS).step_by(7) {
@@ -396,7 +286,7 @@ fn a_needle_of_any_kind_is_found_in_few_row_groups() {
 #[test]
 fn a_failing_sidecar_is_tried_again_only_after_a_backoff() {
     simulate(|| async {
-        let store = Rc::new(Store::new().await?);
+        let store = Rc::new(new_store().await?);
         let querier = querier(&store);
         let query = format!("{{ {} }}", needles(7)[0]);
         let sidecar_reads = async || {
@@ -418,7 +308,7 @@ fn a_failing_sidecar_is_tried_again_only_after_a_backoff() {
 #[test]
 fn a_block_is_scanned_when_its_sidecar_stalls() {
     simulate(|| async {
-        let store = Rc::new(Store::new().await?);
+        let store = Rc::new(new_store().await?);
         store.stalls_sidecars.set(true);
         let querier = querier(&store);
         let query = format!("{{ {} }}", needles(7)[0]);
@@ -435,7 +325,7 @@ fn a_block_is_scanned_when_its_sidecar_stalls() {
 #[test]
 fn blocks_without_the_value_are_not_opened() {
     simulate(|| async {
-        let store = Rc::new(Store::new().await?);
+        let store = Rc::new(new_store().await?);
         for condition in [
             r#"span.order.id = "order-none""#,
             r#".no.such.attribute = "x""#,
@@ -540,7 +430,7 @@ fn question(random: &mut fastrand::Rng) -> Question {
 #[test]
 fn random_queries_have_the_same_answers_and_errors_without_the_index() {
     simulate(|| async {
-        let store = Rc::new(Store::new().await?);
+        let store = Rc::new(new_store().await?);
         let (indexed, plain) = (querier(&store), querier(&Rc::new(store.without_sidecars())));
         let iterations = vivace_testkit::fuzz_iterations(400_u32);
         let mut random = fastrand::Rng::with_seed(1);

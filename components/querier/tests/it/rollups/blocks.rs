@@ -1,35 +1,15 @@
 //! Random blocks with sidecars, in memory.
 
-use std::collections::HashMap;
-use std::io;
-use std::ops::Range;
-use std::rc::Rc;
-use std::sync::Arc;
-
-use async_trait::async_trait;
-use bytes::Bytes;
 use fastrand::Rng;
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
-use prost::Message as _;
 use uuid::Uuid;
-use vivace_block::keys::{self, BlockObject};
-use vivace_block::{BlockMeta, Countable, Format};
-use vivace_block_reader::Ranges;
-use vivace_block_writer::{Options, Sink, write_block};
-use vivace_columns::OwnLimit;
-use vivace_model::Partitions;
-use vivace_pause::never;
-use vivace_protocol::otlp::{ScanOptions, Scanner};
-use vivace_querier::{Blocks, Part, StoreError};
-use vivace_sidecar::rollup::RollupBuilder;
+use vivace_block::Format;
+use vivace_block_writer::Options;
 
-use crate::support::{BoxError, TENANT};
+use crate::support::{BoxError, Sections, Store, TENANT};
 
 pub const SECOND: u64 = 1_000_000_000;
 /// A full hour.
@@ -172,99 +152,13 @@ impl Traffic {
             .zip([Format::VParquet5, Format::VParquet4])
         {
             let row_group_bytes = sizes[random.usize(..2)];
-            store.add(spans, format, row_group_bytes).await?;
+            let id = Uuid::from_u128(store.metas.len() as u128 + 1);
+            let options = Options {
+                row_group_bytes,
+                ..Options::new(format, TENANT, id)
+            };
+            store.add(spans, &options, Sections::Rollup).await?;
         }
         Ok(store)
-    }
-}
-
-struct Data(Vec<u8>);
-
-#[async_trait(?Send)]
-impl Sink for Data {
-    async fn append(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.extend_from_slice(&bytes);
-        Ok(())
-    }
-}
-
-#[async_trait(?Send)]
-impl Ranges for Data {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let range = range.start as usize..range.end as usize;
-        Ok(Bytes::copy_from_slice(&self.0[range]))
-    }
-}
-
-#[derive(Clone, Default)]
-pub struct Store {
-    pub objects: HashMap<String, Bytes>,
-    pub metas: Vec<Arc<BlockMeta>>,
-}
-
-impl Store {
-    async fn add(
-        &mut self,
-        resource_spans: Vec<ResourceSpans>,
-        format: Format,
-        row_group_bytes: u64,
-    ) -> Result<(), BoxError> {
-        let request = ExportTraceServiceRequest { resource_spans }.encode_to_vec();
-        let scan = ScanOptions {
-            max_attribute_bytes: 2048,
-            partitions: Partitions::new(1),
-        };
-        let batches = Scanner::new().scan(TENANT, &request, &scan)?.batches;
-        let batches: Vec<_> = batches.into_iter().map(|(_, batch)| batch).collect();
-        let id = Uuid::from_u128(self.metas.len() as u128 + 1);
-        let options = Options {
-            row_group_bytes,
-            ..Options::new(format, TENANT, id)
-        };
-        let (mut data, pause) = (Data(Vec::new()), never);
-        let built = write_block(&batches, &options, &mut data, never).await?;
-        let (mut sidecar, room) = (Vec::<(u32, Bytes)>::new(), Rc::new(OwnLimit));
-        let builder = RollupBuilder::default();
-        vivace_sidecar::build_with(builder, &built.meta, &data, &mut sidecar, room, pause).await?;
-        let mut put = |object, bytes| {
-            let key = keys::block_object(TENANT, id, object);
-            self.objects.insert(key, bytes);
-        };
-        put(BlockObject::Data, data.0.into());
-        for (number, bytes) in sidecar {
-            put(BlockObject::Sidecar(number), bytes);
-        }
-        for (number, bloom) in (0..).zip(&built.blooms) {
-            put(BlockObject::Bloom(number), Bytes::copy_from_slice(bloom));
-        }
-        self.metas.push(Arc::new(built.meta));
-        Ok(())
-    }
-}
-
-impl Blocks for Store {
-    fn of_tenant(&self, _: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
-        Ok(self.metas.clone().into())
-    }
-
-    fn countable(&self, _: &str) -> Result<Countable, String> {
-        Err("not asked for".into())
-    }
-
-    fn is_gone<'a>(&'a self, _: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {
-        async { false }.boxed_local()
-    }
-
-    fn read<'a>(
-        &'a self,
-        key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
-        let object = self.objects.get(key).ok_or(StoreError::NotFound);
-        let read = object.map(|object| match part.range() {
-            Some(range) => object.slice(range.start as usize..range.end as usize),
-            None => object.clone(),
-        });
-        std::future::ready(read).boxed_local()
     }
 }

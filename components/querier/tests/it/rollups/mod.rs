@@ -6,7 +6,7 @@ mod cached;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use blocks::{Oddity, SECOND, START, Store, Traffic, trace_id};
+use blocks::{Oddity, SECOND, START, Traffic, trace_id};
 use fastrand::Rng;
 use vivace_columns::Level;
 use vivace_model::TraceId;
@@ -15,7 +15,7 @@ use vivace_querier::{Caches, Querier, View};
 use vivace_query_metrics::{MetricsRequest, Series};
 use vivace_traceql::AccessFilter;
 
-use crate::support::{BoxError, TENANT, simulate};
+use crate::support::{BoxError, Store, TENANT, simulate};
 
 const DENSE: Traffic = Traffic {
     traces: 9000,

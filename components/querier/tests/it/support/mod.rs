@@ -1,21 +1,22 @@
 //! A bucket that Tempo's workers were at, in memory.
 
+mod store;
+
 use std::collections::BTreeMap;
-use std::io;
-use std::ops::Range;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
-use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block_reader::OpenBlock;
 use vivace_model::SpanBatch;
 use vivace_pause::never;
 use vivace_querier::{Blocks, Part, StoreError};
 use vivace_shards::sim::{Ended, Sim};
+
+pub use self::store::{Data, Sections, Store};
 
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -113,17 +114,7 @@ impl Bucket {
 
     fn data(&self, meta: &BlockMeta) -> Data {
         let key = format!("{TENANT}/{}/data.parquet", meta.block_id);
-        Data(self.objects[&key].clone())
-    }
-}
-
-/// A file in memory.
-pub struct Data(Bytes);
-
-#[async_trait(?Send)]
-impl Ranges for Data {
-    async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.0.slice(range.start as usize..range.end as usize))
+        Data(self.objects[&key].to_vec())
     }
 }
 
