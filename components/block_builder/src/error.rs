@@ -45,10 +45,3 @@ pub enum Error {
         seconds: u64,
     },
 }
-
-impl Error {
-    /// Whether another attempt can help: always, since disks and stores get mended while the log keeps the records.
-    pub fn is_retryable(&self) -> bool {
-        true
-    }
-}

@@ -36,9 +36,6 @@ pub const SEALED_INDEX_STRIDE_BYTES: u64 = 256 << 10;
 /// Corrupt ranges remembered one by one, for a partition; more are only counted.
 pub const MAX_CORRUPT_RANGES: usize = 1_000;
 
-/// Damaged places followed one by one while the newest segment of a partition is recovered.
-pub const MAX_RECOVERY_HOLES: usize = 4_096;
-
 /// Consumer groups of one partition.
 pub const MAX_GROUPS: usize = 32;
 /// Bytes of a consumer group's name.
