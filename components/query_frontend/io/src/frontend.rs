@@ -13,7 +13,7 @@ use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_tenants::ShardLimits;
 
-use crate::late::{DeferredSources, Sources};
+use crate::deferred::{DeferredSources, Sources};
 use crate::queries::{Queries, Workers};
 use crate::samplers::Samplers;
 use crate::timeout::JobTimeout;
@@ -33,8 +33,8 @@ pub struct Deps {
     pub build: String,
 }
 
-/// From now on `late` answers queries.
-pub fn connect(late: &DeferredSources, deps: Deps) -> Queries {
+/// From now on `sources` answers queries.
+pub fn connect(sources: &DeferredSources, deps: Deps) -> Queries {
     // In a cluster the queriers count their requests.
     let requests = matches!(deps.workers, Workers::Shards { .. })
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
@@ -42,7 +42,7 @@ pub fn connect(late: &DeferredSources, deps: Deps) -> Queries {
     let live = Arc::clone(&deps.live_store);
     let timeout = JobTimeout::of_lookups(deps.limits.config());
     let queries = Queries::new(deps, requests.clone());
-    late.set(Sources {
+    sources.set(Sources {
         queries: queries.clone(),
         traces: Rc::new(Traces {
             queries: queries.clone(),
@@ -61,7 +61,7 @@ pub fn connect(late: &DeferredSources, deps: Deps) -> Queries {
 /// sampling policies.
 pub fn frontend(
     limits: &Rc<ShardLimits>,
-    late: &DeferredSources,
+    sources: &DeferredSources,
     is_sampled: impl Fn(&str) -> bool + 'static,
 ) -> Result<Frontend, BoxError> {
     let config = limits.config();
@@ -88,12 +88,12 @@ pub fn frontend(
             .filter(|name| !name.is_empty())
             .map(HeaderName::try_from)
             .collect::<Result<_, _>>()?,
-        traces: Rc::new(late.clone()),
+        traces: Rc::new(sources.clone()),
         limits: Rc::clone(limits),
         is_sampled: Box::new(is_sampled),
         external: external.transpose()?,
         queries: Some(vivace_query_frontend::Queries {
-            source: Rc::new(late.clone()),
+            source: Rc::new(sources.clone()),
             config: QueryConfig::new(frontend),
         }),
     };

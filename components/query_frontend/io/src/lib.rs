@@ -1,8 +1,8 @@
 //! Query coordination: views, jobs, the result cache, the pool of queriers and failover between zones; see README.md.
 
 mod cluster;
+mod deferred;
 mod frontend;
-mod late;
 mod queries;
 mod samplers;
 #[cfg(test)]
@@ -11,8 +11,8 @@ mod timeout;
 mod traces;
 
 pub use cluster::{Connections, Joined, LiveStores};
+pub use deferred::DeferredSources;
 pub use frontend::{Deps, connect, frontend};
-pub use late::DeferredSources;
 pub use queries::{Others, Queries, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};
 
