@@ -11,10 +11,10 @@ use vivace_kafka::{Record, Topic};
 use vivace_protocol::record;
 use vivace_shards::{Class, Task, event, spawn};
 
-use crate::backoff::Backoff;
 use crate::continuity::Divergence;
 use crate::decode::{DecodeError, decode};
 use crate::follower::{Event, Follower};
+use crate::retry::Retrier;
 
 /// Bytes of a partition's records that wait for the consumer; the last fetch may go beyond it.
 const PREFETCHED_BYTES: usize = 1 << 20;
@@ -124,7 +124,7 @@ async fn prefetch(mut follower: Follower, partition: u32, topic: Rc<Cell<Topic>>
         match follower.next().await {
             Event::Records(records) => {
                 for record in records {
-                    let converted = Backoff::new(partition)
+                    let converted = Retrier::new(partition)
                         .retry("decode a Kafka record", async || {
                             in_own_format(&record).await
                         });

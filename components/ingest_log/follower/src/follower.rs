@@ -9,10 +9,10 @@ use vivace_boxed::boxed;
 use vivace_kafka::{End, Error, Fetched, ReadError, Reader, Record};
 use vivace_shards::time::Instant;
 
-use crate::backoff::Backoff;
 use crate::checkpoint::{Checkpoint, Checkpoints};
 use crate::continuity::{Divergence, Partition};
 use crate::metrics;
+use crate::retry::Retrier;
 use crate::verification::Verification;
 
 /// On a broker without topic ids, records are handed over only if the log was verified within this time.
@@ -66,7 +66,7 @@ pub struct Follower {
     verification: Verification,
     /// The answer of the leader that the reader was restarted for.
     mismatch: Option<End>,
-    backoff: Backoff,
+    backoff: Retrier,
 }
 
 impl Follower {
@@ -82,7 +82,7 @@ impl Follower {
         metrics::log_resets(consumer, partition.number);
         Self {
             consumer,
-            backoff: Backoff::new(partition.number),
+            backoff: Retrier::new(partition.number),
             verification: Verification::new(&partition, next),
             partition,
             health,

@@ -1,21 +1,21 @@
 //! Follows a partition of an ingest log through outages, gaps, truncation and recreated topics; see README.md.
 
-mod backoff;
 mod checkpoint;
 mod continuity;
 mod cursor;
 mod decode;
 mod follower;
 mod metrics;
+mod retry;
 mod verification;
 
-pub use backoff::Backoff;
 pub use checkpoint::{Checkpoint, Checkpoints};
 pub use continuity::{Divergence, Partition};
 pub use cursor::Cursor;
 pub use decode::{DecodeError, decode};
 pub use follower::{Event, Follower, Health, needs_operator};
 pub use metrics::records_lost;
+pub use retry::{Retrier, Retrier as Backoff};
 pub use verification::Verification;
 
 #[cfg(test)]

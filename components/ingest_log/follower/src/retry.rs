@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use vivace_boxed::boxed;
+use vivace_limits::Backoff;
 use vivace_shards::time::{Instant, sleep};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -11,15 +12,15 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// While failures go on, they are logged again after this time.
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 
-/// Exponential backoff of one operation on one partition.
+/// Retries of one operation on one partition.
 #[derive(Debug)]
-pub struct Backoff {
+pub struct Retrier {
     partition: u32,
-    delays: vivace_limits::Backoff,
+    delays: Backoff,
     logged: Option<Instant>,
 }
 
-impl Backoff {
+impl Retrier {
     pub fn new(partition: u32) -> Self {
         Self::up_to(partition, LONGEST_PAUSE)
     }
@@ -28,7 +29,7 @@ impl Backoff {
     pub fn up_to(partition: u32, longest: Duration) -> Self {
         Self {
             partition,
-            delays: vivace_limits::Backoff::new(FIRST_PAUSE, longest),
+            delays: Backoff::new(FIRST_PAUSE, longest),
             logged: None,
         }
     }

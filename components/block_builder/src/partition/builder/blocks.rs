@@ -8,7 +8,7 @@ use crate::{MetaBy, NewBlock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::commit_names::Position;
 use vivace_block::{BlockMeta, LogIds, Origin, id};
-use vivace_follower::{Backoff, Partition};
+use vivace_follower::{Partition, Retrier};
 use vivace_model::SpanBatch;
 use vivace_querier::dedup::Deduplicator;
 use vivace_querier::dedup::{NothingStored, StoredSpans};
@@ -122,7 +122,7 @@ impl<'s> Blocks<'s> {
         if is_planned {
             let (partition, first) = (u64::from(origin.partition), origin.first_offset);
             let earlier = id::deterministic(&tenant, partition, first, origin.log);
-            let found = Backoff::new(self.partition)
+            let found = Retrier::new(self.partition)
                 .retry("look for a block of an earlier release", async || {
                     deps.storage.find_any_meta(&tenant, earlier).await
                 });
@@ -160,7 +160,7 @@ impl<'s> Blocks<'s> {
         } else {
             READ_TIMEOUT
         };
-        let mut backoff = Backoff::new(self.partition);
+        let mut backoff = Retrier::new(self.partition);
         loop {
             let error = match self.ask_blocks(tenant, batches.clone(), is_doubtful).await {
                 Ok(once) => {

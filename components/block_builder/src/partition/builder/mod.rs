@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::Writer;
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
-use vivace_follower::{Backoff, Health};
+use vivace_follower::{Health, Retrier};
 use vivace_kafka::Kafka;
 use vivace_model::SpanBatch;
 use vivace_querier::Querier;
@@ -113,7 +113,7 @@ impl Builder {
 /// Makes blocks of a partition until the process stops.
 async fn consume(shard: Rc<Shard>, partition: u32) {
     let metrics = metrics::Metrics::new(partition);
-    let mut backoff = Backoff::up_to(partition, LONGEST_PAUSE);
+    let mut backoff = Retrier::up_to(partition, LONGEST_PAUSE);
     let mut is_first = true;
     loop {
         let session = Session::open(&shard, partition, &metrics, is_first).await;

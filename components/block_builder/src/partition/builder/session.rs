@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use vivace_commits::{AppendOutcome, CommitEntry, CommitHead, PartitionProgress, mirror_period};
-use vivace_follower::{Backoff, Divergence, Event, Follower, Partition, needs_operator};
+use vivace_follower::{Divergence, Event, Follower, Partition, Retrier, needs_operator};
 use vivace_kafka::Record;
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, timeout, unix_nanos};
@@ -113,7 +113,7 @@ impl<'s> Session<'s> {
     }
 
     /// `backoff` is reset by each commit.
-    pub async fn run(mut self, backoff: &mut Backoff) -> Result<End, BoxError> {
+    pub async fn run(mut self, backoff: &mut Retrier) -> Result<End, BoxError> {
         loop {
             let from = self.reached.position.offset;
             self.metrics.committed.set(from.cast_signed());
@@ -227,7 +227,7 @@ impl<'s> Session<'s> {
             Ok::<_, vivace_kafka::Error>((divergence, is_only_builder))
         };
         let verified =
-            Backoff::new(number).retry("verify a Kafka partition before its commit", async || {
+            Retrier::new(number).retry("verify a Kafka partition before its commit", async || {
                 let verified = verify().await;
                 let refusal = verified
                     .as_ref()
@@ -276,7 +276,7 @@ impl<'s> Session<'s> {
             is_pending: false,
         };
         let _committing = shard.committing.hold().await;
-        let appended = Backoff::new(number).retry("commit to the bucket", async || {
+        let appended = Retrier::new(number).retry("commit to the bucket", async || {
             let appended = log.append(&head, entry).await;
             appended.inspect_err(|error| report(&shard.deps.health, error))
         });

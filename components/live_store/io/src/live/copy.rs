@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_follower::{Backoff, DecodeError, Event, Follower, decode};
+use vivace_follower::{DecodeError, Event, Follower, Retrier, decode};
 use vivace_ingest_log::Error as LogError;
 use vivace_kafka::Record;
 use vivace_live_store::Admission;
@@ -50,7 +50,7 @@ pub async fn follow(
         let next = follower.next_offset();
         let copy = async || owner.copy(partition, &records, next, shortfalls).await;
         let operation = "store records of a Kafka partition";
-        Backoff::new(partition).retry(operation, copy).await;
+        Retrier::new(partition).retry(operation, copy).await;
         owner.indexed.set(next);
         if let Some(newest) = records.last() {
             owner.lag.reached(newest.timestamp_millis);
@@ -153,7 +153,7 @@ impl Owner {
         batch: &SpanBatch,
         waiting: &mut Waiting,
     ) -> Result<Option<SpanBatch>, LogError> {
-        let mut backoff = Backoff::up_to(partition, ROOM_PAUSE);
+        let mut backoff = Retrier::up_to(partition, ROOM_PAUSE);
         let admission = loop {
             let (tenant, received) = (&header.tenant, header.received_unix_nano);
             let admission = match header.is_sampled {

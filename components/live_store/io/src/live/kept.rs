@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use vivace_commits::Mirror;
 use vivace_config::Config;
-use vivace_follower::{Backoff, Partition};
+use vivace_follower::{Partition, Retrier};
 use vivace_live_store::Store;
 use vivace_protocol::record;
 use vivace_shards::BoxError;
@@ -76,7 +76,7 @@ impl Kept {
 
     /// Runs until a new generation needs records that were let go, or the copy is found damaged.
     pub async fn run(&mut self) -> Ended {
-        let mut backoff = Backoff::up_to(self.partition.number, PERIOD_LEAST);
+        let mut backoff = Retrier::up_to(self.partition.number, PERIOD_LEAST);
         loop {
             sleep(self.period).await;
             if self.log.is_damaged() {

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
 use vivace_commits::Mirror;
-use vivace_follower::{Backoff, Follower, Health, Partition, needs_operator};
+use vivace_follower::{Follower, Health, Partition, Retrier, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
 use vivace_messages::Message;
@@ -174,7 +174,7 @@ fn catch_up(supervisor: &Supervisor, replica: &Replica) -> Task<()> {
 impl Supervisor {
     /// At a start, what is wrong with the configuration or the disk ends the process. Kafka, its ACLs and the partition are waited for.
     async fn first_replica(&mut self) -> Result<Replica, BoxError> {
-        let mut backoff = Backoff::new(self.deps.partition);
+        let mut backoff = Retrier::new(self.deps.partition);
         loop {
             let error = match self.open(Stored::Verify).await {
                 Ok(replica) => {
@@ -218,7 +218,7 @@ impl Supervisor {
             self.mirror = replica.kept.mirror().map(|mirror| (key, mirror));
             drop(replica);
             self.served.close().await;
-            let mut backoff = Backoff::new(self.deps.partition);
+            let mut backoff = Retrier::new(self.deps.partition);
             replica = loop {
                 match self.open(Stored::Discard).await {
                     Ok(replica) => break replica,
