@@ -68,15 +68,36 @@ pub fn routes(
         storage: storage.clone(),
         temporary,
     });
-    let prefix = policies.config().http_api_prefix.trim_end_matches('/');
-    let route = |(path, resource, methods): (&str, Resource, &[Method])| {
+    let to_route = |(path, resource, methods): (&str, Resource, &[Method])| {
         let api = Rc::clone(&api);
         let handler = async move |request| api.serve(resource, request).await;
-        let path = format!("{prefix}{PREFIX}{path}");
-        let route = Route::new(Methods::only(methods), &path, handler)?;
-        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
+        route(policies, methods, path, handler)
     };
-    ROUTES.into_iter().map(route).collect()
+    ROUTES.into_iter().map(to_route).collect()
+}
+
+/// A route below [`PREFIX`]. Requests that the gate rejects get the API's error format, too.
+pub(crate) fn route(
+    policies: &Policies,
+    methods: &[Method],
+    path: &str,
+    handler: impl AsyncFn(RequestContext) -> Response + 'static,
+) -> Result<Route, TemplateError> {
+    let prefix = policies.config().http_api_prefix.trim_end_matches('/');
+    let path = format!("{prefix}{PREFIX}{path}");
+    let route = Route::new(Methods::only(methods), &path, handler)?;
+    Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
+}
+
+/// Fails with 503 after [`REQUEST_TIMEOUT`].
+pub(crate) async fn with_timeout<T>(
+    serve: impl Future<Output = Result<T, PolicyApiError>>,
+) -> Result<T, PolicyApiError> {
+    timeout(REQUEST_TIMEOUT, serve).await.unwrap_or_else(|_| {
+        Err(PolicyApiError::unavailable(format!(
+            "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
+        )))
+    })
 }
 
 struct Api {
@@ -87,7 +108,7 @@ struct Api {
 
 impl Api {
     async fn serve(&self, resource: Resource, mut request: RequestContext) -> Response {
-        let reply = timeout(REQUEST_TIMEOUT, async {
+        let reply = with_timeout(async {
             let tenant = request.grant::<Grant>()?.tenant().to_owned();
             if let Some(reply) = self.temporary_policy(&tenant, &request).await? {
                 return Ok(reply);
@@ -97,16 +118,7 @@ impl Api {
                 false => self.write(resource, tenant, &mut request).await,
             }
         });
-        let late = |_| {
-            let message = format!(
-                "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
-            );
-            Err(PolicyApiError::unavailable(message))
-        };
-        reply
-            .await
-            .unwrap_or_else(late)
-            .map_or_else(Response::from, Response::from)
+        reply.await.map_or_else(Response::from, Response::from)
     }
 
     /// None: the request is not for one. To delete one closes its episode.

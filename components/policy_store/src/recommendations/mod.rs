@@ -10,17 +10,15 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 use vivace_protocol::access::Grant;
 use vivace_sampling::PolicySet;
-use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
-use vivace_shards::time::timeout;
+use vivace_shards::http::{RequestContext, Response, Route, TemplateError, response};
 use vivace_storage::Storage;
 
 use self::list::List;
 pub use self::list::{Advice, Item, Proposal};
 pub use self::store::read;
-use crate::api::{PREFIX, request};
+use crate::api::{request, route, with_timeout};
 use crate::edit::Edit;
 use crate::effective::unix_seconds;
-use crate::limits::REQUEST_TIMEOUT;
 use crate::policies::Policies;
 use crate::refusal::PolicyApiError;
 
@@ -58,20 +56,17 @@ pub fn recommendation_routes(
         storage: storage.clone(),
         advisor,
     });
-    let prefix = policies.config().http_api_prefix.trim_end_matches('/');
-    let route = |(method, path, verb): (Method, &str, Verb)| {
+    let to_route = |(method, path, verb): (Method, &str, Verb)| {
         let api = Rc::clone(&api);
         let handler = async move |request| api.serve(verb, request).await;
-        let path = format!("{prefix}{PREFIX}/recommendations{path}");
-        let route = Route::new(Methods::only(&[method]), &path, handler)?;
-        Ok(route.refuse(|refusal, _| PolicyApiError::from(refusal.clone()).into()))
+        route(policies, &[method], path, handler)
     };
     let routes = [
-        (Method::GET, "", Verb::List),
-        (Method::POST, "/{id}/apply", Verb::Apply),
-        (Method::POST, "/{id}/dismiss", Verb::Dismiss),
+        (Method::GET, "/recommendations", Verb::List),
+        (Method::POST, "/recommendations/{id}/apply", Verb::Apply),
+        (Method::POST, "/recommendations/{id}/dismiss", Verb::Dismiss),
     ];
-    routes.into_iter().map(route).collect()
+    routes.into_iter().map(to_route).collect()
 }
 
 pub fn stale() -> PolicyApiError {
@@ -86,7 +81,7 @@ fn find<'l>(list: &'l mut List, id: &str) -> Result<&'l mut Item, PolicyApiError
 
 impl Api {
     async fn serve(&self, verb: Verb, request: RequestContext) -> Response {
-        let body = timeout(REQUEST_TIMEOUT, async {
+        let body = with_timeout(async {
             let grant = request.grant::<Grant>()?;
             let tenant = grant.tenant();
             let id = request.params.get("id").unwrap_or_default();
@@ -99,12 +94,7 @@ impl Api {
                 Verb::Dismiss => self.dismiss(tenant, id).await,
             }
         });
-        let late = |_| {
-            Err(PolicyApiError::unavailable(format!(
-                "the request took longer than {REQUEST_TIMEOUT:?}; a change may still have been made"
-            )))
-        };
-        match body.await.unwrap_or_else(late) {
+        match body.await {
             Ok(body) => response::private_json(StatusCode::OK, &body),
             Err(refusal) => refusal.into(),
         }
