@@ -44,12 +44,7 @@ pub fn simulate(seed: u64, test: impl AsyncFn(Rc<SimStore>, &Path) + Copy + 'sta
 }
 
 pub fn inject(store: &SimStore, operation: Operation, effect: Effect, times: u64) {
-    store.inject(Fault {
-        operation,
-        key: KEY.into(),
-        effect,
-        times,
-    });
+    store.inject(Fault::new(operation, KEY, effect, times));
 }
 
 /// Multi-tenant, with these keys in `gateway`. There is no audit log unless they have one.

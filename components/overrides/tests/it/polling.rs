@@ -12,13 +12,7 @@ use crate::support::{Frontend, KEY, POLL, SIMULATED, simulate};
 const COPY: &str = r#"{"forwarders": ["copy"]}"#;
 
 fn inject(store: &SimStore, operation: Operation, effect: Effect, times: u64) {
-    let key = String::new();
-    store.inject(Fault {
-        operation,
-        key,
-        effect,
-        times,
-    });
+    store.inject(Fault::new(operation, "", effect, times));
 }
 
 #[test]
@@ -113,13 +107,7 @@ fn a_slow_poll_does_not_undo_a_write() {
     simulate(1, async |store| {
         store.insert(KEY, "{}");
         store.insert("overrides/slow/overrides.json", "{}");
-        let (operation, effect) = (Operation::Get, Effect::Late(POLL));
-        store.inject(Fault {
-            operation,
-            key: "slow".into(),
-            effect,
-            times: 1,
-        });
+        store.inject(Fault::new(Operation::Get, "slow", Effect::Late(POLL), 1));
         let own = Frontend::start();
         sleep(POLL / 2).await;
         own.patch(COPY).await;

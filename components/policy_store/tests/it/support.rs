@@ -42,13 +42,7 @@ pub fn simulate(seed: u64, test: impl AsyncFn(Rc<SimStore>) + Copy + 'static) {
 }
 
 pub fn inject(store: &SimStore, operation: Operation, key: &str, effect: Effect, times: u64) {
-    let key = key.into();
-    store.inject(Fault {
-        operation,
-        key,
-        effect,
-        times,
-    });
+    store.inject(Fault::new(operation, key, effect, times));
 }
 
 /// A multi-tenant configuration that starts with these lines.

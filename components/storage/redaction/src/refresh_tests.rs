@@ -36,12 +36,7 @@ async fn redact(storage: &Storage, tenant: &str) -> Result<(), BoxError> {
 }
 
 fn refuse_reads(store: &SimStore) {
-    store.inject(Fault {
-        operation: Operation::Get,
-        key: KEY.into(),
-        effect: Effect::Refused,
-        times: u64::MAX,
-    });
+    store.inject(Fault::new(Operation::Get, KEY, Effect::Refused, u64::MAX));
 }
 
 #[test]

@@ -57,6 +57,17 @@ pub struct Fault {
     pub times: u64,
 }
 
+impl Fault {
+    pub fn new(operation: Operation, key: &str, effect: Effect, times: u64) -> Self {
+        Self {
+            operation,
+            key: key.to_owned(),
+            effect,
+            times,
+        }
+    }
+}
+
 /// The effect of the first fault that applies, which happens once less.
 pub(super) fn strike(faults: &mut Vec<Fault>, operation: Operation, key: &str) -> Option<Effect> {
     let applies = |fault: &&mut Fault| {

@@ -37,13 +37,7 @@ fn put(store: &SimStore, tenant: &str, n: usize) {
 }
 
 fn once(operation: Operation, key: &str, effect: Effect) -> Fault {
-    let key = key.to_owned();
-    Fault {
-        operation,
-        key,
-        effect,
-        times: 1,
-    }
+    Fault::new(operation, key, effect, 1)
 }
 
 /// Runs a test that has the store at hand.
