@@ -1,24 +1,26 @@
-//! Exponential backoff for calls to the log.
+//! When a failed call to the log is due again. The caller does other work until then.
 
 use std::time::Duration;
 
+use vivace_limits::Backoff;
 use vivace_shards::time::Instant;
 
 use crate::limits::{FIRST_RETRY, READ_AGAIN};
 
+const DELAYS: Backoff = Backoff::new(FIRST_RETRY, READ_AGAIN);
+
 #[derive(Default)]
-pub struct Backoff {
-    /// The last failure and the pause after it. None: the last call succeeded.
-    failure: Option<(Instant, Duration)>,
+pub struct RetryTimer {
+    /// The last failure, and how many there were in a row. None: the last call succeeded.
+    failure: Option<(Instant, u32)>,
 }
 
-impl Backoff {
+impl RetryTimer {
     /// Returns true for the first failure in a row, which is the one to log.
     pub fn fail(&mut self) -> bool {
-        let before = self.failure.map(|(_, pause)| pause);
-        let pause = before.map_or(FIRST_RETRY, |pause| (pause * 2).min(READ_AGAIN));
-        self.failure = Some((Instant::now(), pause));
-        before.is_none()
+        let before = self.failure.map_or(0, |(_, failures)| failures);
+        self.failure = Some((Instant::now(), before.saturating_add(1)));
+        before == 0
     }
 
     pub fn reset(&mut self) {
@@ -27,7 +29,8 @@ impl Backoff {
 
     /// Time until the next attempt.
     pub fn remaining(&self) -> Duration {
-        let left = |(at, pause): (Instant, Duration)| pause.saturating_sub(at.elapsed());
-        self.failure.map_or(Duration::ZERO, left)
+        self.failure.map_or(Duration::ZERO, |(at, failures)| {
+            DELAYS.delay_after(failures).saturating_sub(at.elapsed())
+        })
     }
 }

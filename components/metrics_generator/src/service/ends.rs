@@ -8,7 +8,7 @@ use std::rc::Rc;
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{Class, Task, spawn};
 
-use super::backoff::Backoff;
+use super::backoff::RetryTimer;
 use super::log::Log;
 use super::unix_ms;
 use crate::limits::{ENDS_INTERVAL, ENDS_TIMEOUT};
@@ -65,7 +65,7 @@ impl EndPoller {
 }
 
 async fn poll(log: &impl Log, partitions: &[u32], state: &State) {
-    let mut backoff = Backoff::default();
+    let mut backoff = RetryTimer::default();
     loop {
         let wall_ms = unix_ms();
         let asked = Asked {

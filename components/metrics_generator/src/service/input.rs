@@ -5,7 +5,7 @@ use vivace_protocol::record::{self, Header};
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
 
-use super::backoff::Backoff;
+use super::backoff::RetryTimer;
 use super::checkpoint::{Position, Seen, StaleCommit};
 use super::ends::Asked;
 use super::log::{Commit, Log, Reader};
@@ -20,7 +20,7 @@ pub struct Input<R> {
     reader: R,
     /// The reader has to be opened again, at `expected`.
     must_reopen: bool,
-    backoff: Backoff,
+    backoff: RetryTimer,
     pub next: Option<Record>,
     /// Behind all that the reader has delivered or passed.
     expected: u64,
@@ -125,7 +125,7 @@ impl<R: Reader> Input<R> {
             partition,
             reader: log.read(partition, from)?,
             must_reopen: false,
-            backoff: Backoff::default(),
+            backoff: RetryTimer::default(),
             next: None,
             expected: from,
             committed: commit.offset,

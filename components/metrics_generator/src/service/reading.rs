@@ -10,7 +10,7 @@ use vivace_shards::mailbox::Receiver;
 use vivace_shards::time::timeout;
 
 use super::ask::{Ask, Begin, Counted};
-use super::backoff::Backoff;
+use super::backoff::RetryTimer;
 use super::input::{Input, Start};
 use super::log::{Commit, Log, Overrides};
 use super::peers::{Pace, Peers};
@@ -33,7 +33,7 @@ enum State<L: Log> {
     /// No tenant has a processor.
     Off,
     /// The log has not told where to begin yet.
-    Starting(Arc<Begin>, Backoff),
+    Starting(Arc<Begin>, RetryTimer),
     Running(Box<Running<L>>),
 }
 
@@ -79,7 +79,7 @@ impl<L: Log> Reading<L> {
 
     async fn answer(&self, state: &mut State<L>, ask: Ask) {
         match ask {
-            Ask::Begin(begin) => *state = State::Starting(begin, Backoff::default()),
+            Ask::Begin(begin) => *state = State::Starting(begin, RetryTimer::default()),
             Ask::Take {
                 now_ms,
                 orders,

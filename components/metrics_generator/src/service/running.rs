@@ -11,7 +11,7 @@ use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, breathe, memory};
 
 use super::ask::{Counted, Orders};
-use super::backoff::Backoff;
+use super::backoff::RetryTimer;
 use super::ends::EndPoller;
 use super::input::{Input, Record, Start};
 use super::log::{Commit, Log};
@@ -37,7 +37,7 @@ pub struct Running<L: Log> {
     /// When the edges of all tenants were expired last.
     expired_ms: i64,
     began_ms: i64,
-    commit_backoff: Backoff,
+    commit_backoff: RetryTimer,
     charge: Option<Charge>,
 }
 
@@ -61,7 +61,7 @@ impl<L: Log> Running<L> {
             watermark_ms: 0,
             expired_ms: 0,
             began_ms: unix_ms(),
-            commit_backoff: Backoff::default(),
+            commit_backoff: RetryTimer::default(),
             charge: None,
         }
     }
