@@ -1,125 +1,110 @@
-//! The dependency direction of the house (ARCHITECTURE.md): components → {shards, protocol, core};
-//! protocol → core; shards → `core/boxed` and `core/pause`; core → core. Components never know each other; `pipeline` combines them, and the binary wires all.
+//! The layers of ARCHITECTURE.md: no crate depends on a higher layer, and the folders of components have no cycle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
 /// Of `components/vivace/src`, without `*tests.rs`.
-const MAX_BINARY_LINES: usize = 9000;
+const MAX_BINARY_LINES: usize = 8500;
 /// What is done with spans and blocks is decided below the binary, which therefore needs none of these.
-const NOT_FOR_BINARY: [&str; 7] = [
-    "vivace-block-reader",
-    "vivace-block-writer",
-    "vivace-columns",
-    "vivace-compactor",
-    "vivace-engine",
-    "vivace-query-metrics",
-    "vivace-traceql",
+const NOT_FOR_BINARY: [&str; 6] = [
+    "core/block_reader",
+    "core/block_writer",
+    "core/columns",
+    "core/engine",
+    "core/query_metrics",
+    "core/traceql",
 ];
+const BINARY: &str = "components/vivace";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Layer {
-    Async,
+    /// The crates of `core` that know nothing of traces.
+    Base,
     Core,
     Shards,
     Protocol,
     Component,
-    Pipeline,
     Binary,
     Bench,
 }
 
-fn layer_of(folder: &str) -> Option<Layer> {
-    Some(match folder {
-        "core/boxed" | "core/pause" => Layer::Async,
-        "shards" => Layer::Shards,
-        "protocol" => Layer::Protocol,
-        "bench" | "bench/guard" | "bench/sampling" => Layer::Bench,
-        "components/vivace" => Layer::Binary,
-        _ if folder.starts_with("core/") => Layer::Core,
-        _ if folder.starts_with("components/") => Layer::Component,
-        _ if folder.starts_with("pipeline/") => Layer::Pipeline,
-        _ => return None,
-    })
+fn layer_of(folder: &str) -> Layer {
+    match (folder, folder.split('/').next().unwrap()) {
+        ("core/boxed" | "core/limits" | "core/pause", _) => Layer::Base,
+        (BINARY, _) => Layer::Binary,
+        (_, "core") => Layer::Core,
+        (_, "shards") => Layer::Shards,
+        (_, "protocol") => Layer::Protocol,
+        (_, "components") => Layer::Component,
+        (_, "bench") => Layer::Bench,
+        _ => panic!("{folder} belongs to no layer"),
+    }
 }
 
-fn may_depend(from: Layer, to: Layer) -> bool {
-    use Layer::{Async, Bench, Binary, Component, Core, Pipeline, Protocol, Shards};
-    match from {
-        _ if to == Async => true,
-        Core => to == Core,
-        Async | Shards => false,
-        Protocol => to == Core,
-        Component => matches!(to, Core | Shards | Protocol),
-        Pipeline | Binary => matches!(to, Core | Shards | Protocol | Component | Pipeline),
-        Bench => true,
+fn may_depend(from: &str, to: &str) -> bool {
+    match (layer_of(from), layer_of(to)) {
+        (Layer::Shards, Layer::Core) | (Layer::Protocol, Layer::Shards) => false,
+        (Layer::Binary, _) if NOT_FOR_BINARY.contains(&to) => false,
+        (from, to) => to <= from,
+    }
+}
+
+/// For each folder, the others that its crates depend on. The second crate of a component counts as its folder.
+fn folder_graph() -> BTreeMap<String, BTreeSet<String>> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--format-version=1", "--no-deps", "--offline"])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let root = metadata["workspace_root"].as_str().unwrap();
+    let folder_of = |path: &str| {
+        let path = path.trim_end_matches("/Cargo.toml").strip_prefix(root);
+        let parts: Vec<_> = path.unwrap().split('/').skip(1).take(2).collect();
+        parts.join("/")
+    };
+
+    let mut graph: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for package in metadata["packages"].as_array().unwrap() {
+        let folder = folder_of(package["manifest_path"].as_str().unwrap());
+        let dependencies = package["dependencies"].as_array().unwrap().iter();
+        let used = dependencies
+            // Tests may use what is above them; the shipped code may not.
+            .filter(|dependency| dependency["kind"] != "dev")
+            .filter_map(|dependency| dependency["path"].as_str().map(folder_of))
+            .filter(|used| *used != folder);
+        graph.entry(folder.clone()).or_default().extend(used);
+    }
+    assert!(graph[BINARY].contains("components/sampler"), "{graph:?}");
+    graph
+}
+
+#[test]
+fn no_crate_depends_on_a_higher_layer() {
+    for (from, used) in &folder_graph() {
+        for to in used {
+            assert!(may_depend(from, to), "{from} must not depend on {to}");
+        }
     }
 }
 
 #[test]
-fn dependencies_point_one_way() -> Result<(), Box<dyn std::error::Error>> {
-    let output = Command::new(env!("CARGO"))
-        .args([
-            "metadata",
-            "--format-version",
-            "1",
-            "--no-deps",
-            "--offline",
-        ])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()?;
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let root = metadata["workspace_root"]
-        .as_str()
-        .ok_or("no workspace root")?;
-
-    let mut layers = BTreeMap::new();
-    let packages = metadata["packages"].as_array().ok_or("no packages")?;
-    for package in packages {
-        let manifest = package["manifest_path"]
-            .as_str()
-            .ok_or("no manifest path")?;
-        let folder = manifest
-            .strip_prefix(root)
-            .and_then(|path| path.strip_suffix("/Cargo.toml"))
-            .ok_or("manifest outside the workspace")?
-            .trim_start_matches('/');
-        let layer = layer_of(folder).ok_or_else(|| format!("{folder} belongs to no layer"))?;
-        layers.insert(package["name"].as_str().ok_or("no name")?, layer);
-    }
-    assert!(layers.len() >= 10, "found only {layers:?}");
-
-    let mut wrong = Vec::new();
-    for package in packages {
-        let name = package["name"].as_str().ok_or("no name")?;
-        for dependency in package["dependencies"]
-            .as_array()
-            .ok_or("no dependencies")?
-        {
-            // Tests may use what is above them; the shipped code may not.
-            if dependency["kind"].as_str() == Some("dev") {
-                continue;
-            }
-            let to = dependency["name"].as_str().ok_or("no name")?;
-            if let Some(layer) = layers.get(to)
-                && (!may_depend(layers[name], *layer)
-                    || (layers[name] == Layer::Binary && NOT_FOR_BINARY.contains(&to)))
-            {
-                wrong.push(format!("{name} ({:?}) → {to} ({layer:?})", layers[name]));
-            }
-        }
+fn folders_depend_on_each_other_without_cycles() {
+    let mut graph = folder_graph();
+    while let Some(lowest) = graph
+        .iter()
+        .find(|(_, used)| used.iter().all(|to| !graph.contains_key(to)))
+        .map(|(folder, _)| folder.clone())
+    {
+        graph.remove(&lowest);
     }
     assert!(
-        wrong.is_empty(),
-        "dependencies that point the wrong way: {wrong:#?}"
+        graph.is_empty(),
+        "these are in or above a cycle: {graph:#?}"
     );
-    Ok(())
 }
 
 fn lines_in(folder: &Path) -> std::io::Result<usize> {
@@ -140,7 +125,7 @@ fn the_binary_only_parses_wires_and_starts() -> std::io::Result<()> {
     let lines = lines_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"))?;
     assert!(
         lines <= MAX_BINARY_LINES,
-        "the binary has {lines} lines, more than {MAX_BINARY_LINES}: move logic into a crate of pipeline/"
+        "the binary has {lines} lines, more than {MAX_BINARY_LINES}: move logic into its component"
     );
     Ok(())
 }
