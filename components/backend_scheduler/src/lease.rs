@@ -76,7 +76,7 @@ pub(crate) async fn overwrite_own(
     for _ in 0..2 {
         match store.put_if(key, bytes.clone(), version).await? {
             VerifiedWrite::Conflict(Some((there, newer))) if is_own(&there) => {
-                version = Some(newer)
+                version = Some(newer);
             }
             written => return Ok(written),
         }
@@ -136,7 +136,7 @@ impl Inner {
 
     /// None: somebody else has it.
     async fn try_lease(&self, seen: &mut Option<Seen>) -> Result<Option<Held>, BoxError> {
-        let store = &*self.deps.store;
+        let store = &self.deps.store;
         let found = store.get(KEY).await?;
         let mut unreadable = None;
         let lease = match &found {
@@ -222,7 +222,7 @@ impl Inner {
     async fn write_lease(&self, held: &Held) -> Result<Option<String>, BoxError> {
         let (bytes, version) = (self.print_lease(held, true), held.lease.borrow().clone());
         let is_own = |there: &[u8]| LeaseJson::is_of(there, &self.run);
-        let written = overwrite_own(&*self.deps.store, KEY, bytes, version, is_own).await?;
+        let written = overwrite_own(&self.deps.store, KEY, bytes, version, is_own).await?;
         Ok(match written {
             VerifiedWrite::Stored(version) => {
                 *held.lease.borrow_mut() = Some(version);

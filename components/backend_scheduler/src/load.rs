@@ -20,7 +20,7 @@ use crate::work_list::{KEY, Trouble, WorkJson};
 impl Inner {
     /// Loads all jobs, and writes them as ours: whoever had the lease before cannot write its list any more.
     pub(crate) async fn load(&self, held: &Held) -> Result<(), Trouble> {
-        let store = &*self.deps.store;
+        let store = &self.deps.store;
         let mut work = WorkJson::default();
         if let Some((bytes, version)) = store.get(KEY).await? {
             let text = bytes.clone();

@@ -65,7 +65,7 @@ impl Inner {
 
     /// Whether nobody has asked for a renewal, and the lease is still ours.
     async fn is_undisturbed(&self, held: &Held) -> Result<bool, BoxError> {
-        let store = &*self.deps.store;
+        let store = &self.deps.store;
         let found = store.get(KEY).await?;
         let request = found.and_then(|(bytes, _)| serde_json::from_slice::<Request>(&bytes).ok());
         let request = request.filter(|request| request.run == self.run);

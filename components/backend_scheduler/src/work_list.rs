@@ -104,7 +104,7 @@ impl Inner {
     }
 
     async fn try_write_work(&self, held: &Held, batches: &[u8]) -> Result<(), Trouble> {
-        let store = &*self.deps.store;
+        let store = &self.deps.store;
         let bytes = self.print_work(batches).await?;
         self.metrics.work_bytes.observe(bytes.len() as f64);
         let version = held.work.borrow().clone();
