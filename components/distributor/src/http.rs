@@ -142,7 +142,7 @@ fn not_otlp(context: &RequestContext) -> Option<Response> {
 
 /// A refusal of a gate as an OTLP status, in the encoding of the request.
 pub fn refusal_response(
-    refusal: &vivace_shards::http::Refusal,
+    refusal: &vivace_shards::http::Rejection,
     context: &RequestContext,
 ) -> Response {
     let form = Form::of(&context.headers).unwrap_or(Form::Protobuf);

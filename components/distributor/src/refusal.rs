@@ -149,8 +149,8 @@ impl Refusal {
     }
 }
 
-impl From<&vivace_shards::http::Refusal> for Refusal {
-    fn from(refusal: &vivace_shards::http::Refusal) -> Self {
+impl From<&vivace_shards::http::Rejection> for Refusal {
+    fn from(refusal: &vivace_shards::http::Rejection) -> Self {
         Self::new(refusal.code, refusal.text.as_str()).with_retry(refusal.retry_after)
     }
 }

@@ -2,12 +2,12 @@
 
 use vivace_config::Config;
 
+use crate::plan::deployment::{Component, Kafka, whole};
 use crate::plan::laws::{
     BLOCK_BUILDER_CPU, DISTRIBUTOR_CPU, INDEX_SHARE, KAFKA_CPU, LIVE_INDEX_BYTES, LIVE_SECONDS,
     LIVE_SPAN_BYTES, LIVE_STORES_CPU, MOST_PARTITIONS, PARTITION_RATE, QUERY_SHARE, SAMPLER_SHARE,
     SAMPLING_CPU,
 };
-use crate::plan::plan::{Component, Kafka, whole};
 use crate::plan::workload::Workload;
 
 const ZONES: u64 = 2;

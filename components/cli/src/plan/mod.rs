@@ -1,8 +1,8 @@
 //! `vivace plan`: sizes a deployment from measured costs; see README.md.
 
 mod cluster;
+mod deployment;
 mod laws;
-mod plan;
 mod quantity;
 mod single;
 mod text;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::plan::plan::Plan;
+use crate::plan::deployment::Plan;
 use crate::plan::workload::Workload;
 
 /// Estimates replicas, partitions, CPUs, memory, disk and bucket size from measured costs.

@@ -2,8 +2,8 @@
 
 use vivace_config::Config;
 
+use crate::plan::deployment::{Component, GIB, whole};
 use crate::plan::laws::{QUERY_SHARE, SAMPLING_SHARE, SINGLE_CPU};
-use crate::plan::plan::{Component, GIB, whole};
 use crate::plan::workload::Workload;
 
 pub const MOST_SHARDS: u64 = 1024;

@@ -1,8 +1,8 @@
 //! The plan for a person: a table, then all that it rests on.
 
 use crate::plan::cluster::KAFKA_REPLICAS;
+use crate::plan::deployment::{Component, Plan};
 use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
-use crate::plan::plan::{Component, Plan};
 use crate::plan::quantity::{bytes, grouped, percent, time};
 use crate::plan::workload::Workload;
 

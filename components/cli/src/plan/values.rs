@@ -1,6 +1,6 @@
 //! The plan as values of the Helm chart.
 
-use crate::plan::plan::{Component, Plan};
+use crate::plan::deployment::{Component, Plan};
 use crate::plan::text::{assumptions, title};
 use crate::plan::workload::Workload;
 

@@ -50,7 +50,7 @@ pub struct UdpReceiver {
 }
 
 /// The grant of a packet, by its sender and its size.
-pub type Grants = Box<dyn Fn(IpAddr, u64) -> Result<Rc<Grant>, http::Refusal>>;
+pub type Grants = Box<dyn Fn(IpAddr, u64) -> Result<Rc<Grant>, http::Rejection>>;
 
 struct Packet {
     bytes: Bytes,

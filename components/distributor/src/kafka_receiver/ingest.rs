@@ -186,7 +186,7 @@ async fn convert<E: ToString>(
 }
 
 /// Of the gate: only what is wrong with the record's tenant is final. Records wait for a policy that allows nothing.
-fn unauthorized(refusal: http::Refusal) -> Failure {
+fn unauthorized(refusal: http::Rejection) -> Failure {
     match refusal.code == Code::InvalidArgument || refusal.reason.starts_with("tenant_") {
         true => Failure::Refused(refusal.text),
         false => Failure::Backpressure(refusal.text),

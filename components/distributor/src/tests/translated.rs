@@ -465,7 +465,7 @@ impl Observer for Seen {
     }
 
     fn accepted(&self, tenant: &str, otlp: &Bytes) {
-        let spans = crate::walk::count_spans(otlp);
+        let spans = vivace_protocol::otlp::walk::count_spans(otlp);
         self.0.borrow_mut().push((tenant.to_owned(), spans));
     }
 }

@@ -3,7 +3,6 @@
 use super::support::on_a_shard;
 use super::vectors::{JAEGER_COMPACT, hex, jaeger_binary};
 use crate::jaeger::{Grants, UdpEncoding, UdpReceiver};
-use crate::walk::count_spans;
 use crate::{Accepted, Intake, Origin, Refusal};
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
@@ -11,6 +10,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 use vivace_protocol::access::Grant;
+use vivace_protocol::otlp::walk::count_spans;
 use vivace_shards::metrics::render;
 use vivace_shards::net::UdpSocket;
 use vivace_shards::shutdown::Signal;
@@ -188,7 +188,7 @@ fn packets_that_the_kernel_drops_are_counted() {
 fn packets_without_a_grant_and_refused_packets_are_counted() {
     on_a_shard(|| async {
         let forbidden: Grants =
-            Box::new(|_, _| Err(http::Refusal::forbidden("missing_scope", "no")));
+            Box::new(|_, _| Err(http::Rejection::forbidden("missing_scope", "no")));
         for (grants, reason) in [
             (forbidden, "unauthorized"),
             (of_tenant("refused"), "refused"),
