@@ -1,5 +1,7 @@
 //! The web page of a server, built into the binary; see README.md.
 
+mod routes;
+
 use std::io::Read;
 
 use bytes::Bytes;
@@ -9,6 +11,8 @@ use http::header::{
     IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
+
+pub use routes::{ServerInfo, add_routes};
 
 /// The page takes scripts, styles and data from its own server only, and nobody can put scripts into it.
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \

@@ -1,19 +1,22 @@
 //! The web page, and what it has to know of the server beyond the API (`ui/*.json`).
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use http::{HeaderValue, Method, StatusCode, header};
 use serde::Serialize;
+use vivace_config::Config;
 use vivace_distributor::Source;
+use vivace_policy_store::Policies;
 use vivace_protocol::access::Grant;
 use vivace_shards::http::{
     Methods, RequestContext, Response, ResponseBody, Route, Router, TemplateError, response,
 };
 use vivace_shards::metrics;
-
-use crate::process::Process;
-use crate::version;
+use vivace_storage::Blocklist;
+use vivace_tenants::SharedLimits;
 
 // Metrics that the page shows.
 const BACKLOG: &str = "vivace_block_builder_backlog_bytes";
@@ -27,8 +30,27 @@ const NAMES: [&str; 7] = [
     BACKLOG, DISCARDED, ACCEPTED, REFUSED, QUEUED, RESIDENT, TRUNCATED,
 ];
 
+/// What the page is told of the process that serves it.
+pub struct ServerInfo {
+    pub config: Arc<Config>,
+    pub limits: Arc<SharedLimits>,
+    pub policies: Policies,
+    pub blocklist: Arc<Blocklist>,
+    pub receives_spans: bool,
+    /// The name and address of each listener for spans.
+    pub receivers: Vec<(&'static str, SocketAddr)>,
+    /// 0: unknown.
+    pub memory_limit_bytes: u64,
+    /// The version of Tempo whose behaviour the process has.
+    pub version: &'static str,
+    pub revision: &'static str,
+    /// Returns why the process is not ready; empty if it is.
+    pub not_ready: Box<dyn Fn() -> String>,
+}
+
 /// Adds the page at `<http_api_prefix>/ui/`. `/` leads browsers there; others get what any unknown path does.
-pub fn add_routes(router: Router, process: &Arc<Process>) -> Result<Router, TemplateError> {
+pub fn add_routes(router: Router, process: ServerInfo) -> Result<Router, TemplateError> {
+    let process = Rc::new(process);
     let prefix = process.config.http_api_prefix.trim_matches('/');
     let below = if prefix.is_empty() {
         String::new()
@@ -38,14 +60,14 @@ pub fn add_routes(router: Router, process: &Arc<Process>) -> Result<Router, Temp
     let get = || Methods::only(&[Method::GET, Method::HEAD]);
     // All are relative, so that they hold behind any proxy.
     let (page, from_root) = (format!("/{below}ui/"), format!("{below}ui/"));
-    let data = |name: &str, answer: fn(&Process, &RequestContext) -> Response| {
-        let process = Arc::clone(process);
+    let data = |name: &str, answer: fn(&ServerInfo, &RequestContext) -> Response| {
+        let process = Rc::clone(&process);
         let handler = async move |request: RequestContext| answer(&process, &request);
         Route::new(get(), &format!("{page}{name}"), handler)
     };
     let file = async |request: RequestContext| {
         let path = request.params.get("path").unwrap_or_default();
-        vivace_explorer::answer(path, &request.headers).map(ResponseBody::from)
+        crate::answer(path, &request.headers).map(ResponseBody::from)
     };
     let routes = [
         Route::new(get(), "/", async move |request: RequestContext| {
@@ -98,7 +120,7 @@ struct Login<'p> {
 }
 
 impl<'p> Login<'p> {
-    fn of(process: &'p Process) -> Self {
+    fn of(process: &'p ServerInfo) -> Self {
         Self {
             gateway_enabled: process.config.gateway.enabled,
             http_api_prefix: process.config.http_api_prefix.trim_end_matches('/'),
@@ -118,7 +140,7 @@ struct Settings<'p> {
 }
 
 impl<'p> Settings<'p> {
-    fn of(process: &'p Process) -> Self {
+    fn of(process: &'p ServerInfo) -> Self {
         let config = &process.config;
         let frontend = &config.query_frontend;
         Self {
@@ -146,7 +168,7 @@ struct Tenant<'g> {
     max_attribute_bytes: u64,
 }
 
-fn tenants(process: &Process, request: &RequestContext) -> Response {
+fn tenants(process: &ServerInfo, request: &RequestContext) -> Response {
     let grant = match request.grant::<Grant>() {
         Ok(grant) => grant,
         Err(refusal) => return refusal.to_response(),
@@ -161,7 +183,7 @@ fn tenants(process: &Process, request: &RequestContext) -> Response {
     json(&tenants.collect::<Vec<_>>())
 }
 
-/// For operators. README.md of `components/explorer` says what each key means. None: this process does not know.
+/// For operators. README.md says what each key means. None: this process does not know.
 #[derive(Serialize)]
 struct Server<'p> {
     #[serde(flatten)]
@@ -224,22 +246,21 @@ struct Memory {
 }
 
 impl<'p> Server<'p> {
-    fn of(process: &'p Process) -> Self {
+    fn of(process: &'p ServerInfo) -> Self {
         let samples = Samples::gather();
         let discarded = samples.by(DISCARDED, "reason");
         let discarded = discarded.into_iter().filter(|(_, spans)| *spans > 0.0);
         Self {
             settings: Settings::of(process),
-            version: version::TEMPO_VERSION,
-            revision: version::REVISION,
-            not_ready: process.modules.readiness().err().unwrap_or_default(),
+            version: process.version,
+            revision: process.revision,
+            not_ready: (process.not_ready)(),
             receivers: receivers(process, &samples),
             discarded_spans: discarded
                 .map(|(reason, spans)| Discarded { reason, spans })
                 .collect(),
             truncated_attributes: process
-                .target
-                .receives()
+                .receives_spans
                 .then(|| samples.sum(TRUNCATED).unwrap_or_default()),
             ingest: Ingest {
                 lag_seconds: None,
@@ -251,40 +272,35 @@ impl<'p> Server<'p> {
             blocks: Blocks::of(process),
             memory: Memory {
                 used_bytes: samples.sum(RESIDENT),
-                limit_bytes: Some(process.memory.process).filter(|bytes| *bytes > 0),
+                limit_bytes: Some(process.memory_limit_bytes).filter(|bytes| *bytes > 0),
             },
         }
     }
 }
 
-fn receivers(process: &Process, samples: &Samples) -> Vec<Receiver> {
-    let listeners = process.listeners.iter();
-    let receivers = listeners
-        .filter(|one| one.surface.is_ingest())
-        .map(|listener| {
-            let sources = Source::ALL
-                .iter()
-                .filter(|one| one.listener() == listener.name);
-            let spans = |name| sources.clone().map(|one| samples.of(name, *one)).sum();
-            Receiver {
-                name: listener.name.replacen('_', " ", 1),
-                endpoint: listener.address.to_string(),
-                accepted_spans: spans(ACCEPTED),
-                refused_spans: spans(REFUSED),
-            }
-        });
+fn receivers(process: &ServerInfo, samples: &Samples) -> Vec<Receiver> {
+    let receivers = process.receivers.iter().map(|(listener, address)| {
+        let sources = Source::ALL.iter().filter(|one| one.listener() == *listener);
+        let spans = |name| sources.clone().map(|one| samples.of(name, *one)).sum();
+        Receiver {
+            name: listener.replacen('_', " ", 1),
+            endpoint: address.to_string(),
+            accepted_spans: spans(ACCEPTED),
+            refused_spans: spans(REFUSED),
+        }
+    });
     receivers.collect()
 }
 
 impl Blocks {
-    fn of(process: &Process) -> Self {
+    fn of(process: &ServerInfo) -> Self {
         let mut all = Self {
             count: 0,
             bytes: 0,
             oldest_unix_seconds: None,
         };
-        for tenant in process.store.blocklist.tenants() {
-            for meta in &process.store.blocklist.snapshot(&tenant).live {
+        for tenant in process.blocklist.tenants() {
+            for meta in &process.blocklist.snapshot(&tenant).live {
                 all.count += 1;
                 all.bytes += meta.size;
                 let start = meta.start_time.timestamp();

@@ -18,7 +18,7 @@ use crate::process::Process;
 use crate::request_log::RequestLog;
 use crate::start::{GatewayProxy, Shard};
 use crate::target::Target;
-use crate::{explorer, gate, grpc_over_http, status};
+use crate::{gate, grpc_over_http, status, version};
 
 /// Descriptions of the gRPC services, for reflection.
 pub const DESCRIPTORS: &[u8] = vivace_protocol::DESCRIPTORS;
@@ -86,7 +86,7 @@ pub fn router(process: &Arc<Process>, shard: &Shard, served: &Served) -> Result<
         router = router.add_route(usage.route()?);
     }
     if served.frontend.is_some() && config.explorer.enabled {
-        router = explorer::add_routes(router, process)?;
+        router = vivace_explorer::add_routes(router, server_info(process))?;
     }
     router = router
         .prefix(&config.server.http_path_prefix)
@@ -98,6 +98,24 @@ pub fn router(process: &Arc<Process>, shard: &Shard, served: &Served) -> Result<
             router.mount_grpc(server.restrict(|method| grpc_over_http::refusal(config, method)));
     }
     Ok(router)
+}
+
+/// What the explorer shows of the process.
+fn server_info(process: &Process) -> vivace_explorer::ServerInfo {
+    let modules = Arc::clone(&process.modules);
+    let receivers = (process.listeners.iter()).filter(|one| one.surface.is_ingest());
+    vivace_explorer::ServerInfo {
+        config: Arc::clone(&process.config),
+        limits: Arc::clone(&process.limits),
+        policies: process.policies.clone(),
+        blocklist: Arc::clone(&process.store.blocklist),
+        receives_spans: process.target.receives(),
+        receivers: receivers.map(|one| (one.name, one.address)).collect(),
+        memory_limit_bytes: process.memory.process,
+        version: version::TEMPO_VERSION,
+        revision: version::REVISION,
+        not_ready: Box::new(move || modules.readiness().err().unwrap_or_default()),
+    }
 }
 
 /// For probes (`internal_server`): `/ready`, and `/metrics` if it is asked for. With the gateway on, the other ports need credentials, so

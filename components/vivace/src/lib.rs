@@ -6,7 +6,6 @@ mod barrier;
 mod block_command;
 mod cluster;
 mod command;
-mod explorer;
 mod gate;
 mod gateway_command;
 mod grpc_over_http;
