@@ -1,5 +1,6 @@
 //! The commands `vivace query`, `import`, `vulture`, `doctor`, `plan` and `sampling test`. See README.md.
 
+mod bucket_source;
 mod command;
 pub mod doctor;
 mod import;
@@ -14,6 +15,7 @@ mod text;
 mod time;
 mod vulture;
 
+pub use bucket_source::BucketSource;
 pub use import::run as import;
 pub use query::run as query;
 pub use server::status_page;
