@@ -24,7 +24,7 @@ impl Worker {
     pub(crate) async fn redact(&self, job: &Assigned, wanted: &Redaction) -> Result<u64, Error> {
         let (storage, tenant) = (&self.context.storage, &job.tenant);
         let Some(meta) = self.published(tenant, wanted.block).await? else {
-            // Compacted or expired compacted_time: what took its place is looked at too.
+            // Compacted or expired since: what took its place is looked at too.
             self.metrics.block_missing.inc();
             return Ok(0);
         };

@@ -103,11 +103,8 @@ impl Worker {
             deleted.map(|()| self.metrics.deleted.inc())
         });
         let deleted = all(deleted).await;
-        let orphans = self
-            .context
-            .storage
-            .orphans(tenant, self::now() - ORPHAN_AGE)
-            .await;
+        let before = self::now() - ORPHAN_AGE;
+        let orphans = self.context.storage.orphans(tenant, before).await;
         let swept = match orphans {
             Ok(orphans) => {
                 if !orphans.is_empty() {
@@ -117,10 +114,8 @@ impl Worker {
                         blocks = orphans.len(),
                     );
                 }
-                all(orphans
-                    .iter()
-                    .map(|block| self.context.delete_block(tenant, *block)))
-                .await
+                let delete = |block: &Uuid| self.context.delete_block(tenant, *block);
+                all(orphans.iter().map(delete)).await
             }
             Err(error) => Err(error),
         };
