@@ -12,6 +12,7 @@ use vivace_model::{Owner, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, 
 use vivace_pause::never;
 use vivace_protocol::internal::*;
 use vivace_querier::{Caches, Querier};
+use vivace_testkit::span_row;
 
 use crate::support::{BoxError, Bucket, Data, TENANT, simulate};
 

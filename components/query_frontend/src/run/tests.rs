@@ -8,7 +8,7 @@ use vivace_shards::sim::Sim;
 use vivace_traceql::Static;
 
 use super::held::Held;
-use super::queue::{Permit, Queue, SortPosition};
+use super::queue::{Permit, Queue, QueueTicket};
 use super::runner::{Rules, Runner};
 use crate::jobs::{Job, Jobs};
 use crate::metrics::Metrics;
@@ -19,7 +19,7 @@ fn queue(running: usize, outstanding: usize) -> Queue {
     Queue::new(running, outstanding, Metrics::register("t").queue)
 }
 
-fn ask(place: &SortPosition) -> Option<Permit> {
+fn ask(place: &QueueTicket) -> Option<Permit> {
     let mut context = Context::from_waker(Waker::noop());
     match place.poll_permit(&mut context) {
         Poll::Ready(permit) => Some(permit),
