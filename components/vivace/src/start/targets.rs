@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use vivace_block_builder::partition::assigned_partitions;
 use vivace_querier::Querier;
 use vivace_querier_io::QueryService;
 use vivace_query_frontend_io::{DeferredSources, Queries, Workers};
@@ -178,7 +179,7 @@ impl Sequence<'_> {
 
     async fn block_builder(&mut self) -> Result<(), BoxError> {
         let (store, shard, cluster) = (&self.process.store, self.shard, self.process.cluster()?);
-        let partitions = block_builder::assigned(&shard.config.block_builder, &shard.host)?;
+        let partitions = assigned_partitions(&shard.config.block_builder, &shard.host)?;
         self.start_base().await?;
         let querier = self.start_store().await?;
         self.add(
