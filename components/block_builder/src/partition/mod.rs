@@ -8,4 +8,3 @@ mod read_failures;
 pub use assignment::assigned_partitions;
 pub use builder::{Builder, Deps, ReportedSkips};
 pub use read_failures::{READ_TIMEOUT, ReadFailures};
-pub use vivace_commits::{BuilderCommits, Mirror};

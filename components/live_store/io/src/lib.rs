@@ -9,7 +9,3 @@ pub use live::{
     Embedded, LiveDeps, LogReader, LogRecords, ReplicaDeps, Replicated, UnderWay, push_error,
 };
 pub use log::{Log, embedded_settings, remove_copies};
-
-pub use vivace_distributor::{KafkaPartitions, ShardPartitions as Owners, Spread};
-pub use vivace_messages::{Inboxes, Message, Shortfalls};
-pub use vivace_querier::run_job;

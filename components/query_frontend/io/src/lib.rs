@@ -16,9 +16,4 @@ pub use frontend::{Deps, connect, frontend};
 pub use queries::{Others, Queries, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};
 
-pub use DeferredSources as Late;
-pub use vivace_messages::block_error;
-pub use vivace_querier_io::{
-    JOIN, Joining, ListedBlocks, NoBlocks, QueryService as Answers, addresses_of, join,
-};
-pub use vivace_shards::dns::host_of;
+pub use vivace_querier_io::JOIN;

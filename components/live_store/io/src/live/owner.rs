@@ -19,6 +19,7 @@ use vivace_protocol::internal::LiveData;
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
 use vivace_querier::dedup::Stored;
+use vivace_querier::run_job;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, spawn};
@@ -27,7 +28,6 @@ use super::generations::Generations;
 use super::lag::{Lag, PATIENCE};
 use super::once;
 use crate::Log;
-use crate::run_job;
 
 /// The partitions of one shard; cheap to clone.
 #[derive(Clone)]
