@@ -1,8 +1,6 @@
 //! Servers that speak TLS.
 
 use bytes::Bytes;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use tempfile::TempDir;
 use vivace_config::blocks::tls::{ClientTls, SwitchedTls};
 use vivace_shards::metrics::counter_vec;
 use vivace_testkit::asynchronous::eventually;
@@ -12,53 +10,28 @@ use vivace_testkit::tls::{Authority, Issued, Mount};
 use super::servers::Server;
 use super::support::{ROLE, Result, memcached, one, redis, returns, start};
 
-/// The files of an authority and of a certificate by it.
-pub struct Certificates(TempDir);
+/// The files of a new authority and of a certificate by it.
+fn certificates(name: &str) -> Result<Mount> {
+    Mount::new(&Authority::new("authority")?.issue_for(&[name])?)
+}
 
-impl Certificates {
-    pub fn new(names: &[&str]) -> Result<Self> {
-        let mut params = CertificateParams::new(Vec::new())?;
-        // Without a name of its own it would look like the certificate.
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "authority");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
-        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        let key = KeyPair::generate()?;
-        let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
-        let folder = tempfile::tempdir()?;
-        for (name, text) in [
-            ("ca", authority.pem()),
-            ("cert", certificate.pem()),
-            ("key", key.serialize_pem()),
-        ] {
-            std::fs::write(folder.path().join(name), text)?;
-        }
-        Ok(Self(folder))
-    }
-
-    pub fn path(&self, name: &str) -> String {
-        self.0.path().join(name).display().to_string()
-    }
-
-    /// For a client that trusts the authority.
-    pub fn client(&self) -> SwitchedTls {
-        let client = ClientTls {
-            tls_ca_path: self.path("ca"),
-            ..ClientTls::default()
-        };
-        SwitchedTls {
-            tls_enabled: true,
-            client,
-        }
+/// For a client that trusts the authority.
+fn trusting(files: &Mount) -> SwitchedTls {
+    let [tls_ca_path, ..] = files.paths();
+    let client = ClientTls {
+        tls_ca_path,
+        ..ClientTls::default()
+    };
+    SwitchedTls {
+        tls_enabled: true,
+        client,
     }
 }
 
 #[tokio::test]
 async fn memcached_is_trusted_by_its_certificate() -> Result {
-    let certificates = Certificates::new(&["cache.test"])?;
-    let (cert, key) = (certificates.path("cert"), certificates.path("key"));
+    let files = certificates("cache.test")?;
+    let [_, cert, key] = files.paths();
     let options = format!("ssl_chain_cert={cert},ssl_key={key}");
     let arguments = ["--enable-ssl", "--extended", &options];
     let Some(server) = Server::memcached(&arguments)? else {
@@ -66,7 +39,7 @@ async fn memcached_is_trusted_by_its_certificate() -> Result {
     };
     let with = |change: fn(&mut ClientTls)| {
         let mut settings = memcached(&server.address.to_string());
-        settings.tls = certificates.client();
+        settings.tls = trusting(&files);
         change(&mut settings.tls.client);
         start(&one(settings))
     };
@@ -96,11 +69,8 @@ async fn memcached_is_trusted_by_its_certificate() -> Result {
 
 #[tokio::test]
 async fn redis_is_trusted_by_its_certificate() -> Result {
-    let (good, other) = (
-        Certificates::new(&["127.0.0.1"])?,
-        Certificates::new(&["127.0.0.1"])?,
-    );
-    let [ca, cert, key] = ["ca", "cert", "key"].map(|name| good.path(name));
+    let (good, other) = (certificates("127.0.0.1")?, certificates("127.0.0.1")?);
+    let [ca, cert, key] = good.paths();
     // The plain port is another one. Clients have to show a certificate.
     let files = [
         "--tls-ca-cert-file",
@@ -113,9 +83,9 @@ async fn redis_is_trusted_by_its_certificate() -> Result {
     let Some(server) = Server::redis_tls(&files)? else {
         return Ok(());
     };
-    let with = |trusted: &Certificates, change: fn(&mut ClientTls)| {
+    let with = |trusted: &Mount, change: fn(&mut ClientTls)| {
         let mut settings = redis(&server.address.to_string());
-        settings.tls = trusted.client();
+        settings.tls = trusting(trusted);
         settings.tls.client.tls_cert_path = cert.clone();
         settings.tls.client.tls_key_path = key.clone();
         change(&mut settings.tls.client);

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use http::header::LOCATION;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio_rustls::TlsAcceptor;
 use vivace_config::blocks::remote_write::PrometheusTls;
 use vivace_config::types::Any;
@@ -11,6 +10,7 @@ use vivace_config::yaml::Node;
 use vivace_metrics_generator_io::TenantSettings;
 use vivace_shards::tls::{ClientAuth, Pem, Protocol, ServerTls};
 use vivace_testkit::child;
+use vivace_testkit::tls::{self, Issued};
 
 use super::access::send;
 use super::receiver::{Receiver, Reply, status};
@@ -19,19 +19,16 @@ use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, numbers, ope
 /// An authority, with certificates for names of its own and for a client.
 struct Authority {
     folder: tempfile::TempDir,
-    issuer: CertifiedIssuer<'static, KeyPair>,
+    issuer: tls::Authority,
 }
 
 impl Authority {
     fn new() -> Result<Self> {
-        let mut parameters = CertificateParams::new(Vec::new())?;
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(parameters, KeyPair::generate()?)?;
         let authority = Self {
             folder: tempfile::tempdir()?,
-            issuer,
+            issuer: tls::Authority::new("authority")?,
         };
-        std::fs::write(authority.path("ca"), authority.issuer.pem())?;
+        std::fs::write(authority.path("ca"), authority.issuer.issue()?.ca)?;
         Ok(authority)
     }
 
@@ -39,17 +36,9 @@ impl Authority {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// A certificate and its key.
-    fn pair(&self, name: &str) -> Result<(String, String)> {
-        let key = KeyPair::generate()?;
-        let parameters = CertificateParams::new(vec![name.to_owned()])?;
-        let certificate = parameters.signed_by(&key, &self.issuer)?;
-        Ok((certificate.pem(), key.serialize_pem()))
-    }
-
     /// A server of this name that wants to see a certificate of ours.
     async fn server(&self, name: &str) -> Result<Receiver> {
-        let (cert, key) = self.pair(name)?;
+        let Issued { cert, key, .. } = self.issuer.issue_for(&[name])?;
         let tls = ServerTls {
             cert: Pem::Inline(cert),
             key: Pem::Inline(key),
@@ -63,7 +52,7 @@ impl Authority {
 
     /// Settings of a client with a certificate.
     fn client(&self) -> Result<PrometheusTls> {
-        let (cert, key) = self.pair("client")?;
+        let Issued { cert, key, .. } = self.issuer.issue_for(&["client"])?;
         std::fs::write(self.path("key"), key)?;
         Ok(PrometheusTls {
             ca_file: self.path("ca"),
