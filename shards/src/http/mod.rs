@@ -27,6 +27,8 @@ mod router;
 mod rt;
 pub(crate) mod run;
 mod server;
+#[cfg(feature = "sim")]
+pub mod test_server;
 
 pub use answer_log::{AnswerLog, Answered};
 pub use body::{Body, BodyError, MinimumProgress};
