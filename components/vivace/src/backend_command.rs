@@ -1,7 +1,6 @@
 //! `vivace backend`: jobs on blocks, asked of a running server or done here.
 
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
@@ -19,7 +18,7 @@ use vivace_shards::http::client::{Client as HttpClient, Version};
 use vivace_shards::runtime;
 
 use crate::block_command;
-use crate::command::{complain, print};
+use crate::command::{complain, finish, parse_arguments};
 use crate::offline;
 
 /// A scheduler answers once the redaction is durable. While Kafka is down, that takes about a minute.
@@ -119,13 +118,9 @@ struct Redact {
 /// Does what the arguments after `backend` ask for.
 pub fn run(arguments: &[String]) -> ExitCode {
     let (flags, rest) = split_flags(arguments);
-    let all = std::iter::once("vivace backend").chain(rest.iter().map(String::as_str));
-    let (command, credentials) = match Arguments::try_parse_from(all) {
+    let (command, credentials) = match parse_arguments::<Arguments>("vivace backend", &rest) {
         Ok(arguments) => (arguments.command, arguments.credentials),
-        Err(error) => {
-            let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
-        }
+        Err(code) => return code,
     };
     let here = |work, wanted: &Here| {
         offline::run(
@@ -155,13 +150,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
         Command::Compact(wanted) => here(Work::Compact, wanted),
         Command::Retention(wanted) => here(Work::Retention, wanted),
     };
-    match done {
-        Ok(text) => print(&text),
-        Err(error) => {
-            complain(&error.to_string());
-            ExitCode::FAILURE
-        }
-    }
+    finish(done)
 }
 
 /// As `vivace block list` does it.
@@ -251,41 +240,21 @@ fn submit(
     criteria: Criteria,
     dry_run: bool,
 ) -> Result<Submitted, BoxError> {
-    let config = runtime::Config {
-        shards: 1,
-        pin: false,
-        ..runtime::Config::default()
-    };
     let authorization = token.map(|token| http::HeaderValue::try_from(format!("Bearer {token}")));
     let authorization = authorization.transpose()?;
-    let answer = Arc::new(Mutex::new(None));
-    let (tenant, told) = (tenant.to_owned(), Arc::clone(&answer));
-    let (server, criteria) = (server.to_owned(), Mutex::new(Some(criteria)));
-    runtime::run(config, move || {
-        let criteria = criteria.lock().ok().and_then(|mut one| one.take());
-        let (server, tenant, told) = (server.clone(), tenant.clone(), Arc::clone(&told));
-        let authorization = authorization.clone();
-        async move {
-            let criteria = criteria.ok_or("internal error: the request was already submitted")?;
-            let submitted = async {
-                let addresses = addresses_of(&server).await?;
-                let address = *addresses
-                    .first()
-                    .ok_or("the server name resolves to no address")?;
-                let connection = HttpClient::connect(address, Version::Http2).await;
-                let connection = connection.map_err(|error| error.to_string())?;
-                let client = Client::new(Connection::new(connection), PATIENCE);
-                let client = client.with_authorization(authorization).counting_traces();
-                let submitted = client.redact(&tenant, &criteria, dry_run).await;
-                submitted.map_err(|status| status.message.to_string())
-            };
-            let submitted = submitted.await;
-            if let Ok(mut told) = told.lock() {
-                *told = Some(submitted);
-            }
-            Ok(())
-        }
-    })?;
-    let answer = answer.lock().ok().and_then(|mut answer| answer.take());
+    let (server, tenant) = (server.to_owned(), tenant.to_owned());
+    let submit = move || async move {
+        let addresses = addresses_of(&server).await?;
+        let address = *addresses
+            .first()
+            .ok_or("the server name resolves to no address")?;
+        let connection = HttpClient::connect(address, Version::Http2).await;
+        let connection = connection.map_err(|error| error.to_string())?;
+        let client = Client::new(Connection::new(connection), PATIENCE);
+        let client = client.with_authorization(authorization).counting_traces();
+        let submitted = client.redact(&tenant, &criteria, dry_run).await;
+        submitted.map_err(|status| status.message.to_string())
+    };
+    let answer = offline::on_one_shard(runtime::Config::default(), submit)?;
     Ok(answer.ok_or("the server did not respond")??)
 }

@@ -1,5 +1,6 @@
 //! The process: what the command line asks for, and the exit code.
 
+use std::fmt::Display;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::process::ExitCode;
@@ -20,7 +21,8 @@ use crate::logging::{self, Format};
 use crate::process::{Given, Process};
 use crate::target::Target;
 use crate::{
-    backend_command, block_command, metrics, sampling_command, settings, start, tls, version,
+    backend_command, block_command, gateway_command, metrics, settings, start, tls, tool_commands,
+    version,
 };
 
 /// Patience of `-health`.
@@ -30,24 +32,16 @@ const HEALTH_ANSWER_MAX: u64 = 64 << 10;
 
 /// Does what the arguments (without the program's name) ask for, and gives the exit code.
 pub fn main(arguments: &[String]) -> ExitCode {
-    if let Some(("block", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
-        return block_command::run(rest);
-    }
-    if let Some(("backend", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
-        return backend_command::run(rest);
-    }
-    if let Some(("sampling", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
-        return sampling_command::run(rest);
-    }
-    if let Some(("gateway", rest)) = arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
-        return crate::gateway_command::run(rest);
-    }
     match arguments.split_first().map(|(a, rest)| (a.as_str(), rest)) {
+        Some(("block", rest)) => return block_command::run(rest),
+        Some(("backend", rest)) => return backend_command::run(rest),
+        Some(("sampling", rest)) => return tool_commands::sampling(rest),
+        Some(("gateway", rest)) => return gateway_command::run(rest),
         Some(("query", rest)) => return vivace_cli::query(rest).into(),
         Some(("import", rest)) => return vivace_cli::import(rest).into(),
         Some(("vulture", rest)) => return vivace_cli::vulture(rest).into(),
-        Some(("doctor", rest)) => return crate::tool_commands::doctor(rest),
-        Some(("plan", rest)) => return crate::tool_commands::plan(rest),
+        Some(("doctor", rest)) => return tool_commands::doctor(rest),
+        Some(("plan", rest)) => return tool_commands::plan(rest),
         _ => {}
     }
     match Command::parse(arguments) {
@@ -66,7 +60,27 @@ pub fn with_default_file(mut invocation: Invocation) -> Invocation {
     invocation
 }
 
-pub fn print(text: &str) -> ExitCode {
+/// Parses the arguments of a subcommand. On an error or `--help` it prints the text, and returns the exit code.
+pub fn parse_arguments<T: clap::Parser>(name: &str, arguments: &[String]) -> Result<T, ExitCode> {
+    let all = std::iter::once(name).chain(arguments.iter().map(String::as_str));
+    T::try_parse_from(all).map_err(|error| {
+        let _ = error.print();
+        ExitCode::from(if error.use_stderr() { 2 } else { 0 })
+    })
+}
+
+/// Prints the output of a subcommand, or its error.
+pub fn finish(outcome: Result<String, impl Display>) -> ExitCode {
+    match outcome {
+        Ok(text) => print(&text),
+        Err(error) => {
+            complain(&error.to_string());
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn print(text: &str) -> ExitCode {
     // Whoever closed the pipe has read enough.
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS

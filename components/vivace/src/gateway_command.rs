@@ -2,23 +2,18 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
 use vivace_cli_files::blocks::split_flags;
 use vivace_config::Command;
 use vivace_gateway::command::Arguments;
 
-use crate::command::{complain, load_config, print};
+use crate::command::{finish, load_config, parse_arguments};
 
 /// Does what the arguments after `gateway` ask for.
 pub fn run(arguments: &[String]) -> ExitCode {
     let (flags, rest) = split_flags(arguments);
-    let all = std::iter::once("vivace gateway").chain(rest.iter().map(String::as_str));
-    let arguments = match Arguments::try_parse_from(all) {
+    let arguments = match parse_arguments::<Arguments>("vivace gateway", &rest) {
         Ok(arguments) => arguments,
-        Err(error) => {
-            let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
-        }
+        Err(code) => return code,
     };
     let done = match flags.first() {
         Some(flag) if !arguments.takes_config() => Err(format!(
@@ -30,11 +25,5 @@ pub fn run(arguments: &[String]) -> ExitCode {
             _ => Err("no store is configured: add -config.file=FILE".into()),
         }),
     };
-    match done {
-        Ok(text) => print(&text),
-        Err(error) => {
-            complain(&error.to_string());
-            ExitCode::FAILURE
-        }
-    }
+    finish(done)
 }

@@ -18,7 +18,6 @@ mod modules;
 mod offline;
 mod process;
 mod request_log;
-mod sampling_command;
 mod settings;
 mod start;
 mod status;

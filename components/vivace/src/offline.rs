@@ -1,7 +1,7 @@
 //! Starts `vivace backend compact` and `vivace backend retention`, which work on a bucket without a server.
 
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 
 use vivace_backend_worker::offline::{self, Request, Work};
 use vivace_config::Command;
@@ -36,27 +36,42 @@ pub fn run(flags: &[String], request: Request) -> Result<String, BoxError> {
     // Whatever part of a cluster the file is for: here are all blocks, and nobody else.
     loaded.config.target = "all".to_owned();
     let process = Process::new(Arc::new(loaded.config), given, 1, Vec::new(), unix_nanos())?;
-    let process = Arc::new(process);
     let runtime = Runtime {
-        shards: 1,
-        pin: false,
         memory_limit_bytes: process.memory.budgets,
         ..Runtime::default()
     };
-    let outcome = Arc::new(Mutex::new(None));
-    let told = Arc::clone(&outcome);
+    // It outlives the shard, as in a server.
+    let process = Arc::new(process);
+    let own = Arc::clone(&process);
+    let outcome = on_one_shard(runtime, move || async move {
+        let done = work(&own, &request).await;
+        done.map_err(|error| error.to_string())
+    })?;
+    Ok(outcome.ok_or("the command was aborted")??)
+}
+
+/// Runs a command on one unpinned shard. None: it was aborted.
+pub fn on_one_shard<T: Send + 'static, F: Future<Output = T> + 'static>(
+    runtime: Runtime,
+    command: impl FnOnce() -> F + Send + 'static,
+) -> Result<Option<T>, BoxError> {
+    let runtime = Runtime {
+        shards: 1,
+        pin: false,
+        ..runtime
+    };
+    let (command, (sender, outcome)) = (Mutex::new(Some(command)), mpsc::channel());
     runtime::run(runtime, move || {
-        let (process, request, told) = (Arc::clone(&process), request.clone(), Arc::clone(&told));
+        let command = command.lock().ok().and_then(|mut command| command.take());
+        let sender = sender.clone();
         async move {
-            let done = work(&process, &request).await;
-            if let Ok(mut told) = told.lock() {
-                *told = Some(done.map_err(|error| error.to_string()));
-            }
+            let command = command.ok_or("internal error: the command was started twice")?;
+            // The receiver outlives the runtime.
+            let _ = sender.send(command().await);
             Ok(())
         }
     })?;
-    let outcome = outcome.lock().ok().and_then(|mut outcome| outcome.take());
-    Ok(outcome.ok_or("the command was aborted")??)
+    Ok(outcome.try_recv().ok())
 }
 
 async fn work(process: &Process, request: &Request) -> Result<String, BoxError> {

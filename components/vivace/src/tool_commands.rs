@@ -1,6 +1,6 @@
-//! `vivace doctor` and `vivace plan`: the standard streams, and how the server would start.
+//! `vivace doctor`, `plan` and `sampling`: the standard streams, and how the server would start.
 
-use std::io::{stderr, stdout};
+use std::io::{stderr, stdin, stdout};
 use std::process::ExitCode;
 
 use crate::command::{load_config, with_default_file};
@@ -29,4 +29,11 @@ pub fn plan(arguments: &[String]) -> ExitCode {
         &mut stdout(),
         &mut stderr(),
     ))
+}
+
+/// Does what the arguments after `sampling` ask for.
+pub fn sampling(arguments: &[String]) -> ExitCode {
+    let (mut input, mut out, mut err) = (stdin().lock(), stdout().lock(), stderr().lock());
+    let code = vivace_cli::sampling::run(arguments, &mut input, &mut out, &mut err);
+    ExitCode::from(code)
 }
