@@ -1,20 +1,18 @@
 //! Replicas that share a store.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderMap, Request};
+use http::HeaderMap;
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
 use vivace_gateway::{Authenticator, Gateway, command, routes};
 use vivace_protocol::access::Grant;
-use vivace_shards::http::client::{Client, Version};
-use vivace_shards::http::{Asking, Check, Gate, Pass, Rejection, Router, ServerOptions, serve};
-use vivace_shards::net::{ListenOptions, TcpListener};
-use vivace_shards::shutdown::{self, Signal};
+use vivace_shards::http::test_server::TestServer;
+use vivace_shards::http::{Asking, Check, Gate, Pass, Rejection, Router};
+use vivace_shards::shutdown::Signal;
 use vivace_shards::sim::{self, Ended, Sim};
 use vivace_shards::{Class, Task, spawn};
 use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
@@ -74,10 +72,9 @@ pub struct Replica {
     pub gateway: Arc<Gateway>,
     /// A token for `admin`.
     pub admin: String,
-    address: SocketAddr,
     stop: Signal,
     running: Task<()>,
-    _serving: Task<()>,
+    server: TestServer,
 }
 
 pub struct Answer {
@@ -146,8 +143,6 @@ impl Replica {
             Rc::new(Authenticator::new(Arc::clone(&gateway))),
             "",
         ));
-        let listener =
-            TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
         let router = routes(&gateway)
             .unwrap()
             .into_iter()
@@ -158,19 +153,9 @@ impl Replica {
             gate,
             gateway,
             admin: admin.to_owned(),
-            address: listener.local_addr().unwrap(),
             stop,
             running: spawn(Class::Background, async move { own.run(stopped).await }),
-            _serving: spawn(Class::Query, async move {
-                serve(
-                    listener,
-                    Rc::new(router),
-                    ServerOptions::default(),
-                    shutdown::signal(),
-                )
-                .await
-                .unwrap();
-            }),
+            server: TestServer::start(router),
         }
     }
 
@@ -211,15 +196,10 @@ impl Replica {
         headers: &[(&str, &str)],
         body: String,
     ) -> Answer {
-        let client = Client::connect(self.address, Version::Http1).await.unwrap();
-        let request = Request::builder().method(method).uri(path);
-        let request = headers.iter().fold(request, |request, (name, value)| {
-            request.header(*name, *value)
-        });
-        let (head, body) = client
-            .send(request.body(body.into()).unwrap())
+        let (head, body) = self
+            .server
+            .send(method, path, headers, body)
             .await
-            .unwrap()
             .into_parts();
         Answer {
             status: head.status.as_u16(),

@@ -1,19 +1,15 @@
 //! Query frontends that share a store.
 
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::Request;
 use serde_json::Value;
 use vivace_config::blocks::tenant_limits::Limits;
 use vivace_config::{Invocation, Source, load};
 use vivace_overrides::{Overrides, route};
-use vivace_shards::http::client::{Client, Version};
-use vivace_shards::http::{Router, ServerOptions, serve};
-use vivace_shards::net::{ListenOptions, TcpListener};
+use vivace_shards::http::Router;
+use vivace_shards::http::test_server::TestServer;
 use vivace_shards::sim::{self, Ended, Sim};
 use vivace_shards::{Class, Task, shutdown, spawn};
 use vivace_storage::sim::SimStore;
@@ -36,8 +32,8 @@ pub fn simulate(seed: u64, test: impl AsyncFn(Rc<SimStore>) + Copy + 'static) {
 pub struct Frontend {
     pub overrides: Overrides,
     pub limits: ShardLimits,
-    address: SocketAddr,
-    _tasks: [Task<()>; 3],
+    server: TestServer,
+    _tasks: [Task<()>; 2],
 }
 
 #[derive(Debug)]
@@ -78,21 +74,12 @@ impl Frontend {
         let gate = TenantHeader::of(&config).gate("");
         let limits = Arc::new(SharedLimits::start(Arc::new(config), false).unwrap());
         let overrides = Overrides::open(&limits).unwrap();
-        let listener =
-            TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default()).unwrap();
-        let address = listener.local_addr().unwrap();
         let router = Router::new(gate)
             .same_origin()
             .add_route(route(&overrides).unwrap());
-        let serving = serve(
-            listener,
-            Rc::new(router),
-            ServerOptions::default(),
-            shutdown::signal(),
-        );
+        let server = TestServer::start(router);
         let reloaded = Arc::clone(&limits);
         let tasks = [
-            spawn(Class::Query, async { serving.await.unwrap() }),
             spawn(Class::Background, overrides.clone().run()),
             spawn(Class::Background, async move {
                 reloaded.reload(shutdown::signal()).await
@@ -101,7 +88,7 @@ impl Frontend {
         Self {
             overrides,
             limits: ShardLimits::new(limits),
-            address,
+            server,
             _tasks: tasks,
         }
     }
@@ -113,19 +100,13 @@ impl Frontend {
     /// `line`: a method, and perhaps a query such as `GET ?scope=merged`. An empty `etag` is not sent.
     pub async fn send(&self, tenant: &str, line: &str, etag: &str, body: impl ToString) -> Answer {
         let (method, query) = line.split_once(' ').unwrap_or((line, ""));
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("/api/overrides{query}"));
-        for (name, value) in [("x-scope-orgid", tenant), ("if-match", etag)] {
-            if !value.is_empty() {
-                request = request.header(name, value);
-            }
-        }
-        let client = Client::connect(self.address, Version::Http1).await.unwrap();
-        let response = client
-            .send(request.body(Bytes::from(body.to_string())).unwrap())
-            .await
-            .unwrap();
+        let path = format!("/api/overrides{query}");
+        let mut headers = vec![("x-scope-orgid", tenant), ("if-match", etag)];
+        headers.retain(|(_, value)| !value.is_empty());
+        let response = self
+            .server
+            .send(method, &path, &headers, body.to_string())
+            .await;
         let etag = response
             .headers()
             .get("etag")

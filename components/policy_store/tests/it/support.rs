@@ -1,23 +1,21 @@
 //! Query frontends that share a store.
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use http::{HeaderMap, Request};
+use http::HeaderMap;
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
 use vivace_policy_store::{
     Advice, Advisor, Policies, PolicyApiError, check_overrides, recommendation_routes, routes,
 };
 use vivace_sampling::PolicySet;
-use vivace_shards::http::client::{Client, Version};
-use vivace_shards::http::{Gate, Router, ServerOptions, serve};
-use vivace_shards::net::{ListenOptions, TcpListener};
+use vivace_shards::http::test_server::TestServer;
+use vivace_shards::http::{Gate, Router};
 use vivace_shards::sim::{self, Ended, Sim};
 use vivace_shards::{Class, Task, shutdown, spawn};
 use vivace_storage::Storage;
@@ -95,7 +93,7 @@ pub struct Frontend {
     pub policies: Policies,
     pub storage: Storage,
     pub script: Rc<Script>,
-    address: SocketAddr,
+    server: TestServer,
     _tasks: Vec<Task<()>>,
 }
 
@@ -135,27 +133,15 @@ impl Frontend {
         let limits =
             Arc::new(SharedLimits::start_with(Arc::new(config), false, check_overrides).unwrap());
         let policies = Policies::new(Arc::clone(&limits)).unwrap();
-        let listener =
-            TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
-        let address = listener.local_addr().unwrap();
         let script = Rc::<Script>::default();
         let routes = routes(&policies, &storage, Rc::new(Episode::default()));
         let routes = routes.unwrap().into_iter();
         let routes =
             routes.chain(recommendation_routes(&policies, &storage, script.clone()).unwrap());
-        let router = Rc::new(routes.fold(Router::new(gate).same_origin(), Router::add_route));
+        let router = routes.fold(Router::new(gate).same_origin(), Router::add_route);
+        let server = TestServer::start(router);
         let (polled, store) = (policies.clone(), storage.clone());
         let tasks = vec![
-            spawn(Class::Query, async move {
-                serve(
-                    listener,
-                    router,
-                    ServerOptions::default(),
-                    shutdown::signal(),
-                )
-                .await
-                .unwrap();
-            }),
             spawn(Class::Background, async move { polled.run(&store).await }),
             spawn(Class::Background, async move {
                 limits.reload(shutdown::signal()).await
@@ -165,7 +151,7 @@ impl Frontend {
             policies,
             storage,
             script,
-            address,
+            server,
             _tasks: tasks,
         }
     }
@@ -177,17 +163,11 @@ impl Frontend {
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
     ) -> Answer {
-        let client = Client::connect(self.address, Version::Http1).await.unwrap();
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("/adaptive-traces/api/v1{path}"));
-        let request = headers.iter().fold(request, |request, (name, value)| {
-            request.header(*name, *value)
-        });
-        let (head, body) = client
-            .send(request.body(body.into()).unwrap())
+        let path = format!("/adaptive-traces/api/v1{path}");
+        let (head, body) = self
+            .server
+            .send(method, &path, headers, body)
             .await
-            .unwrap()
             .into_parts();
         Answer {
             status: head.status.as_u16(),
