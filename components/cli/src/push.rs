@@ -187,3 +187,26 @@ fn kind_of(status: StatusCode, message: &str, retry_after: Option<Duration>) -> 
         _ => Kind::Fatal,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spans_are_given_up_only_if_the_refusal_is_certain() {
+        for (status, text, expected) in [
+            (400, "trace ids must be 128 bit", Kind::Invalid),
+            (400, "decompressed body larger than 9", Kind::TooLarge),
+            (429, "received message larger than max", Kind::TooLarge),
+            (429, "RATE_LIMITED: batch size (9 bytes)", Kind::TooLarge),
+            (429, "message exceeds maximum size", Kind::Retry(None)),
+            (502, "request entity too large", Kind::Retry(None)),
+            (503, "error unmarshalling request", Kind::Retry(None)),
+            (429, "the rate is 0 for this tenant", Kind::Fatal),
+            (503, "no org id", Kind::Fatal),
+        ] {
+            let status = StatusCode::from_u16(status).unwrap();
+            assert_eq!(kind_of(status, text, None), expected, "{text}");
+        }
+    }
+}

@@ -30,12 +30,11 @@ pub use config::{Config, SpanLog, SpanMetric, TenantLimits};
 pub use grpc::{add_methods, grpc_server};
 pub use http::{refusal_response, router};
 pub use intake::{Intake, Observer, Origin};
+pub use proxy::Route;
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
 pub use service::Service;
-pub use sink::{
-    KafkaPartitions, PartitionSink, Proxy, Push, PushError, Pushed, Route, ShardPartitions, Spread,
-};
+pub use sink::{KafkaPartitions, PartitionSink, Push, PushError, Pushed, ShardPartitions, Spread};
 pub use source::Source;
 pub use split::split;
 pub use tenants::Shared;

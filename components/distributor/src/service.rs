@@ -8,8 +8,9 @@ use crate::limits::{
     TRUNCATION_LINES_PER_SECOND,
 };
 use crate::metrics::{self, Metrics};
+use crate::proxy::{self, Route};
 use crate::refusal::Refusal;
-use crate::sink::{PartitionSink, Proxy, Push, PushError, Pushed, Route};
+use crate::sink::{PartitionSink, Push, PushError, Pushed};
 use crate::source::Source;
 use crate::spans::SpanWatch;
 use crate::split::split;
@@ -23,6 +24,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use vivace_limits::{RateLimit, Throttle};
 use vivace_model::SpanBatch;
+use vivace_otlp_client::Exporter;
 use vivace_protocol::otlp::walk::count_spans;
 use vivace_protocol::otlp::{LIVE_TRACES_EXCEEDED, ScanOptions, Scanned, Scanner, WriteAttributes};
 use vivace_shards::grpc::Code;
@@ -168,7 +170,7 @@ impl Service {
         }
         let observed = self.observed(tenant, &request, arrival).await?;
         let (spans, result) = match (inner.route)(tenant) {
-            Route::Proxy(proxy) => self.proxy(&*proxy, &known, request, arrival).await,
+            Route::Proxy(exporter) => self.proxy(&exporter, &known, request, arrival).await,
             Route::Partitions(sink) => {
                 let scanned = self.scan(&*sink, tenant, limits, &request, arrival).await;
                 let (scanned, _charge) = scanned.inspect_err(|refusal| {
@@ -232,7 +234,7 @@ impl Service {
     /// Returns the spans of the request besides the result.
     async fn proxy(
         &self,
-        proxy: &dyn Proxy,
+        exporter: &Exporter,
         known: &Known,
         request: Bytes,
         arrival: Arrival<'_>,
@@ -247,7 +249,12 @@ impl Service {
                 Err(refusal) => return (spans, Err(refusal)),
             },
         };
-        let sent = proxy.send(&known.name, request, arrival.skip_metrics_generation);
+        let sent = proxy::send(
+            exporter,
+            &known.name,
+            request,
+            arrival.skip_metrics_generation,
+        );
         (spans, sent.await)
     }
 

@@ -2,12 +2,14 @@
 
 use super::support::{Sink, on_a_shard, span};
 use crate::grpc::EXPORT;
-use crate::{Accepted, Config, Proxy, Refusal, Route, Service, Shared, TenantLimits};
+use crate::{Config, Route, Service, Shared, TenantLimits};
 use bytes::Bytes;
-use futures_util::future::{LocalBoxFuture, ready};
 use prost::Message;
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::rc::Rc;
+use vivace_config::blocks::adaptive_traces::Forward;
+use vivace_otlp_client::{Exporter, Settings};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
 use vivace_protocol::otlp::{WriteAttributes, write_request};
@@ -15,8 +17,9 @@ use vivace_protocol::tempopb::{
     AnyValue, ExportTraceServiceRequest, KeyValue, Resource, ResourceSpans, ScopeSpans, Value,
 };
 use vivace_shards::grpc::client::{CallOptions, Client as GrpcClient};
+use vivace_shards::grpc::{Call, Server};
 use vivace_shards::http::client::{Client, Version};
-use vivace_shards::http::{Asking, Check, Gate, Pass, ServerOptions, serve};
+use vivace_shards::http::{Asking, Check, Gate, Pass, Router, ServerOptions, serve};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::{Class, shutdown, spawn};
 
@@ -37,19 +40,27 @@ impl Gate for Cart {
     }
 }
 
-#[derive(Default)]
-struct Upstream(RefCell<Vec<Bytes>>);
+fn listen(router: Router) -> SocketAddr {
+    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default()).unwrap();
+    let (address, options) = (listener.local_addr().unwrap(), ServerOptions::default());
+    let serving = serve(listener, Rc::new(router), options, shutdown::signal());
+    spawn(Class::Ingest, serving).detach();
+    address
+}
 
-impl Proxy for Upstream {
-    fn send<'a>(
-        &'a self,
-        _: &'a str,
-        request: Bytes,
-        _: bool,
-    ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>> {
-        self.0.borrow_mut().push(request);
-        Box::pin(ready(Ok(Accepted::default())))
-    }
+/// The route to an OTLP endpoint that collects its requests.
+fn upstream(arrived: Rc<RefCell<Vec<Bytes>>>) -> Route {
+    let export = async move |call: Call| {
+        arrived.borrow_mut().push(call.message);
+        Ok(Bytes::new())
+    };
+    let address = listen(Router::open().mount_grpc(Server::new().unary(EXPORT, export)));
+    let forward = Forward {
+        endpoint: format!("http://{address}"),
+        ..Forward::default()
+    };
+    let settings = Settings::new(&forward).unwrap().unwrap();
+    Route::Proxy(Rc::new(Exporter::new(settings, true)))
 }
 
 fn resource(team: &str) -> Option<Resource> {
@@ -71,11 +82,7 @@ async fn pose(route: Route, spans: usize) {
     let shared = Shared::new(1, "a");
     let service = Service::new(Config::default(), shared, limits, move |_| route.clone());
     let router = crate::router(&service, Rc::new(Cart)).unwrap();
-    let router = Rc::new(router.mount_grpc(crate::grpc_server(&service)));
-    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default()).unwrap();
-    let (address, options) = (listener.local_addr().unwrap(), ServerOptions::default());
-    let serving = serve(listener, router, options, shutdown::signal());
-    spawn(Class::Ingest, serving).detach();
+    let address = listen(router.mount_grpc(crate::grpc_server(&service)));
     let resource_spans = vec![ResourceSpans {
         resource: resource("pay"),
         scope_spans: vec![ScopeSpans {
@@ -97,12 +104,13 @@ async fn pose(route: Route, spans: usize) {
 #[test]
 fn a_writer_cannot_pose_as_another_team() {
     on_a_shard(|| async {
-        let (sink, upstream) = (Rc::new(Sink::default()), Rc::new(Upstream::default()));
+        let (sink, proxied) = (Rc::new(Sink::default()), Rc::new(RefCell::default()));
+        let proxy = upstream(Rc::clone(&proxied));
         pose(Route::Partitions(sink.clone()), 1).await;
-        pose(Route::Proxy(upstream.clone()), 1).await;
+        pose(proxy.clone(), 1).await;
         // Large enough to be rewritten beside the shard.
-        pose(Route::Proxy(upstream.clone()), 6000).await;
-        let mut arrived = upstream.0.take();
+        pose(proxy, 6000).await;
+        let mut arrived = proxied.take();
         for push in sink.pushed.take() {
             let stored = write_request(&push.batch.view(), 0..1, never).await;
             arrived.push(stored.into());
