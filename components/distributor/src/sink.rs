@@ -3,9 +3,6 @@
 mod kafka;
 mod shards;
 
-use crate::answer::Accepted;
-use crate::refusal::Refusal;
-use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use std::rc::Rc;
 use vivace_model::{Partitions, SpanBatch};
@@ -40,22 +37,4 @@ pub trait PartitionSink {
 
     /// Resolves once the batch is durable and can be found.
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>>;
-}
-
-/// Another OTLP receiver, which gets requests as they came.
-pub trait Proxy {
-    /// Resolves to what that receiver has answered.
-    fn send<'a>(
-        &'a self,
-        tenant: &'a str,
-        request: Bytes,
-        skip_metrics_generation: bool,
-    ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>>;
-}
-
-/// Where a request goes. It is chosen once for each request.
-#[derive(Clone)]
-pub enum Route {
-    Partitions(Rc<dyn PartitionSink>),
-    Proxy(Rc<dyn Proxy>),
 }
