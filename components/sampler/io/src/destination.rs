@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use vivace_distributor::{PartitionSink, Push, PushError, split};
-use vivace_follower::Backoff;
+use vivace_follower::Retrier;
 use vivace_model::{Partitions, SpanBatch};
 use vivace_otlp_client::Exporter;
 use vivace_shards::metrics::counter;
@@ -22,7 +22,7 @@ impl SpanDestination {
     pub(crate) async fn partitions(&self, from: u32, tenant: &str) -> Partitions {
         match self {
             Self::Log(sink) => {
-                Backoff::new(from)
+                Retrier::new(from)
                     .retry(WRITE, async || sink.partitions(tenant))
                     .await
             }
@@ -32,13 +32,13 @@ impl SpanDestination {
 
     /// Retries until a batch is delivered. Meanwhile the adaptive log keeps what follows.
     pub(crate) async fn deliver(&self, from: u32, tenant: &str, batch: SpanBatch) {
-        let mut backoff = Backoff::new(from);
+        let mut retrier = Retrier::new(from);
         match self {
-            Self::Log(sink) => write(&**sink, tenant, batch, &mut backoff).await,
+            Self::Log(sink) => write(&**sink, tenant, batch, &mut retrier).await,
             Self::Otlp(exporter) => {
                 while let Err(error) = exporter.export(tenant, &batch).await {
                     sleep(error.retry_after.unwrap_or_default()).await;
-                    backoff
+                    retrier
                         .failed(
                             "export kept spans to adaptive_traces.forward.endpoint",
                             &error,
@@ -56,7 +56,7 @@ pub(crate) fn oversized_spans() -> prometheus::IntCounter {
     counter("at_oversized_spans_total", help)
 }
 
-async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, backoff: &mut Backoff) {
+async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, retrier: &mut Retrier) {
     let mut parts = split(batch, sink.max_batch_bytes().unwrap_or(usize::MAX)).await;
     while let Some(batch) = parts.pop() {
         match push(sink, tenant, &batch).await {
@@ -77,7 +77,7 @@ async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, backoff
                 );
             }
             Err(error) => {
-                backoff.failed(WRITE, &error).await;
+                retrier.failed(WRITE, &error).await;
                 parts.push(batch);
             }
         }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::Release;
 
 use vivace_config::Config;
-use vivace_follower::Backoff;
+use vivace_follower::Retrier;
 use vivace_ingest_log::{self as log, Handle, Service};
 use vivace_live_store_io::embedded_settings;
 use vivace_sampler::{Position, Step};
@@ -219,7 +219,7 @@ impl Logs for OfPartition {
                 .append(self.number, vec![record.clone()])
                 .await
         };
-        Ok(Backoff::new(self.number)
+        Ok(Retrier::new(self.number)
             .retry("write to the decision log", append)
             .await)
     }

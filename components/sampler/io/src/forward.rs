@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
-use vivace_follower::Backoff;
+use vivace_follower::Retrier;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_redaction::Redactions;
 use vivace_sampler::{Copier, Part, Record, Rows, Sampled, Selection, Step};
@@ -105,7 +105,7 @@ impl KeptSpanSender<'_> {
         let (partition, tenant) = (self.recent.partition, part.tenant.as_str());
         let partitions = self.destination.partitions(partition, tenant).await;
         let redaction = async || self.redactions.of(tenant);
-        let redaction = Backoff::new(partition)
+        let redaction = Retrier::new(partition)
             .retry("forward kept spans", redaction)
             .await;
         let is_hidden = |id: &TraceId| {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use vivace_distributor::{PushError, Pushed};
-use vivace_follower::{Backoff, Verification, records_lost};
+use vivace_follower::{Retrier, Verification, records_lost};
 use vivace_ingest_log::{Error as LogError, Handle, Reader, Tail};
 use vivace_live_store::{Admission, RecordSource, Store, TraceLimits};
 use vivace_live_store_io::{LogReader, LogRecords, UnderWay, push_error};
@@ -244,7 +244,7 @@ impl RecentStore {
             Some(next) => next,
             None => {
                 let read = async || self.entry(offset, reader).await;
-                match Backoff::new(self.partition).retry(READ, read).await {
+                match Retrier::new(self.partition).retry(READ, read).await {
                     Some((at, payload)) if at < end => self.decode(at, payload),
                     _ => Next::Gap(end),
                 }
@@ -331,7 +331,7 @@ impl RecentStore {
             && let Some(&offset) = offsets.split_off_first()
         {
             let read = async || self.entry(offset, &mut reader).await;
-            let entry = Backoff::new(self.partition).retry(READ, read).await;
+            let entry = Retrier::new(self.partition).retry(READ, read).await;
             if let Some((_, payload)) = entry.filter(|(at, _)| *at == offset) {
                 bytes += payload.len() as u64;
                 let payload = if copies {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_config::Config;
-use vivace_follower::{Backoff, Checkpoint, Checkpoints, DecodeError, Event, Follower, decode};
+use vivace_follower::{Checkpoint, Checkpoints, DecodeError, Event, Follower, Retrier, decode};
 use vivace_ingest_log::{self as log, Handle, Service};
 use vivace_kafka::Record;
 use vivace_live_store::Admission;
@@ -109,7 +109,7 @@ impl Copying<'_> {
                 arrivals.is_stalled.set(copied.is_err());
                 copied
             };
-            Backoff::new(self.recent.partition)
+            Retrier::new(self.recent.partition)
                 .retry("store records of the adaptive topic", copy)
                 .await;
             arrivals.indexed.set(next);

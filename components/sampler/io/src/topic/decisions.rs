@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use vivace_follower::{Backoff, Health, Partition, needs_operator};
+use vivace_follower::{Health, Partition, Retrier, needs_operator};
 use vivace_kafka::Record;
 use vivace_sampler::Step;
 use vivace_shards::time::timeout;
@@ -78,7 +78,7 @@ impl Decisions {
 
     async fn produce(&self, record: &bytes::Bytes) -> u64 {
         let Partition { kafka, number, .. } = &self.partition;
-        let mut backoff = Backoff::new(*number);
+        let mut retrier = Retrier::new(*number);
         loop {
             match kafka.produce(*number, "", vec![record.clone()]).await {
                 Ok(offset) => {
@@ -91,7 +91,7 @@ impl Decisions {
                             "{error}; raise max.message.bytes of the decision topic"
                         )));
                     }
-                    backoff.failed("write to the decision topic", &error).await;
+                    retrier.failed("write to the decision topic", &error).await;
                 }
             }
             // Creates a topic that was deleted.

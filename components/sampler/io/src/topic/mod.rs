@@ -9,7 +9,7 @@ mod partition;
 use std::rc::Rc;
 
 use vivace_config::Config;
-use vivace_follower::{Backoff, Health};
+use vivace_follower::{Health, Retrier};
 use vivace_kafka::Kafka;
 use vivace_shards::time::sleep;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
@@ -136,7 +136,7 @@ pub(crate) fn start(
                 ends.retain(|_, end| *end > 0);
                 Ok::<_, vivace_kafka::Error>(ends.into_keys().collect())
             };
-            add(Backoff::new(configured)
+            add(Retrier::new(configured)
                 .retry("list the partitions of the adaptive topic", with_records)
                 .await);
             sleep(EXTRA_PARTITIONS_INTERVAL).await;

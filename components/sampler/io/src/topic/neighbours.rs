@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use vivace_follower::{self as follower, Backoff};
+use vivace_follower::{self as follower, Retrier};
 use vivace_kafka::{Kafka, Record};
 use vivace_sampler::{Adopted, Step};
 use vivace_shards::BoxError;
@@ -46,7 +46,7 @@ impl Adoptions {
 
 /// `kafka`: the decision topic.
 pub async fn follow(context: &Context, kafka: &Kafka) {
-    let mut backoff = Backoff::new(0);
+    let mut retrier = Retrier::new(0);
     loop {
         sleep(NEIGHBOURS_INTERVAL).await;
         let partitions: Vec<_> = context.partitions.borrow().values().cloned().collect();
@@ -56,10 +56,10 @@ pub async fn follow(context: &Context, kafka: &Kafka) {
             partition.adoptions.is_awaited.set(false);
         }
         match outcome {
-            Ok(()) => backoff.reset(),
+            Ok(()) => retrier.reset(),
             Err(error) => {
                 let what = "read the decisions of other partitions";
-                backoff.failed(what, &error).await;
+                retrier.failed(what, &error).await;
             }
         }
     }

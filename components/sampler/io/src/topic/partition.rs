@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
 use vivace_follower::{
-    self as follower, Backoff, Checkpoint, Checkpoints, Divergence, Follower, Health,
+    self as follower, Checkpoint, Checkpoints, Divergence, Follower, Health, Retrier,
     needs_operator, records_lost,
 };
 use vivace_ingest_log::Handle;
@@ -63,7 +63,7 @@ pub async fn run(
         number,
         health,
     };
-    let mut backoff = Backoff::new(number);
+    let mut retrier = Retrier::new(number);
     loop {
         let (began, mut copy) = (Instant::now(), None);
         let outcome = own.session(&mut copy).await;
@@ -82,10 +82,10 @@ pub async fn run(
             (own.health)(Some(&error.to_string()));
         }
         if began.elapsed() >= STABLE {
-            backoff.reset();
+            retrier.reset();
         }
         if own
-            .unless_stopped(backoff.failed("sample a partition", &error))
+            .unless_stopped(retrier.failed("sample a partition", &error))
             .await
             .is_none()
         {
@@ -300,7 +300,7 @@ impl Own<'_> {
                         .commit_all(group, &[(self.number, commit)].into())
                         .await
                 };
-                Backoff::new(self.number)
+                Retrier::new(self.number)
                     .retry("commit the sampler's offset", commit)
                     .await;
                 last = Some((offset, Instant::now()));
@@ -332,7 +332,7 @@ async fn reach(
         };
         let is_reached = timeout(KAFKA_PATIENCE, copied).await.is_ok();
         let verify = async || spans.divergence(last.end(), &checkpoints_of(last)).await;
-        if Backoff::new(spans.number)
+        if Retrier::new(spans.number)
             .retry("verify the adaptive topic", verify)
             .await
             .is_some()
