@@ -4,7 +4,7 @@
 //! later, only where the configuration asks for it.
 
 use vivace_config::Config;
-use vivace_query_frontend_io::JOIN;
+use vivace_querier_io::JOIN;
 use vivace_shards::dns::Address;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer;

@@ -153,7 +153,7 @@ impl Modules {
 
     /// When it became that, in nanoseconds since 1970; none before it was anything on all shards.
     pub fn since(&self, module: Module) -> Option<u64> {
-        self.with(|table| table.since.get(module).copied())
+        self.with(|table| table.since.get(&module).copied())
     }
 
     /// A module cannot do its work in this configuration, or not yet: the process goes on with the others, and is not ready.
