@@ -3,7 +3,7 @@
 use serde_json::json;
 use vivace_bench::data::{Generator, Shape};
 
-use crate::common::{self, Options, Result, Server};
+use crate::common::{self, Result, Server};
 use crate::load;
 
 #[test]
