@@ -15,7 +15,7 @@ pub use cursor::Cursor;
 pub use decode::{DecodeError, decode};
 pub use follower::{Event, Follower, Health, needs_operator};
 pub use metrics::records_lost;
-pub use retry::{Retrier, Retrier as Backoff};
+pub use retry::Retrier;
 pub use verification::Verification;
 
 #[cfg(test)]

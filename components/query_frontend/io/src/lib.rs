@@ -15,5 +15,3 @@ pub use deferred::DeferredSources;
 pub use frontend::{Deps, connect, frontend};
 pub use queries::{Others, Queries, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};
-
-pub use vivace_querier_io::JOIN;
