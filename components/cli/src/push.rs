@@ -204,6 +204,8 @@ mod tests {
             (503, "error unmarshalling request", Kind::Retry(None)),
             (429, "the rate is 0 for this tenant", Kind::Fatal),
             (503, "no org id", Kind::Fatal),
+            (400, "multiple org IDs present", Kind::Fatal),
+            (400, "request entity too large", Kind::TooLarge),
         ] {
             let status = StatusCode::from_u16(status).unwrap();
             assert_eq!(kind_of(status, text, None), expected, "{text}");

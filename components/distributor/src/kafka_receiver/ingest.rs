@@ -226,6 +226,6 @@ mod tests {
             matches!(failure(refusal), Failure::Backpressure(_))
         };
         assert!(is_retried(10, 100) && is_retried(0, 100) && is_retried(10, 0));
-        assert!(!is_retried(10, 90));
+        assert!(is_retried(0, 10) && !is_retried(10, 90));
     }
 }
