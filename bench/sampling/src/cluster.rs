@@ -6,7 +6,8 @@ use std::time::Duration;
 use vivace_anomaly::Episode;
 use vivace_model::{Partitions, SpanBatch};
 use vivace_sampler::{
-    ActiveSet, Copier, Learning, Part, Record, Rows, Sampled, Sampler, Selection, Settings, Step,
+    ActiveSet, AdaptiveRecord, Copier, Learning, RowSelection, Rows, Sampled, Sampler,
+    SamplerSettings, Step, TenantStep,
 };
 use vivace_sampling::PolicySet;
 
@@ -30,7 +31,7 @@ impl Cluster {
     pub fn new(set: PolicySet, processes: u32, partitions: u32) -> Self {
         let processes: Vec<Learning> = (0..processes).map(|_| Learning::default()).collect();
         // The defaults of the configuration, with ample memory.
-        let settings = Settings {
+        let settings = SamplerSettings {
             recent: Duration::from_secs(300),
             recent_bytes: 0,
             memory_bytes: 1 << 30,
@@ -90,7 +91,7 @@ impl Cluster {
                 .offsets
                 .iter()
                 .filter_map(|offset| partition.get(*offset));
-            let records: Vec<Record> = records.map(|(_, record)| record.clone()).collect();
+            let records: Vec<AdaptiveRecord> = records.map(|(_, record)| record.clone()).collect();
             let step = self.samplers[number].decide(&due, &records);
             for part in &step.parts {
                 self.forward(part, Rows::Due, &records.iter().collect::<Vec<_>>())?;
@@ -109,12 +110,17 @@ impl Cluster {
         Ok(())
     }
 
-    fn forward(&mut self, part: &Part, rows: Rows, records: &[&Record]) -> Result<()> {
+    fn forward(
+        &mut self,
+        part: &TenantStep,
+        rows: Rows,
+        records: &[&AdaptiveRecord],
+    ) -> Result<()> {
         if records.is_empty() {
             return Ok(());
         }
         let batches = records.iter().map(|record| &record.batch);
-        let mut selection = Selection::new(part, rows, batches, &INGEST_PARTITIONS, |_| false);
+        let mut selection = RowSelection::new(part, rows, batches, &INGEST_PARTITIONS, |_| false);
         while let Some(batch) = selection.next(&mut self.copier)? {
             self.forwarded.push(batch);
         }

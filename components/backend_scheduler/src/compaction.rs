@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::selection::{Candidate, Selection};
+use crate::selection::{BlockSelection, CompactionCandidate};
 use crate::status::Backlog;
 
 #[derive(Default)]
@@ -16,7 +16,7 @@ pub(crate) struct Plans {
 
 #[derive(Default)]
 struct Plan {
-    jobs: VecDeque<Candidate>,
+    jobs: VecDeque<CompactionCandidate>,
     backlog: Backlog,
     /// When it had a turn.
     served: u64,
@@ -24,7 +24,7 @@ struct Plan {
 
 impl Plans {
     /// What was chosen for a tenant takes the place of what was chosen before.
-    pub(crate) fn set(&mut self, tenant: &Arc<str>, selection: Selection) {
+    pub(crate) fn set(&mut self, tenant: &Arc<str>, selection: BlockSelection) {
         let plan = self.tenants.entry(Arc::clone(tenant)).or_default();
         (plan.jobs, plan.backlog) = (selection.jobs.into(), selection.backlog);
     }
@@ -51,8 +51,8 @@ impl Plans {
     /// The next candidate that `fits`. Every other turn is that of the tenant with most to do, the others go round, so that nobody starves.
     pub(crate) fn next(
         &mut self,
-        fits: impl Fn(&str, &Candidate) -> bool,
-    ) -> Option<(Arc<str>, Candidate)> {
+        fits: impl Fn(&str, &CompactionCandidate) -> bool,
+    ) -> Option<(Arc<str>, CompactionCandidate)> {
         self.turns += 1;
         let mut tried = BTreeSet::new();
         loop {
@@ -83,13 +83,13 @@ mod tests {
     #[test]
     fn the_largest_backlog_goes_first_and_nobody_starves() {
         let mut plans = Plans::default();
-        let job = |n| Candidate {
+        let job = |n| CompactionCandidate {
             inputs: vec![Uuid::from_u128(n)],
             is_mixed: n == 0,
             is_wide: false,
         };
         for (tenant, count) in [("a", 1000), ("b", 3), ("c", 3)] {
-            let selection = Selection {
+            let selection = BlockSelection {
                 jobs: (0..count).map(job).collect(),
                 backlog: Backlog::default(),
             };

@@ -11,7 +11,7 @@ use vivace_shards::time::Instant;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage};
 use crate::limits::COMPACTOR_SILENCE;
-use crate::{Refused, Scheduler};
+use crate::{Scheduler, SchedulerRefusal};
 
 /// No host name has a slash.
 const PREFIX: &str = "compactor/";
@@ -38,8 +38,8 @@ pub(crate) fn worker_label(worker: &str) -> &str {
 pub(crate) type Heard = HashMap<String, Instant>;
 
 impl Scheduler {
-    /// A compactor still works on its job. [`Refused::UnknownJob`]: the job is no longer its own, and it has to stop.
-    pub fn heartbeat(&self, worker: &str, job: &str) -> Result<(), Refused> {
+    /// A compactor still works on its job. [`SchedulerRefusal::UnknownJob`]: the job is no longer its own, and it has to stop.
+    pub fn heartbeat(&self, worker: &str, job: &str) -> Result<(), SchedulerRefusal> {
         if self.inner.stage_with(worker, job)? == Stage::Running {
             self.inner.hear(worker, job);
         }
@@ -48,7 +48,7 @@ impl Scheduler {
 
     /// A compactor stops before its job is done. Another gets the job at once, and no failure is counted.
     #[boxed]
-    pub async fn hand_back(&self, worker: &str, job: &str) -> Result<(), Refused> {
+    pub async fn hand_back(&self, worker: &str, job: &str) -> Result<(), SchedulerRefusal> {
         let inner = &*self.inner;
         if inner.stage_with(worker, job)? != Stage::Running {
             return Ok(());
@@ -68,13 +68,13 @@ impl Scheduler {
 
 impl Inner {
     /// How far a job is that this compactor has, or has finished.
-    fn stage_with(&self, worker: &str, id: &str) -> Result<Stage, Refused> {
+    fn stage_with(&self, worker: &str, id: &str) -> Result<Stage, SchedulerRefusal> {
         self.check_open()?;
         let state = self.state.borrow();
         let is_own = |job: &&Job| job.worker == worker && job.stage != Stage::Failed;
         let job = state.jobs.get(id).filter(|_| is_compactor(worker));
         let stage = job.filter(is_own).map(|job| job.stage);
-        stage.ok_or_else(|| Refused::UnknownJob { job: id.to_owned() })
+        stage.ok_or_else(|| SchedulerRefusal::UnknownJob { job: id.to_owned() })
     }
 
     pub(crate) fn hear(&self, worker: &str, job: &str) {

@@ -10,7 +10,7 @@ use vivace_shards::BoxError;
 use vivace_storage::Blocklist;
 use vivace_tenants::ShardLimits;
 
-use crate::{Refused, StateStore};
+use crate::{SchedulerRefusal, SchedulerStore};
 
 /// What a tenant's overrides say about its blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub trait TraceHider {
         tenant: &'a str,
         batch: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>>;
+    ) -> LocalBoxFuture<'a, Result<Hiding, SchedulerRefusal>>;
 
     /// Records durably how far the ingest log may have spans of a tenant's hidden traces.
     fn cover_log<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Result<(), BoxError>>;
@@ -76,14 +76,14 @@ pub trait TraceHider {
 
 /// What the scheduler is connected to.
 #[derive(Clone)]
-pub struct Deps {
+pub struct SchedulerDeps {
     pub blocklist: Arc<Blocklist>,
     pub limits: Rc<ShardLimits>,
-    pub store: Rc<StateStore>,
+    pub store: Rc<SchedulerStore>,
     pub hider: Rc<dyn TraceHider>,
 }
 
-impl Deps {
+impl SchedulerDeps {
     /// Returns all tenants that have blocks, compacted ones included. None: the first poll has not finished.
     pub(crate) fn tenants(&self) -> Option<Vec<String>> {
         let list = &self.blocklist;

@@ -22,7 +22,7 @@ use crate::limits::{
     RETRY_FIRST, RETRY_MOST,
 };
 use crate::redaction::batch::AWAITS_LOG;
-use crate::selection::{Arrivals, Rules, Selection, select as select_blocks};
+use crate::selection::{Arrivals, BlockSelection, CompactionRules, select as select_blocks};
 use crate::work_list::Trouble;
 
 /// By tenant. None before the first plan, whose blocks count as old.
@@ -152,15 +152,15 @@ impl Inner {
         true
     }
 
-    async fn choose(&self, tenant: &str, arrivals: Option<Arrivals>) -> (Selection, Arrivals) {
+    async fn choose(&self, tenant: &str, arrivals: Option<Arrivals>) -> (BlockSelection, Arrivals) {
         let limits = CompactionOverrides::of(&self.deps.limits, tenant);
         if limits.compaction_disabled || self.state.borrow().batches.applies_to(tenant) {
-            return (Selection::default(), arrivals.unwrap_or_default());
+            return (BlockSelection::default(), arrivals.unwrap_or_default());
         }
         let settings = &self.config.settings;
         let is_narrow = now() < self.state.borrow().narrow_until;
         let now = DateTime::<Utc>::from_timestamp_nanos(now());
-        let mut rules = Rules::new(settings, limits, self.config.patience, now);
+        let mut rules = CompactionRules::new(settings, limits, self.config.patience, now);
         if is_narrow {
             rules = rules.narrow();
         }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Outcome};
-use vivace_shards::grpc::{Code, Server, Status as Rejection};
+use vivace_shards::grpc::{Code, Server, Status};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender, oneshot};
 
-use crate::{Refused, Status, grpc};
+use crate::{SchedulerRefusal, SchedulerStatus, grpc};
 
 /// Capacity of the mailbox.
 const WAITING_MAX: usize = 256;
@@ -19,21 +19,21 @@ pub(crate) enum Request {
     /// A job for a worker.
     Next {
         worker: String,
-        reply: Reply<Result<Option<Assigned>, Refused>>,
+        reply: Reply<Result<Option<Assigned>, SchedulerRefusal>>,
     },
     /// A job has ended.
     Update {
         job: String,
         outcome: Outcome,
-        reply: Reply<Result<(), Refused>>,
+        reply: Reply<Result<(), SchedulerRefusal>>,
     },
     /// A call of `tempopb.BackendScheduler`.
     Call {
-        request: grpc::Request,
-        reply: Reply<Result<Bytes, Rejection>>,
+        request: grpc::SchedulerCall,
+        reply: Reply<Result<Bytes, Status>>,
     },
     /// The content of the status page.
-    Status { reply: Reply<Status> },
+    Status { reply: Reply<SchedulerStatus> },
 }
 
 /// The mailbox of this process's scheduler. Created before the shards start.
@@ -56,13 +56,20 @@ impl Default for SchedulerHandle {
 impl SchedulerHandle {
     /// Waits for a job for this worker; see [`crate::Scheduler::next`]. None: the process is stopping.
     #[boxed]
-    pub async fn next_job(&self, worker: String) -> Option<Result<Option<Assigned>, Refused>> {
+    pub async fn next_job(
+        &self,
+        worker: String,
+    ) -> Option<Result<Option<Assigned>, SchedulerRefusal>> {
         self.ask(|reply| Request::Next { worker, reply }).await
     }
 
     /// Reports the outcome of a job. None: the process is stopping.
     #[boxed]
-    pub async fn update(&self, job: String, outcome: Outcome) -> Option<Result<(), Refused>> {
+    pub async fn update(
+        &self,
+        job: String,
+        outcome: Outcome,
+    ) -> Option<Result<(), SchedulerRefusal>> {
         let update = |reply| Request::Update {
             job,
             outcome,
@@ -73,7 +80,7 @@ impl SchedulerHandle {
 
     /// None: the process is stopping.
     #[boxed]
-    pub async fn status(&self) -> Option<Status> {
+    pub async fn status(&self) -> Option<SchedulerStatus> {
         self.ask(|reply| Request::Status { reply }).await
     }
 
@@ -97,7 +104,7 @@ pub fn add_methods(handle: &Arc<SchedulerHandle>, server: Server) -> Server {
         let handle = Arc::clone(&handle);
         async move {
             let answer = handle.ask(|reply| Request::Call { request, reply });
-            let stopping = || Rejection::new(Code::Unavailable, "the server is stopping");
+            let stopping = || Status::new(Code::Unavailable, "the server is stopping");
             answer.await.ok_or_else(stopping)?
         }
         .boxed_local()

@@ -8,30 +8,30 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use uuid::Uuid;
-use vivace_messages::{Message, SourceError};
+use vivace_messages::{Message, TraceSourceError};
 use vivace_model::TraceId;
 use vivace_protocol::internal::TraceSet;
-use vivace_query_frontend_io::Queries;
-use vivace_redaction::{Redaction, VALID_FOR};
+use vivace_query_frontend_io::ShardQueries;
+use vivace_redaction::{RunningRedaction, VALID_FOR};
 use vivace_shards::BoxError;
 use vivace_shards::peer::Peers;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_storage::Blocklist;
 
-use crate::{Criteria, Hiding, Refused, SchedulerContext, TraceHider};
+use crate::{Criteria, Hiding, SchedulerContext, SchedulerRefusal, TraceHider};
 
 /// How long traces are counted. A redaction goes on without the count.
 const COUNT_PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) struct HiddenTraces {
     context: SchedulerContext,
-    queries: Queries,
+    queries: ShardQueries,
     /// None: the ingest log is at Kafka, which deletes records by their age.
     shards: Option<Peers<Message>>,
     /// Files of the ingest log are being overwritten.
     is_erasing: Cell<bool>,
     /// By batch: how far the ingest log had its traces once no sampler could forward them any more.
-    forwarded: RefCell<BTreeMap<String, Redaction>>,
+    forwarded: RefCell<BTreeMap<String, RunningRedaction>>,
     /// By batch: the fresh blocks that there were when its traces had left the ingest log.
     fresh: RefCell<BTreeMap<String, BTreeSet<Uuid>>>,
     /// By batch: since when only live stores may have its traces.
@@ -41,7 +41,7 @@ pub(crate) struct HiddenTraces {
 impl HiddenTraces {
     pub fn new(
         context: SchedulerContext,
-        queries: Queries,
+        queries: ShardQueries,
         shards: Option<Peers<Message>>,
     ) -> Self {
         Self {
@@ -86,7 +86,7 @@ impl HiddenTraces {
         &self,
         tenant: &str,
         criteria: &Criteria,
-    ) -> Result<(Redaction, bool), Refused> {
+    ) -> Result<(RunningRedaction, bool), SchedulerRefusal> {
         let unreadable = self.context.blocklist.unreadable(tenant);
         if !unreadable.is_empty() {
             tracing::warn!(
@@ -95,7 +95,7 @@ impl HiddenTraces {
                 "the redaction skips blocks whose meta is damaged; submit it again if they are repaired"
             );
         }
-        let mut listed = Redaction::default();
+        let mut listed = RunningRedaction::default();
         if let Criteria::TraceIds(ids) = criteria {
             listed.traces.extend(ids.iter().map(|id| TraceId(*id)));
         }
@@ -109,13 +109,13 @@ impl HiddenTraces {
         }
         let why = match self.queries.to_redact(tenant, criteria).await {
             Ok(found) => return Ok((found, false)),
-            Err(SourceError::Failed(why) | SourceError::Damaged { cause: why, .. }) => {
-                return Err(Refused::SearchFailed { why });
+            Err(TraceSourceError::Failed(why) | TraceSourceError::Damaged { cause: why, .. }) => {
+                return Err(SchedulerRefusal::SearchFailed { why });
             }
             Err(error) => error.to_string(),
         };
         if self.shards.is_some() || listed.traces.is_empty() {
-            return Err(Refused::SearchUnavailable { why });
+            return Err(SchedulerRefusal::SearchUnavailable { why });
         }
         // No commit reaches this offset, and an empty `until` would count as covered.
         listed.until.insert(0, u64::MAX);
@@ -142,7 +142,7 @@ impl HiddenTraces {
     async fn is_past_samplers(
         &self,
         tenant: &str,
-        redaction: &Redaction,
+        redaction: &RunningRedaction,
     ) -> Result<bool, BoxError> {
         let Some(samplers) = self.queries.samplers_of(tenant) else {
             return Ok(true);
@@ -209,7 +209,7 @@ impl TraceHider for HiddenTraces {
         tenant: &'a str,
         batch: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>> {
+    ) -> LocalBoxFuture<'a, Result<Hiding, SchedulerRefusal>> {
         async move {
             let (mut found, awaits_log) = self.to_redact(tenant, criteria).await?;
             let has_searched = self.can_search() && matches!(criteria, Criteria::Query { .. });
@@ -229,16 +229,18 @@ impl TraceHider for HiddenTraces {
             {
                 found.traces.extend(earlier.traces.iter().copied());
             }
-            let redaction = Arc::new(Redaction {
+            let redaction = Arc::new(RunningRedaction {
                 batch: batch.to_owned(),
                 ..found
             });
             let changed = vivace_redaction::change(&self.context.storage, |all| {
                 all.insert(tenant.to_owned(), Arc::clone(&redaction));
             });
-            let changed = changed.await.map_err(|error| Refused::NotDurable {
-                why: error.to_string(),
-            })?;
+            let changed = changed
+                .await
+                .map_err(|error| SchedulerRefusal::NotDurable {
+                    why: error.to_string(),
+                })?;
             self.context.redactions.replace(changed);
             if self.shards.is_none() {
                 // From then on nobody answers who does not know of it.
@@ -255,7 +257,7 @@ impl TraceHider for HiddenTraces {
                 return Ok(());
             };
             let ids = Criteria::TraceIds(pending.traces.iter().map(|id| id.0).collect());
-            let covered = Arc::new(Redaction {
+            let covered = Arc::new(RunningRedaction {
                 batch: pending.batch.clone(),
                 ..self.queries.to_redact(tenant, &ids).await?
             });
@@ -313,7 +315,8 @@ impl TraceHider for HiddenTraces {
             }
             let outcome = failure.map_or(Ok(()), Err);
             // Not one that was begun while samplers were asked.
-            let goes = |one: &Redaction| is_pending(&one.batch) && !staying.contains(&one.batch);
+            let goes =
+                |one: &RunningRedaction| is_pending(&one.batch) && !staying.contains(&one.batch);
             if !all.values().any(|one| goes(one)) {
                 return outcome;
             }
@@ -321,7 +324,7 @@ impl TraceHider for HiddenTraces {
                 // Nobody has them any more, but for the files.
                 let changed = vivace_redaction::change(&self.context.storage, |all| {
                     for one in all.values_mut().filter(|one| goes(one)) {
-                        *one = Arc::new(Redaction {
+                        *one = Arc::new(RunningRedaction {
                             batch: one.batch.clone(),
                             until: one.until.clone(),
                             log: one.log,

@@ -21,11 +21,11 @@ use crate::state::{Asking, State};
 use crate::status::Role;
 use crate::unrecorded::Unrecorded;
 use crate::work_list::Trouble;
-use crate::{Config, Deps, Refused};
+use crate::{Config, SchedulerDeps, SchedulerRefusal};
 
 pub(crate) struct Inner {
     pub config: Config,
-    pub deps: Deps,
+    pub deps: SchedulerDeps,
     pub metrics: Metrics,
     /// Tells this run from others in what the store has.
     pub run: String,
@@ -48,7 +48,7 @@ pub(crate) fn now() -> i64 {
 }
 
 impl Inner {
-    pub(crate) fn new(config: Config, deps: Deps) -> Self {
+    pub(crate) fn new(config: Config, deps: SchedulerDeps) -> Self {
         Self {
             metrics: Metrics::register(),
             run: format!("{:016x}", rand::u64()),
@@ -71,10 +71,10 @@ impl Inner {
         self.role.borrow().clone()
     }
 
-    pub(crate) fn check_open(&self) -> Result<(), Refused> {
+    pub(crate) fn check_open(&self) -> Result<(), SchedulerRefusal> {
         match &*self.role.borrow() {
             Role::Active => Ok(()),
-            Role::StandingBy { holder } => Err(Refused::StandingBy {
+            Role::StandingBy { holder } => Err(SchedulerRefusal::StandingBy {
                 holder: holder.clone(),
             }),
         }
@@ -184,7 +184,7 @@ impl Inner {
     }
 
     /// Notes how a job has ended.
-    pub(crate) fn end(&self, id: &str, outcome: Outcome) -> Result<(), Refused> {
+    pub(crate) fn end(&self, id: &str, outcome: Outcome) -> Result<(), SchedulerRefusal> {
         let found = match outcome {
             Outcome::Redacted { traces_found } => traces_found,
             _ => 0,
@@ -237,17 +237,17 @@ impl Inner {
     }
 
     /// Makes durable what was decided about a job, before anybody is told.
-    pub(crate) async fn persist(&self, job: &str) -> Result<(), Refused> {
+    pub(crate) async fn persist(&self, job: &str) -> Result<(), SchedulerRefusal> {
         let local = self.folder.save_shard(self, shard_of(job));
         let (_, committed) = join(local, self.commits.commit()).await;
         match committed {
             Ok(()) => Ok(()),
-            Err(NotCommitted::Failed(why)) => Err(Refused::NotDurable { why }),
+            Err(NotCommitted::Failed(why)) => Err(SchedulerRefusal::NotDurable { why }),
             Err(NotCommitted::Lost) => {
                 Err(self
                     .check_open()
                     .err()
-                    .unwrap_or_else(|| Refused::NotDurable {
+                    .unwrap_or_else(|| SchedulerRefusal::NotDurable {
                         why: "the lease was lost".to_owned(),
                     }))
             }

@@ -13,7 +13,7 @@ use vivace_limits::Backoff;
 use vivace_shards::BoxError;
 use vivace_shards::event::Lock;
 use vivace_shards::time::{Instant, sleep};
-use vivace_storage::{VerifiedWrite, Version};
+use vivace_storage::{ObjectVersion, VerifiedWrite};
 
 use crate::commits::Commits;
 use crate::inner::{Inner, now};
@@ -21,7 +21,7 @@ use crate::jobs::json::JobJson;
 use crate::jobs::nanos;
 use crate::limits::{IDLE_RENEWAL, LEASE, LEASE_LOOK, RETRY_FIRST, RETRY_MOST};
 use crate::renewal::{Requests, request_renewal};
-use crate::store::StateStore;
+use crate::store::SchedulerStore;
 
 /// Name of the object.
 pub(crate) const KEY: &str = "vivace_scheduler_lease.json";
@@ -45,8 +45,8 @@ pub(crate) struct LeaseJson {
 /// What the holder knows of the objects that it writes.
 #[derive(Default)]
 pub(crate) struct Held {
-    pub lease: RefCell<Option<Version>>,
-    pub work: RefCell<Option<Version>>,
+    pub lease: RefCell<Option<ObjectVersion>>,
+    pub work: RefCell<Option<ObjectVersion>>,
     /// Jobs that stood in the lease when it was taken. They stay there until `work.json` has them.
     pub inherited: RefCell<Vec<JobJson>>,
     /// What `work.json` has: the clock of its jobs, and its redactions.
@@ -60,17 +60,17 @@ pub(crate) struct Held {
 
 /// Another instance's lease, as one that stands by has seen it.
 struct Seen {
-    version: Version,
+    version: ObjectVersion,
     /// Since when its holder has had to renew it. None: it has not been asked to yet.
     since: Option<Instant>,
 }
 
 /// Writes an object over the version that this process knows, or over an earlier write of its own whose answer was lost.
 pub(crate) async fn overwrite_own(
-    store: &StateStore,
+    store: &SchedulerStore,
     key: &str,
     bytes: Bytes,
-    mut version: Option<Version>,
+    mut version: Option<ObjectVersion>,
     is_own: impl Fn(&[u8]) -> bool,
 ) -> Result<VerifiedWrite, BoxError> {
     for _ in 0..2 {

@@ -8,14 +8,14 @@ use thiserror::Error;
 use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{BoxError, rand};
-use vivace_storage::{VerifiedWrite, Version};
+use vivace_storage::{ObjectVersion, VerifiedWrite};
 
 use crate::inner::now;
 use crate::jobs::nanos;
 use crate::lease::{KEY, LeaseJson, overwrite_own};
 use crate::limits::{IDLE_RENEWAL, LEASE, LEASE_RENEWAL, RETRY_FIRST};
 use crate::renewal::request_renewal;
-use crate::store::StateStore;
+use crate::store::SchedulerStore;
 
 /// Why a command cannot acquire or keep the lease.
 #[derive(Debug, Error)]
@@ -32,21 +32,23 @@ pub enum LeaseError {
 
 /// The lease, held by a command. Dropping it does not release it: call [`Self::release`].
 pub struct LeaseGuard<'s> {
-    store: &'s StateStore,
+    store: &'s SchedulerStore,
     lease: LeaseJson,
     /// Tells this command from others.
     run: String,
-    version: Version,
+    version: ObjectVersion,
 }
 
 /// Fails if a scheduler holds the lease, judged by the local clock.
 #[boxed]
-pub async fn check_free(store: &StateStore) -> Result<(), LeaseError> {
+pub async fn check_free(store: &SchedulerStore) -> Result<(), LeaseError> {
     free_lease(store).await.map(drop)
 }
 
 /// Returns the lease if it is free or expired. An idle holder renews only on request, so the caller must ask it before taking over.
-async fn free_lease(store: &StateStore) -> Result<(LeaseJson, Option<Version>), LeaseError> {
+async fn free_lease(
+    store: &SchedulerStore,
+) -> Result<(LeaseJson, Option<ObjectVersion>), LeaseError> {
     let Some((bytes, version)) = store.get(KEY).await.map_err(LeaseError::Store)? else {
         return Ok((LeaseJson::default(), None));
     };
@@ -73,7 +75,7 @@ async fn free_lease(store: &StateStore) -> Result<(LeaseJson, Option<Version>), 
 impl<'s> LeaseGuard<'s> {
     /// Acquires the lease. `holder` is the name that other processes report.
     #[boxed]
-    pub async fn acquire(store: &'s StateStore, holder: String) -> Result<Self, LeaseError> {
+    pub async fn acquire(store: &'s SchedulerStore, holder: String) -> Result<Self, LeaseError> {
         let (mut lease, mut version) = free_lease(store).await?;
         if lease.on_request {
             let asked = request_renewal(store, &lease).await;

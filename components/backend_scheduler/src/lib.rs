@@ -34,13 +34,13 @@ mod work_list;
 
 pub use compactors::compactor_name;
 pub use config::Config;
-pub use deps::{CompactionOverrides, Deps, Hiding, TraceHider};
+pub use deps::{CompactionOverrides, Hiding, SchedulerDeps, TraceHider};
 pub use handle::{SchedulerHandle, add_methods};
-pub use refused::Refused;
+pub use refused::SchedulerRefusal;
 pub use running::{RunningScheduler, SchedulerContext};
 pub use scheduler::Scheduler;
-pub use status::{Backlog, JobState, JobStatus, Role, Status};
-pub use store::StateStore;
+pub use status::{Backlog, JobState, JobSummary, Role, SchedulerStatus};
+pub use store::SchedulerStore;
 pub use submission::Submitted;
 pub use vivace_protocol::backend_work::{Assigned, Criteria, Outcome, Redaction, Work};
 

@@ -3,7 +3,7 @@
 use thiserror::Error;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Refused {
+pub enum SchedulerRefusal {
     /// Another instance gives out the jobs.
     #[error(
         "this backend-scheduler is on standby; {holder}. If the active scheduler has stopped or crashed, a standby takes over within about a minute: retry then"
@@ -38,7 +38,7 @@ pub enum Refused {
     NoBlocks { tenant: String, in_window: bool },
 }
 
-impl Refused {
+impl SchedulerRefusal {
     /// Whether the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

@@ -14,7 +14,7 @@ use crate::commits::Commits;
 use crate::inner::Inner;
 use crate::lease::{self, Held, LeaseJson};
 use crate::limits::{IDLE_RENEWAL, LEASE_RENEWAL, RENEWAL_REQUEST_LASTS};
-use crate::store::StateStore;
+use crate::store::SchedulerStore;
 
 /// Name of the object. No tenant has a `=` in its name.
 const KEY: &str = "vivace_scheduler=standby.json";
@@ -42,7 +42,10 @@ impl Requests {
 }
 
 /// Asks the holder of a lease to show that it is alive.
-pub(crate) async fn request_renewal(store: &StateStore, lease: &LeaseJson) -> Result<(), BoxError> {
+pub(crate) async fn request_renewal(
+    store: &SchedulerStore,
+    lease: &LeaseJson,
+) -> Result<(), BoxError> {
     let request = Request {
         run: lease.run.clone(),
         id: format!("{:016x}", rand::u64()),

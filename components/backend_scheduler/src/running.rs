@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_boxed::boxed;
 use vivace_messages::Message;
-use vivace_query_frontend_io::Queries;
+use vivace_query_frontend_io::ShardQueries;
 use vivace_redaction::Redactions;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::peer::Peers;
@@ -17,7 +17,7 @@ use vivace_tenants::ShardLimits;
 use crate::handle::{Request, SchedulerHandle};
 use crate::hidden::HiddenTraces;
 use crate::limits::PATIENCE;
-use crate::{Config, Deps, Scheduler, StateStore, grpc};
+use crate::{Config, Scheduler, SchedulerDeps, SchedulerStore, grpc};
 
 /// The bucket and the settings for its blocks, on the scheduler's shard. Clones share everything.
 #[derive(Clone)]
@@ -44,7 +44,7 @@ impl RunningScheduler {
         context: &SchedulerContext,
         handle: &SchedulerHandle,
         instance: String,
-        queries: Queries,
+        queries: ShardQueries,
         shards: Option<Peers<Message>>,
     ) -> Option<Self> {
         let requests = handle.take()?;
@@ -63,10 +63,10 @@ impl RunningScheduler {
             },
             settings: context.limits.config().backend_scheduler.clone(),
         };
-        let deps = Deps {
+        let deps = SchedulerDeps {
             blocklist: Arc::clone(&context.blocklist),
             limits: Rc::clone(&context.limits),
-            store: Rc::new(StateStore::new(context.storage.clone())),
+            store: Rc::new(SchedulerStore::new(context.storage.clone())),
             hider: Rc::new(HiddenTraces::new(context.clone(), queries, shards)),
         };
         let scheduler = Scheduler::new(config, deps);

@@ -17,9 +17,9 @@ use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, name_of};
 use crate::limits::{STATUS_JOBS, WORKER_NAME_BYTES};
 use crate::state::Asking;
-use crate::status::{JobState, JobStatus, Status};
+use crate::status::{JobState, JobSummary, SchedulerStatus};
 use crate::unrecorded::is_unrecorded;
-use crate::{Config, Deps, Refused};
+use crate::{Config, SchedulerDeps, SchedulerRefusal};
 
 /// Gives out jobs on blocks. Cheap to clone; lives on one shard.
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    pub fn new(config: Config, deps: Deps) -> Self {
+    pub fn new(config: Config, deps: SchedulerDeps) -> Self {
         Self {
             inner: Rc::new(Inner::new(config, deps)),
         }
@@ -65,7 +65,7 @@ impl Scheduler {
 
     /// A job for this worker: the one that it has not finished, or the next. None: there was none within `job_timeout`.
     #[boxed]
-    pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, Refused> {
+    pub async fn next(&self, worker: &str) -> Result<Option<Assigned>, SchedulerRefusal> {
         let asking = Asking {
             worker,
             merges_any: true,
@@ -74,10 +74,13 @@ impl Scheduler {
         self.next_for(asking).await
     }
 
-    pub(crate) async fn next_for(&self, asking: Asking<'_>) -> Result<Option<Assigned>, Refused> {
+    pub(crate) async fn next_for(
+        &self,
+        asking: Asking<'_>,
+    ) -> Result<Option<Assigned>, SchedulerRefusal> {
         let worker = asking.worker;
         if worker.is_empty() || worker.len() > WORKER_NAME_BYTES {
-            return Err(Refused::Invalid(format!(
+            return Err(SchedulerRefusal::Invalid(format!(
                 "a worker ID must be unique and have 1 to {WORKER_NAME_BYTES} bytes; got {}",
                 worker.len()
             )));
@@ -123,7 +126,7 @@ impl Scheduler {
 
     /// Notes how a job has ended. May be told again when the answer was lost.
     #[boxed]
-    pub async fn update(&self, job: &str, outcome: Outcome) -> Result<(), Refused> {
+    pub async fn update(&self, job: &str, outcome: Outcome) -> Result<(), SchedulerRefusal> {
         let inner = &*self.inner;
         if is_unrecorded(job) {
             return Ok(());
@@ -134,20 +137,20 @@ impl Scheduler {
     }
 
     /// What a job is about.
-    pub(crate) fn kind_of(&self, job: &str) -> Result<JobType, Refused> {
+    pub(crate) fn kind_of(&self, job: &str) -> Result<JobType, SchedulerRefusal> {
         if is_unrecorded(job) {
             return Ok(JobType::Retention);
         }
         self.inner.check_open()?;
         let state = self.inner.state.borrow();
         let kind = state.jobs.get(job).map(|job| job.task.kind());
-        kind.ok_or_else(|| Refused::UnknownJob {
+        kind.ok_or_else(|| SchedulerRefusal::UnknownJob {
             job: job.to_owned(),
         })
     }
 
     /// Lets a compaction that failed too often be tried again. False: there is no such job.
-    pub async fn release(&self, job: &str) -> Result<bool, Refused> {
+    pub async fn release(&self, job: &str) -> Result<bool, SchedulerRefusal> {
         let inner = &*self.inner;
         inner.check_open()?;
         let is_released = inner.state.borrow_mut().release(job, now());
@@ -156,7 +159,7 @@ impl Scheduler {
     }
 
     /// For status pages and the command line.
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> SchedulerStatus {
         let inner = &*self.inner;
         let state = inner.state.borrow();
         let mut counts = BTreeMap::new();
@@ -171,7 +174,7 @@ impl Scheduler {
         }
         jobs.sort_by_key(|job| (std::cmp::Reverse(job.shown_state()), &job.tenant, &job.id));
         jobs.truncate(STATUS_JOBS);
-        let shown = |job: &Job| JobStatus {
+        let shown = |job: &Job| JobSummary {
             id: job.id.clone(),
             tenant: job.tenant.to_string(),
             kind: name_of(job.task.kind()),
@@ -181,7 +184,7 @@ impl Scheduler {
             why: job.why.clone(),
         };
         let backlog = state.plans.backlog();
-        Status {
+        SchedulerStatus {
             role: inner.role(),
             counts,
             jobs: jobs.into_iter().map(shown).collect(),

@@ -15,7 +15,7 @@ use crate::jobs::{Job, Jobs, Stage, Task, nanos};
 use crate::limits::{NARROW_WORKER_LASTS, REASON_BYTES, RETENTION_LATER};
 use crate::looks::Looks;
 use crate::redaction::Batches;
-use crate::refused::Refused;
+use crate::refused::SchedulerRefusal;
 use crate::retention::Due;
 
 #[derive(Default)]
@@ -181,8 +181,8 @@ impl State {
         outcome: Outcome,
         settings: &BackendScheduler,
         now: i64,
-    ) -> Result<Option<Ended>, Refused> {
-        let unknown = || Refused::UnknownJob { job: id.to_owned() };
+    ) -> Result<Option<Ended>, SchedulerRefusal> {
+        let unknown = || SchedulerRefusal::UnknownJob { job: id.to_owned() };
         let before = self.jobs.get(id).ok_or_else(unknown)?.clone();
         let kind = before.task.kind();
         let fits = matches!(
@@ -193,7 +193,7 @@ impl State {
                 | (JobType::Redaction, Outcome::Redacted { .. })
         );
         if !fits {
-            return Err(Refused::WrongOutcome {
+            return Err(SchedulerRefusal::WrongOutcome {
                 job: id.to_owned(),
                 kind: crate::jobs::name_of(kind),
             });

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 /// The scheduler as it is now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Status {
+pub struct SchedulerStatus {
     pub role: Role,
     /// How many jobs there are in each state.
     pub counts: BTreeMap<JobState, usize>,
     /// Jobs one by one, those first that need a look; at most [`crate::limits::STATUS_JOBS`].
-    pub jobs: Vec<JobStatus>,
+    pub jobs: Vec<JobSummary>,
     /// What waits for compaction, by tenant.
     pub backlog: BTreeMap<String, Backlog>,
 }
@@ -25,7 +25,7 @@ pub enum Role {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JobStatus {
+pub struct JobSummary {
     pub id: String,
     pub tenant: String,
     /// `compaction`, `retention`, `redaction`.

@@ -6,18 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
-use vivace_storage::{Error, Storage, VerifiedWrite, Version};
+use vivace_storage::{Error, ObjectVersion, Storage, VerifiedWrite};
 
 /// The store counts as full for so long after a write has failed for lack of space. The scheduler retries more often.
 const FULL_FOR: Duration = Duration::from_secs(30);
 
 /// Reads and writes these objects, and remembers whether the bucket is full.
-pub struct StateStore {
+pub struct SchedulerStore {
     storage: Storage,
     full_at: Cell<Option<Instant>>,
 }
 
-impl StateStore {
+impl SchedulerStore {
     pub fn new(storage: Storage) -> Self {
         Self {
             storage,
@@ -42,7 +42,7 @@ impl StateStore {
         self.storage.write_interval()
     }
 
-    pub(crate) async fn get(&self, key: &str) -> Result<Option<(Bytes, Version)>, BoxError> {
+    pub(crate) async fn get(&self, key: &str) -> Result<Option<(Bytes, ObjectVersion)>, BoxError> {
         Ok(self.storage.get_versioned(key).await?)
     }
 
@@ -55,7 +55,7 @@ impl StateStore {
         &self,
         key: &str,
         bytes: Bytes,
-        version: Option<Version>,
+        version: Option<ObjectVersion>,
     ) -> Result<VerifiedWrite, BoxError> {
         let written = self.storage.put_if_verified(key, bytes, version.as_ref());
         self.noted(written.await)

@@ -15,7 +15,7 @@ use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH};
 use crate::redaction::batch::{AWAITS_LOG, Batch};
 use crate::redaction::submit::{check, include, overlaps};
 use crate::work_list::Trouble;
-use crate::{Hiding, Refused, Scheduler};
+use crate::{Hiding, Scheduler, SchedulerRefusal};
 
 /// A redaction that was accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl Scheduler {
         tenant: &str,
         criteria: Criteria,
         dry_run: bool,
-    ) -> Result<Submitted, Refused> {
+    ) -> Result<Submitted, SchedulerRefusal> {
         self.submit(tenant, criteria, dry_run, false).await
     }
 
@@ -48,11 +48,11 @@ impl Scheduler {
         tenant: &str,
         criteria: Criteria,
         dry_run: bool,
-    ) -> Result<Submitted, Refused> {
+    ) -> Result<Submitted, SchedulerRefusal> {
         if !dry_run && matches!(criteria, Criteria::Query { .. }) {
             return self.submit(tenant, criteria, false, true).await;
         }
-        check(&criteria).map_err(Refused::Invalid)?;
+        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
         self.inner.check_open()?;
         // Hidden traces would not be counted.
         self.inner.check_no_redaction(tenant)?;
@@ -60,8 +60,8 @@ impl Scheduler {
         let submitted = match dry_run && traces == Some(0) {
             true => Submitted::default(),
             false => match self.redact(tenant, criteria, dry_run).await {
-                Err(Refused::NoBlocks { .. }) if traces == Some(0) => Submitted::default(),
-                Err(Refused::NoBlocks { .. }) if dry_run && traces.is_some() => {
+                Err(SchedulerRefusal::NoBlocks { .. }) if traces == Some(0) => Submitted::default(),
+                Err(SchedulerRefusal::NoBlocks { .. }) if dry_run && traces.is_some() => {
                     Submitted::default()
                 }
                 submitted => submitted?,
@@ -81,13 +81,15 @@ impl Scheduler {
         criteria: Criteria,
         dry_run: bool,
         needs_match: bool,
-    ) -> Result<Submitted, Refused> {
-        check(&criteria).map_err(Refused::Invalid)?;
+    ) -> Result<Submitted, SchedulerRefusal> {
+        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
         let inner = &*self.inner;
         inner.check_open()?;
         // Traces may be on their way to the first block.
         let (blocks, without) = match inner.blocks_to_redact(tenant, &criteria).await {
-            Err(refused @ Refused::NoBlocks { .. }) if !dry_run => (Vec::new(), Some(refused)),
+            Err(refused @ SchedulerRefusal::NoBlocks { .. }) if !dry_run => {
+                (Vec::new(), Some(refused))
+            }
             blocks => (blocks?, None),
         };
         inner.check_open()?;
@@ -147,10 +149,10 @@ impl Scheduler {
 }
 
 impl Inner {
-    fn check_no_redaction(&self, tenant: &str) -> Result<(), Refused> {
+    fn check_no_redaction(&self, tenant: &str) -> Result<(), SchedulerRefusal> {
         match self.state.borrow().batches.get(tenant) {
             None => Ok(()),
-            Some(batch) => Err(Refused::UnderRedaction {
+            Some(batch) => Err(SchedulerRefusal::UnderRedaction {
                 tenant: tenant.to_owned(),
                 batch: batch.id.to_string(),
             }),
@@ -162,9 +164,9 @@ impl Inner {
         &self,
         tenant: &str,
         criteria: &Criteria,
-    ) -> Result<Vec<Uuid>, Refused> {
+    ) -> Result<Vec<Uuid>, SchedulerRefusal> {
         let not_now = |why| {
-            Err(Refused::NotNow {
+            Err(SchedulerRefusal::NotNow {
                 tenant: tenant.to_owned(),
                 why,
             })
@@ -197,7 +199,7 @@ impl Inner {
             breathe().await;
         }
         if blocks.is_empty() {
-            return Err(Refused::NoBlocks {
+            return Err(SchedulerRefusal::NoBlocks {
                 tenant: tenant.to_owned(),
                 in_window: !live.is_empty(),
             });
@@ -212,7 +214,7 @@ impl Inner {
         id: &Arc<str>,
         blocks: Vec<Uuid>,
         awaits_log: bool,
-    ) -> Result<usize, Refused> {
+    ) -> Result<usize, SchedulerRefusal> {
         let mut count = 0;
         for some in blocks.chunks(JOBS_PER_BREATH) {
             {
@@ -236,7 +238,7 @@ impl Inner {
             // It tells of what is there now.
             batch.skipped.clear();
             if count == 0 {
-                return Err(Refused::NotNow {
+                return Err(SchedulerRefusal::NotNow {
                     tenant: tenant.to_string(),
                     why: "all of its blocks are being compacted; submit again in a few minutes",
                 });
@@ -250,13 +252,13 @@ impl Inner {
         Ok(count)
     }
 
-    fn lost(&self) -> Refused {
+    fn lost(&self) -> SchedulerRefusal {
         let why = "the lease was lost".to_owned();
         let standing_by = self.check_open().err();
-        standing_by.unwrap_or(Refused::NotDurable { why })
+        standing_by.unwrap_or(SchedulerRefusal::NotDurable { why })
     }
 
-    async fn write_redaction(&self) -> Result<(), Refused> {
+    async fn write_redaction(&self) -> Result<(), SchedulerRefusal> {
         let held = self.held.borrow().as_ref().map(Rc::clone);
         let Some(held) = held else {
             return Err(self.lost());
@@ -265,7 +267,7 @@ impl Inner {
             .await
             .map_err(|trouble| match trouble {
                 Trouble::Raced => self.lost(),
-                Trouble::Store(error) => Refused::NotDurable {
+                Trouble::Store(error) => SchedulerRefusal::NotDurable {
                     why: error.to_string(),
                 },
             })

@@ -20,7 +20,7 @@ use crate::limits::{PUBLISH_ATTEMPTS, REPORT_ATTEMPTS};
 use crate::retain::now;
 use crate::testing::context_and_querier;
 use crate::worker::{Config, Worker};
-use crate::{Jobs, WorkerContext};
+use crate::{JobSource, WorkerContext};
 
 const SETTLE: Duration = Duration::from_secs(60);
 
@@ -34,7 +34,7 @@ struct Scheduler {
     reports: RefCell<Vec<(Uuid, DateTime<Utc>)>>,
 }
 
-impl Jobs for Scheduler {
+impl JobSource for Scheduler {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
             let number = self.waiting.borrow_mut().next();

@@ -90,7 +90,7 @@ impl Worker {
         &self,
         meta: &Arc<BlockMeta>,
         wanted: &Redaction,
-        redacted: Option<&vivace_redaction::Redaction>,
+        redacted: Option<&vivace_redaction::RunningRedaction>,
     ) -> Result<HashSet<TraceId>, Error> {
         let found = match (redacted, &*wanted.criteria) {
             // A trace goes as a whole, though only one of its blocks may have the span that matches.

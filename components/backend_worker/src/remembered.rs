@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_shards::rand;
-use vivace_storage::{ConflictRetry, Modification, ModifyError, TenantBlocks, Version};
+use vivace_storage::{ConflictRetry, Modification, ModifyError, ObjectVersion, TenantBlocks};
 
 use crate::error::Error;
 use crate::limits::{
@@ -63,7 +63,7 @@ impl Worker {
         &self,
         tenant: &str,
         policies: &Policies,
-    ) -> Result<(Known, Option<Version>), Error> {
+    ) -> Result<(Known, Option<ObjectVersion>), Error> {
         let key = format!("{tenant}/{NAME}");
         let found = self.context.storage.get_versioned(&key).await;
         let found = found.map_err(Error::store("read the retention state"))?;

@@ -11,12 +11,12 @@ use vivace_storage::limits::LISTING_MOST;
 
 use crate::limits::FINISH_MOST;
 use crate::worker::{Config, Worker};
-use crate::{Jobs, WorkerContext};
+use crate::{JobSource, WorkerContext};
 
 /// Runs a scheduler's jobs until the process is told to stop. `shards`: where a single process has its live data; None in a cluster.
 pub fn start_worker(
     context: &WorkerContext,
-    jobs: Rc<dyn Jobs>,
+    jobs: Rc<dyn JobSource>,
     querier: Querier,
     shards: Option<Peers<Message>>,
 ) -> Task<()> {
@@ -29,7 +29,7 @@ pub fn start_worker(
         },
         finish: finish.as_std().min(FINISH_MOST),
     };
-    vivace_backend_scheduler::grpc::Client::bad_jobs();
+    vivace_backend_scheduler::grpc::SchedulerGrpcClient::bad_jobs();
     let worker = Worker::new(config, context.clone(), querier, shards);
     let work = async move { worker.run(&*jobs, shutdown::signal().wait()).await };
     spawn(Class::Background, work)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_config::{Invocation, Source, load};
-use vivace_querier::{Caches, Querier};
+use vivace_querier::{Querier, QuerierCaches};
 use vivace_querier_io::ListedBlocks;
 use vivace_shards::BoxError;
 use vivace_storage::{Blocklist, Poller, Storage};
@@ -51,6 +51,6 @@ pub fn context_and_querier(compaction: &str) -> Result<(WorkerContext, Querier),
         has_retention: false,
         build: "test",
     };
-    let querier = Querier::new(Rc::new(blocks), Caches::new(64 << 20));
+    let querier = Querier::new(Rc::new(blocks), QuerierCaches::new(64 << 20));
     Ok((context, querier))
 }

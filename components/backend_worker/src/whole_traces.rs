@@ -9,7 +9,7 @@ use vivace_engine::Dedicated;
 use vivace_messages::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Cost, TraceSet};
-use vivace_querier::{FoundMemory, Overlap, View};
+use vivace_querier::{FoundMemory, Overlap, TenantView};
 use vivace_shards::BoxError;
 use vivace_shards::memory::Charge;
 use vivace_shards::time::sleep;
@@ -34,7 +34,7 @@ pub(crate) struct WholeTraces {
     /// Those with spans elsewhere, ascending.
     pub split_traces: Vec<TraceId>,
     /// All sources that these may be in.
-    sources: View,
+    sources: TenantView,
     _memory: FoundMemory,
     _charges: Vec<Charge>,
 }
@@ -51,14 +51,14 @@ impl Worker {
         let mut cost = Cost::default();
         let all = self.querier.block_ids(&tenant, block, &mut cost).await?;
         let (mut apart, mut memory) = (TraceSet::default(), FoundMemory::default());
-        let beside = |live: &Arc<[SpanBatch]>, other: Option<&Arc<BlockMeta>>| View {
+        let beside = |live: &Arc<[SpanBatch]>, other: Option<&Arc<BlockMeta>>| TenantView {
             tenant: Arc::clone(&tenant),
             live: Arc::clone(live),
             blocks: std::iter::once(block).chain(other).cloned().collect(),
         };
         let others = sources.blocks.iter();
         let others = others.filter(|meta| meta.block_id != block.block_id);
-        let mut views: Vec<View> = others
+        let mut views: Vec<TenantView> = others
             .map(|other| beside(&Arc::default(), Some(other)))
             .collect();
         if !sources.live.is_empty() {
@@ -93,7 +93,7 @@ impl Worker {
         tenant: &Arc<str>,
         block: &Arc<BlockMeta>,
         reach: Duration,
-    ) -> Result<(View, Vec<Charge>), BoxError> {
+    ) -> Result<(TenantView, Vec<Charge>), BoxError> {
         let is_recent = age(now(), block) <= reach;
         let mut lists = 1;
         loop {
@@ -117,7 +117,7 @@ impl Worker {
             let blocks = listed.live.iter().chain(listed.marked.iter());
             let blocks = blocks.filter(is_near);
             let others = blocks.filter(|meta| meta.block_id != block.block_id);
-            let view = View {
+            let view = TenantView {
                 tenant: Arc::clone(tenant),
                 live,
                 blocks: std::iter::once(block).chain(others).cloned().collect(),

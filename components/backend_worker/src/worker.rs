@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::limits::{CALL_RETRY_FIRST, CALL_RETRY_MOST, QUIET_FAILURES, REPORT_ATTEMPTS};
 use crate::metrics::Metrics;
 use crate::publish::Unpublished;
-use crate::{Jobs, WorkerContext};
+use crate::{JobSource, WorkerContext};
 
 #[derive(Debug, Default)]
 pub(crate) struct Config {
@@ -57,7 +57,7 @@ impl Worker {
     }
 
     /// Works until `stop` resolves.
-    pub async fn run(self, jobs: &dyn Jobs, stop: impl Future<Output = ()>) {
+    pub async fn run(self, jobs: &dyn JobSource, stop: impl Future<Output = ()>) {
         select(
             pin!(self.do_jobs(jobs, stop)),
             pin!(self.publish_when_due()),
@@ -65,7 +65,7 @@ impl Worker {
         .await;
     }
 
-    async fn do_jobs(&self, jobs: &dyn Jobs, stop: impl Future<Output = ()>) {
+    async fn do_jobs(&self, jobs: &dyn JobSource, stop: impl Future<Output = ()>) {
         let mut stop = pin!(stop);
         loop {
             let next = pin!(self.next(jobs));
@@ -85,7 +85,7 @@ impl Worker {
     }
 
     /// The next job, however long it takes to come.
-    async fn next(&self, jobs: &dyn Jobs) -> Assigned {
+    async fn next(&self, jobs: &dyn JobSource) -> Assigned {
         let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);
         let mut failures = 0_u32;
         loop {
@@ -114,7 +114,7 @@ impl Worker {
         tracing::debug!(msg = "error calling scheduler", what, %error, retry_in = ?pause);
     }
 
-    async fn work_while_held(&self, jobs: &dyn Jobs, job: &Assigned) {
+    async fn work_while_held(&self, jobs: &dyn JobSource, job: &Assigned) {
         // Polled first: a process that was frozen must not go on with a job that it has lost.
         let held = jobs.hold(&job.id);
         if let Either::Left((why, _)) = select(held, pin!(self.work(jobs, job))).await {
@@ -122,7 +122,7 @@ impl Worker {
         }
     }
 
-    async fn work(&self, jobs: &dyn Jobs, job: &Assigned) {
+    async fn work(&self, jobs: &dyn JobSource, job: &Assigned) {
         self.metrics.jobs.inc();
         let done = self.metrics.busy.polls(self.carry_out(job)).await;
         let outcome = done.unwrap_or_else(|error| {

@@ -17,7 +17,7 @@ mod writer;
 
 pub use config::Config;
 pub use error::Error;
-pub use sections::{Reason, Section};
-pub use service::{BlockBuilder, Deps, clean_folder};
-pub use source::{Record, Records, Source};
-pub use writer::{MetaBy, NewBlock, Writer, Written};
+pub use sections::{CutReason, LogSection};
+pub use service::{BlockBuilder, BlockBuilderDeps, clean_folder};
+pub use source::{LogSource, Records, SourceRecord};
+pub use writer::{MetaBy, NewBlock, ShardBlockWriter, Written};

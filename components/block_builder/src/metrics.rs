@@ -4,7 +4,7 @@
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
 use vivace_shards::metrics::{Busy, DURATION_BUCKETS, counter, counter_vec, gauge, histogram};
 
-use crate::sections::Reason;
+use crate::sections::CutReason;
 
 /// 64 KiB to 4 GiB.
 const SIZE_BUCKETS: &[f64] = &[
@@ -57,7 +57,7 @@ impl Metrics {
             "Ingest log sections cut to become blocks, by reason.",
             &["reason"],
         );
-        for reason in [Reason::Age, Reason::Size, Reason::Immediate] {
+        for reason in [CutReason::Age, CutReason::Size, CutReason::Immediate] {
             blocks_cut.with_label_values(&[reason.as_str()]);
         }
         let cleared = counter_vec(

@@ -7,14 +7,14 @@ use crate::Config;
 
 /// Why a section was cut; label values of `tempo_live_store_blocks_cut_total`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub enum CutReason {
     Age,
     Size,
     /// Memory was short, or an earlier process had begun it.
     Immediate,
 }
 
-impl Reason {
+impl CutReason {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Age => "max_block_duration",
@@ -26,12 +26,12 @@ impl Reason {
 
 /// Offsets from `from` up to, not including, `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Section {
+pub struct LogSection {
     pub from: u64,
     pub to: u64,
     /// Bytes of its records; 0 where an earlier process cut it.
     pub bytes: u64,
-    pub reason: Reason,
+    pub reason: CutReason,
     /// Its end is durable already: an earlier process may have made some of its blocks.
     pub planned: bool,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Sections {
     /// Where the open section begins.
     start: u64,
     open: Option<Open>,
-    closed: VecDeque<Section>,
+    closed: VecDeque<LogSection>,
 }
 
 impl Sections {
@@ -59,11 +59,11 @@ impl Sections {
     pub fn new(committed: u64, planned: u64) -> Self {
         let mut closed = VecDeque::new();
         if planned > committed {
-            closed.push_back(Section {
+            closed.push_back(LogSection {
                 from: committed,
                 to: planned,
                 bytes: 0,
-                reason: Reason::Immediate,
+                reason: CutReason::Immediate,
                 planned: true,
             });
         }
@@ -84,7 +84,7 @@ impl Sections {
             .open
             .is_some_and(|open| open.bytes + bytes > most_bytes)
         {
-            self.close(Reason::Size);
+            self.close(CutReason::Size);
             cut = true;
         }
         let open = self.open.get_or_insert(Open {
@@ -107,18 +107,18 @@ impl Sections {
         let idle = since(open.last_at) >= config.max_trace_idle;
         let old = age >= config.max_block_duration;
         if (old && idle) || age >= config.max_block_duration + config.max_trace_live {
-            self.close(Reason::Age);
+            self.close(CutReason::Age);
         }
     }
 
     /// Cuts the open section whatever its age is.
     pub fn cut_now(&mut self) {
-        self.close(Reason::Immediate);
+        self.close(CutReason::Immediate);
     }
 
-    fn close(&mut self, reason: Reason) {
+    fn close(&mut self, reason: CutReason) {
         if let Some(open) = self.open.take() {
-            self.closed.push_back(Section {
+            self.closed.push_back(LogSection {
                 from: self.start,
                 to: open.next,
                 bytes: open.bytes,
@@ -130,7 +130,7 @@ impl Sections {
     }
 
     /// The oldest section that was cut.
-    pub fn oldest(&self) -> Option<Section> {
+    pub fn oldest(&self) -> Option<LogSection> {
         self.closed.front().copied()
     }
 
@@ -188,7 +188,7 @@ mod tests {
         busy.cut_by_age(at(60), &config);
         assert_eq!(
             busy.oldest().map(|s| (s.to, s.reason)),
-            Some((60, Reason::Age))
+            Some((60, CutReason::Age))
         );
     }
 

@@ -19,13 +19,13 @@ use vivace_storage::{Blocklist, Error as StorageError, Storage};
 
 use crate::error::Error;
 use crate::limits::{BLOCKS_AT_ONCE, RECORDS_PER_BREATH, RETRY_FIRST, RETRY_MOST};
-use crate::sections::{Section, Sections};
-use crate::source::{Record, Source};
-use crate::writer::{MetaBy, NewBlock, Writer};
+use crate::sections::{LogSection, Sections};
+use crate::source::{LogSource, SourceRecord};
+use crate::writer::{MetaBy, NewBlock, ShardBlockWriter};
 
 /// What the block builder is connected to.
-pub struct Deps {
-    pub source: Rc<dyn Source>,
+pub struct BlockBuilderDeps {
+    pub source: Rc<dyn LogSource>,
     pub storage: Storage,
     /// Queries of this process see a block as soon as it is committed here.
     pub blocklist: Arc<Blocklist>,
@@ -40,8 +40,8 @@ pub struct BlockBuilder {
 }
 
 struct Inner {
-    writer: Writer,
-    deps: Deps,
+    writer: ShardBlockWriter,
+    deps: BlockBuilderDeps,
     partitions: RefCell<BTreeMap<u32, Sections>>,
     /// A section was cut outside of the loop.
     cut: Event,
@@ -74,7 +74,7 @@ pub async fn clean_folder(folder: &Path) -> Result<(), Error> {
 }
 
 impl BlockBuilder {
-    pub fn new(writer: Writer, deps: Deps) -> Self {
+    pub fn new(writer: ShardBlockWriter, deps: BlockBuilderDeps) -> Self {
         Self {
             inner: Rc::new(Inner {
                 writer,
@@ -155,7 +155,7 @@ impl BlockBuilder {
 
 impl Inner {
     /// The section to take over next: of the partition that has most to do.
-    fn oldest(&self) -> Option<(u32, Section)> {
+    fn oldest(&self) -> Option<(u32, LogSection)> {
         let partitions = self.partitions.borrow();
         let waiting = partitions
             .iter()
@@ -166,7 +166,12 @@ impl Inner {
     }
 
     /// Everything from the plan to the release. May be repeated from the beginning at any point; then `again` is set.
-    async fn take_over(&self, partition: u32, section: Section, again: bool) -> Result<(), Error> {
+    async fn take_over(
+        &self,
+        partition: u32,
+        section: LogSection,
+        again: bool,
+    ) -> Result<(), Error> {
         let source = &*self.deps.source;
         let log = |what| move |source| Error::Log { what, source };
         if !section.planned {
@@ -247,13 +252,15 @@ impl Inner {
     async fn by_tenant(
         &self,
         partition: u32,
-        records: Vec<Record>,
+        records: Vec<SourceRecord>,
     ) -> Result<BTreeMap<Box<str>, Vec<SpanBatch>>, Error> {
         let mut tenants: BTreeMap<Box<str>, Vec<SpanBatch>> = BTreeMap::new();
         for (number, record) in records.into_iter().enumerate() {
             match record {
-                Record::Spans { tenant, batch } => tenants.entry(tenant).or_default().push(batch),
-                Record::Undecodable {
+                SourceRecord::Spans { tenant, batch } => {
+                    tenants.entry(tenant).or_default().push(batch)
+                }
+                SourceRecord::Undecodable {
                     offset,
                     payload,
                     why,

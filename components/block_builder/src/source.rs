@@ -10,7 +10,7 @@ use vivace_shards::BoxError;
 
 /// A record of the log.
 #[derive(Debug)]
-pub enum Record {
+pub enum SourceRecord {
     Spans {
         tenant: Box<str>,
         batch: SpanBatch,
@@ -25,7 +25,7 @@ pub enum Record {
 
 /// The records of a section.
 pub struct Records {
-    pub all: Vec<Record>,
+    pub all: Vec<SourceRecord>,
     /// Spans that were left out, because earlier sections had them.
     pub copies: u64,
     /// Whatever was done to make room for them; dropped when they are.
@@ -33,7 +33,7 @@ pub struct Records {
 }
 
 /// The log of the shard's partitions, and the live copies of its records.
-pub trait Source {
+pub trait LogSource {
     /// A number of the log's own: with another log, equal offsets are other records.
     fn log_id(&self) -> u64;
 

@@ -9,7 +9,7 @@ use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Origin};
 use vivace_block_writer::Options;
 use vivace_boxed::boxed;
-use vivace_follower::Health;
+use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
 use vivace_shards::BoxError;
@@ -69,23 +69,23 @@ pub struct Written {
 type ByTenant<T> = Box<dyn Fn(&str) -> T>;
 
 /// Builds and uploads the blocks of one shard.
-pub struct Writer {
+pub struct ShardBlockWriter {
     pub(crate) config: Config,
     pub(crate) metrics: Metrics,
     storage: Storage,
-    health: Health,
+    health: HealthReporter,
     options: ByTenant<Options>,
     compaction_window: ByTenant<Option<Duration>>,
     short_lived: RefCell<ShortLived>,
 }
 
-impl Writer {
+impl ShardBlockWriter {
     /// Uploads are retried for ever, so `health` learns of failures that only an operator can remove.
     /// `options`: how a tenant's blocks are written now. `compaction_window`: none if they are not compacted.
     pub fn new(
         config: Config,
         storage: Storage,
-        health: Health,
+        health: HealthReporter,
         options: impl Fn(&str) -> Options + 'static,
         compaction_window: impl Fn(&str) -> Option<Duration> + 'static,
     ) -> Self {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use vivace_cli_files::blocks::{ListedBlock, Source, SourceError};
+use vivace_cli_files::blocks::{ListedBlock, ObjectSource, ObjectSourceError};
 use vivace_shards::side;
 use vivace_storage::{Error as StorageError, Storage};
 
@@ -16,9 +16,9 @@ impl BucketSource {
         &self,
         place: &str,
         call: impl Future<Output = Result<T, StorageError>>,
-    ) -> Result<T, SourceError> {
-        let handle = side::handle().map_err(|error| SourceError::new(place, error))?;
-        handle.block_on(call).map_err(|error| SourceError {
+    ) -> Result<T, ObjectSourceError> {
+        let handle = side::handle().map_err(|error| ObjectSourceError::new(place, error))?;
+        handle.block_on(call).map_err(|error| ObjectSourceError {
             place: place.to_owned(),
             retryable: error.is_retryable(),
             reason: error.to_string(),
@@ -30,7 +30,7 @@ impl BucketSource {
         &self,
         place: &str,
         call: impl Future<Output = Result<T, StorageError>>,
-    ) -> Result<Option<T>, SourceError> {
+    ) -> Result<Option<T>, ObjectSourceError> {
         let there = async {
             match call.await {
                 Ok(value) => Ok(Some(value)),
@@ -42,12 +42,12 @@ impl BucketSource {
     }
 }
 
-impl Source for BucketSource {
-    fn tenants(&self) -> Result<Vec<String>, SourceError> {
+impl ObjectSource for BucketSource {
+    fn tenants(&self) -> Result<Vec<String>, ObjectSourceError> {
         self.wait("tenants", self.0.tenants())
     }
 
-    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, SourceError> {
+    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, ObjectSourceError> {
         let ids = self.wait(tenant, self.0.block_ids(tenant))?;
         let mut live_ids = ids.live;
         live_ids.extend(ids.fresh.iter().map(|(id, _)| *id));
@@ -69,16 +69,16 @@ impl Source for BucketSource {
         Ok(live.chain(compacted).collect())
     }
 
-    fn size(&self, key: &str) -> Result<Option<u64>, SourceError> {
+    fn size(&self, key: &str) -> Result<Option<u64>, ObjectSourceError> {
         let info = self.wait(key, self.0.head(key))?;
         Ok(info.map(|info| info.size))
     }
 
-    fn read(&self, key: &str) -> Result<Option<Bytes>, SourceError> {
+    fn read(&self, key: &str) -> Result<Option<Bytes>, ObjectSourceError> {
         self.wait_if_there(key, self.0.get(key))
     }
 
-    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, SourceError> {
+    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, ObjectSourceError> {
         self.wait(key, self.0.get_range(key, range))
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use vivace_block::commit_names::Position;
 use vivace_boxed::boxed;
 use vivace_follower::Checkpoint;
-use vivace_kafka::{Commit, Error, Kafka, KeyInCommits, Topic};
+use vivace_kafka::{CommittedOffset, Error, Kafka, KeyInCommits, TopicMetadata};
 use vivace_shards::time::unix_nanos;
 
 use crate::entry::PartitionProgress;
@@ -52,7 +52,7 @@ impl Mirror {
 
     /// Of each partition that has one. What a late builder has committed for a topic that is no more is left out.
     #[boxed]
-    pub async fn read(kafka: &Kafka, topic: Topic) -> Result<BTreeMap<u32, Self>, Error> {
+    pub async fn read(kafka: &Kafka, topic: TopicMetadata) -> Result<BTreeMap<u32, Self>, Error> {
         let commits = kafka.commits(BLOCKS_GROUP).await?.into_iter();
         let mirrors = commits.map(|(partition, commit)| (partition, Self::parse(&commit)));
         let is_of_topic = |mirror: &Self| {
@@ -64,7 +64,7 @@ impl Mirror {
         Ok(mirrors.filter(|(_, one)| is_of_topic(one)).collect())
     }
 
-    fn parse(commit: &Commit) -> Self {
+    fn parse(commit: &CommittedOffset) -> Self {
         Self {
             offset: commit.offset,
             note: serde_json::from_str(&commit.metadata).ok(),
@@ -75,7 +75,7 @@ impl Mirror {
     #[boxed]
     pub async fn write(
         kafka: &Kafka,
-        topic: Topic,
+        topic: TopicMetadata,
         partition: u32,
         reached: &PartitionProgress,
         writer: &str,
@@ -92,7 +92,7 @@ impl Mirror {
             writer: writer.to_owned(),
             renewed: unix_nanos() / 1_000_000_000,
         };
-        let commit = Commit {
+        let commit = CommittedOffset {
             offset: reached.position.offset,
             metadata: serde_json::json!(note).to_string(),
         };
@@ -136,7 +136,7 @@ mod tests {
         };
         let ahead = |offset, metadata: &str, bucket| {
             let metadata = metadata.to_owned();
-            Mirror::parse(&Commit { offset, metadata }).ahead_of(bucket)
+            Mirror::parse(&CommittedOffset { offset, metadata }).ahead_of(bucket)
         };
         // Of Tempo, or of an earlier release.
         assert_eq!(ahead(900, "", None), at(0, 900, 0));

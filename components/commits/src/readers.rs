@@ -9,8 +9,8 @@ use futures_util::future::LocalBoxFuture;
 use vivace_block::commit_names::EntryName;
 use vivace_block::{Commits, Generation, LogIds};
 use vivace_boxed::boxed;
-use vivace_follower::{Divergence, Partition};
-use vivace_kafka::{Kafka, Topic};
+use vivace_follower::{Divergence, TopicPartition};
+use vivace_kafka::{Kafka, TopicMetadata};
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, timeout};
 use vivace_storage::{CommitSource, Storage};
@@ -32,7 +32,7 @@ pub struct BuilderCommits {
     kafka: Kafka,
     storage: Storage,
     /// The topic when Kafka answered last, unless an earlier release was committing then: with it, the bucket is enough.
-    known: Cell<Option<Topic>>,
+    known: Cell<Option<TopicMetadata>>,
     failed: Cell<Option<Instant>>,
 }
 
@@ -105,7 +105,7 @@ impl BuilderCommits {
         Ok(commits)
     }
 
-    async fn ask_kafka(&self) -> Option<(Topic, Mirrors)> {
+    async fn ask_kafka(&self) -> Option<(TopicMetadata, Mirrors)> {
         let failed = self.failed.get();
         if failed.is_some_and(|at| at.elapsed() < KAFKA_PAUSE) {
             return None;
@@ -133,7 +133,7 @@ impl BuilderCommits {
 
     /// Live stores can't verify a commit that the group does not have. Its offset may have expired or be about to be written, but it may also
     /// have been lost with the log's tail, or with the topic.
-    async fn is_of_lost_log(&self, topic: Topic, name: &EntryName) -> bool {
+    async fn is_of_lost_log(&self, topic: TopicMetadata, name: &EntryName) -> bool {
         // A partition that can't be read makes queries partial by itself.
         matches!(
             timeout(VERIFY_TIMEOUT, self.is_truncated(topic, name)).await,
@@ -141,14 +141,14 @@ impl BuilderCommits {
         )
     }
 
-    async fn is_truncated(&self, topic: Topic, name: &EntryName) -> Result<bool, BoxError> {
+    async fn is_truncated(&self, topic: TopicMetadata, name: &EntryName) -> Result<bool, BoxError> {
         let log = CommitLog {
             storage: self.storage.clone(),
             log: name.log,
             partition: name.partition,
         };
         let reached = log.read_commit(name).await?;
-        let partition = Partition {
+        let partition = TopicPartition {
             kafka: self.kafka.clone(),
             topic,
             number: name.partition,
@@ -184,7 +184,7 @@ pub async fn is_commit_of_log(
     if note.is_some_and(|note| ids.of(note.generation) != commits.log_of(number)) {
         return Ok(Some(false));
     }
-    let partition = Partition {
+    let partition = TopicPartition {
         kafka: kafka.clone(),
         topic,
         number,

@@ -59,7 +59,7 @@ impl Default for Config {
 
 /// A tenant's limits as the overrides give them at the moment of a request (configuration.md §8.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TenantLimits {
+pub struct DistributorLimits {
     pub rate_limit_bytes: u64,
     pub burst_size_bytes: u64,
     /// 0: the distributor's own.
@@ -68,7 +68,7 @@ pub struct TenantLimits {
     pub retry_info_enabled: bool,
 }
 
-impl Default for TenantLimits {
+impl Default for DistributorLimits {
     fn default() -> Self {
         Self {
             rate_limit_bytes: 30_000_000,
@@ -82,7 +82,7 @@ impl Default for TenantLimits {
 
 impl Config {
     /// Longest key or string value for a tenant, in bytes; 0: any.
-    pub(crate) fn attribute_limit(&self, tenant: &TenantLimits) -> usize {
+    pub(crate) fn attribute_limit(&self, tenant: &DistributorLimits) -> usize {
         let effective = if tenant.max_attribute_bytes > 0 {
             tenant.max_attribute_bytes
         } else {
@@ -92,13 +92,13 @@ impl Config {
     }
 
     /// The delay that applies to a tenant's requests, if any.
-    pub(crate) fn delay(&self, tenant: &TenantLimits) -> Option<Duration> {
+    pub(crate) fn delay(&self, tenant: &DistributorLimits) -> Option<Duration> {
         let delay = tenant.artificial_delay.or(self.artificial_delay)?;
         (!delay.is_zero()).then(|| delay.min(crate::limits::MAX_ARTIFICIAL_DELAY))
     }
 
     /// The hint that a refused request of a tenant carries, if any.
-    pub(crate) fn retry_hint(&self, tenant: &TenantLimits) -> Option<Duration> {
+    pub(crate) fn retry_hint(&self, tenant: &DistributorLimits) -> Option<Duration> {
         let hint = self.retry_after_on_resource_exhausted;
         (tenant.retry_info_enabled && !hint.is_zero()).then_some(hint)
     }
@@ -114,11 +114,11 @@ mod tests {
             artificial_delay: Some(Duration::from_secs(1)),
             ..Config::default()
         };
-        let tenant = TenantLimits::default();
+        let tenant = DistributorLimits::default();
         assert_eq!(config.attribute_limit(&tenant), 2048);
         assert_eq!(config.delay(&tenant), Some(Duration::from_secs(1)));
         assert_eq!(config.retry_hint(&tenant), Some(Duration::from_secs(5)));
-        let tenant = TenantLimits {
+        let tenant = DistributorLimits {
             max_attribute_bytes: 7,
             artificial_delay: Some(Duration::ZERO),
             retry_info_enabled: false,
@@ -134,7 +134,7 @@ mod tests {
             retry_after_on_resource_exhausted: Duration::ZERO,
             ..config
         };
-        assert_eq!(off.attribute_limit(&TenantLimits::default()), 0);
-        assert_eq!(off.retry_hint(&TenantLimits::default()), None);
+        assert_eq!(off.attribute_limit(&DistributorLimits::default()), 0);
+        assert_eq!(off.retry_hint(&DistributorLimits::default()), None);
     }
 }

@@ -4,8 +4,8 @@ use crate::answer::Accepted;
 use crate::limits::JSON_ON_SHARD;
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
-use crate::service::{Arrival, Service};
-use crate::source::Source;
+use crate::service::{Arrival, DistributorService};
+use crate::source::ReceiverLabels;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use std::rc::Rc;
@@ -57,22 +57,22 @@ pub(crate) fn skips_metrics(headers: &HeaderMap) -> bool {
     headers.contains_key(NO_METRICS)
 }
 
-pub(crate) fn is_sampled(service: &Service, headers: &HeaderMap) -> bool {
+pub(crate) fn is_sampled(service: &DistributorService, headers: &HeaderMap) -> bool {
     service.inner.config.trust_sampler_header && headers.contains_key(SAMPLED)
 }
 
 /// Only a gateway's word counts for where spans came from.
-pub(crate) fn source_of(grant: &Grant, headers: &HeaderMap, own: Source) -> Source {
+pub(crate) fn source_of(grant: &Grant, headers: &HeaderMap, own: ReceiverLabels) -> ReceiverLabels {
     let named = headers
-        .get(Source::HEADER)
+        .get(ReceiverLabels::HEADER)
         .filter(|_| grant.principal.mode == "assertion");
     named
-        .and_then(|value| Source::from_header(value.to_str().ok()?))
+        .and_then(|value| ReceiverLabels::from_header(value.to_str().ok()?))
         .unwrap_or(own)
 }
 
 /// The routes of the OTLP/HTTP listener.
-pub fn router(service: &Service, gate: Rc<dyn Gate>) -> Result<Router, TemplateError> {
+pub fn router(service: &DistributorService, gate: Rc<dyn Gate>) -> Result<Router, TemplateError> {
     let own = service.clone();
     let export = async move |context| handle(&own, context).await;
     service.inner.config.http.router(gate, export)
@@ -149,7 +149,7 @@ pub fn refusal_response(
     refusal.with_headers(refused(form, &refusal.into()))
 }
 
-async fn handle(service: &Service, mut context: RequestContext) -> Response {
+async fn handle(service: &DistributorService, mut context: RequestContext) -> Response {
     let at = Instant::now();
     let form = Form::of(&context.headers).unwrap_or(Form::Protobuf);
     match export(service, &mut context, form, at).await {
@@ -164,7 +164,7 @@ async fn handle(service: &Service, mut context: RequestContext) -> Response {
 }
 
 async fn export(
-    service: &Service,
+    service: &DistributorService,
     context: &mut RequestContext,
     form: Form,
     at: Instant,
@@ -190,7 +190,7 @@ async fn export(
         }
     };
     let arrival = Arrival {
-        source: source_of(&grant, &context.headers, Source::OtlpHttp),
+        source: source_of(&grant, &context.headers, ReceiverLabels::OtlpHttp),
         at,
         skip_metrics_generation: skips_metrics(&context.headers),
         is_sampled: is_sampled(service, &context.headers),

@@ -2,8 +2,8 @@
 
 use crate::answer::Accepted;
 use crate::refusal::Refusal;
-use crate::service::{Arrival, Service};
-use crate::source::Source;
+use crate::service::{Arrival, DistributorService};
+use crate::source::ReceiverLabels;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use vivace_protocol::access::Grant;
@@ -11,16 +11,16 @@ use vivace_shards::time::Instant;
 
 /// What a receiver knows of a request besides its spans and its grant.
 #[derive(Clone, Copy, Debug)]
-pub struct Origin {
-    pub source: Source,
+pub struct RequestOrigin {
+    pub source: ReceiverLabels,
     /// When the request arrived.
     pub at: Instant,
     pub skip_metrics_generation: bool,
 }
 
-impl Origin {
+impl RequestOrigin {
     /// Of a request that arrives now.
-    pub fn new(source: Source) -> Self {
+    pub fn new(source: ReceiverLabels) -> Self {
         Self {
             source,
             at: Instant::now(),
@@ -39,12 +39,12 @@ pub trait Intake {
         &'a self,
         grant: &'a Grant,
         otlp: Bytes,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>>;
 }
 
 /// Sees the requests that a distributor has accepted. It is called on the shard, so it must not take long.
-pub trait Observer {
+pub trait RequestObserver {
     /// Asked before each request. Unless an observer wants it, the request is not kept while it becomes durable.
     fn wants(&self, tenant: &str) -> bool;
 
@@ -52,16 +52,16 @@ pub trait Observer {
     fn accepted(&self, tenant: &str, otlp: &Bytes);
 }
 
-impl Intake for Service {
+impl Intake for DistributorService {
     fn has_room(&self, tenant: &str) -> Result<(), Refusal> {
-        Service::has_room(self, tenant)
+        DistributorService::has_room(self, tenant)
     }
 
     fn ingest<'a>(
         &'a self,
         grant: &'a Grant,
         otlp: Bytes,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>> {
         let arrival = Arrival {
             source: origin.source,

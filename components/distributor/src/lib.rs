@@ -26,18 +26,18 @@ pub mod usage;
 pub mod zipkin;
 
 pub use answer::Accepted;
-pub use config::{Config, SpanLog, SpanMetric, TenantLimits};
+pub use config::{Config, DistributorLimits, SpanLog, SpanMetric};
 pub use grpc::{add_methods, grpc_server};
 pub use http::{refusal_response, router};
-pub use intake::{Intake, Observer, Origin};
-pub use proxy::Route;
+pub use intake::{Intake, RequestObserver, RequestOrigin};
+pub use proxy::PushRoute;
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
-pub use service::Service;
+pub use service::DistributorService;
 pub use sink::{KafkaPartitions, PartitionSink, Push, PushError, Pushed, ShardPartitions, Spread};
-pub use source::Source;
+pub use source::ReceiverLabels;
 pub use split::split;
-pub use tenants::Shared;
+pub use tenants::SharedDistributorState;
 pub use translate::translate;
 
 #[cfg(test)]

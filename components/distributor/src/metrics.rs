@@ -1,6 +1,6 @@
 //! The distributor's metrics without a tenant of their own (observability.md §2.2), there with zeros from the first scrape.
 
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use std::cell::OnceCell;
 use vivace_shards::metrics::{
@@ -23,7 +23,7 @@ const PRODUCE_FAILURES: [&str; 6] = [
 ];
 
 /// Accepted and refused spans.
-fn spans(source: Source) -> [IntCounter; 2] {
+fn spans(source: ReceiverLabels) -> [IntCounter; 2] {
     [
         ("tempo_receiver_accepted_spans", "Spans accepted."),
         ("tempo_receiver_refused_spans", "Spans refused."),
@@ -33,7 +33,7 @@ fn spans(source: Source) -> [IntCounter; 2] {
     })
 }
 
-pub(crate) fn malformed(source: Source) -> IntCounter {
+pub(crate) fn malformed(source: ReceiverLabels) -> IntCounter {
     let family = counter_vec(
         "vivace_receiver_malformed_requests_total",
         "Requests and packets of Jaeger and Zipkin clients that could not be decoded. Their spans are in no other counter.",
@@ -43,7 +43,7 @@ pub(crate) fn malformed(source: Source) -> IntCounter {
 }
 
 /// The series of a receiver that has started.
-pub(crate) fn announce_sources(sources: &[Source]) {
+pub(crate) fn announce_sources(sources: &[ReceiverLabels]) {
     for source in sources {
         spans(*source);
         malformed(*source);
@@ -116,7 +116,7 @@ pub(crate) struct Metrics {
     pub produce_records: IntCounter,
     produce_failures: IntCounterVec,
     /// By source.
-    spans: [OnceCell<[IntCounter; 2]>; Source::ALL.len()],
+    spans: [OnceCell<[IntCounter; 2]>; ReceiverLabels::ALL.len()],
     pub repaired_utf8: IntCounter,
     pub unreadable_values: IntCounter,
 }
@@ -125,8 +125,8 @@ impl Metrics {
     pub fn register() -> Self {
         let local =
             |name: &str, help: &str, unit, bounds| local_histogram(name, help, &[], unit, bounds);
-        spans(Source::OtlpGrpc);
-        spans(Source::OtlpHttp);
+        spans(ReceiverLabels::OtlpGrpc);
+        spans(ReceiverLabels::OtlpHttp);
         let produce_failures = counter_vec(
             "tempo_distributor_produce_failures_total",
             "Failed writes to the ingest log.",
@@ -189,11 +189,11 @@ impl Metrics {
         }
     }
 
-    pub fn accepted(&self, source: Source, count: u64) {
+    pub fn accepted(&self, source: ReceiverLabels, count: u64) {
         self.spans[source as usize].get_or_init(|| spans(source))[0].inc_by(count);
     }
 
-    pub fn refused(&self, source: Source, count: u64) {
+    pub fn refused(&self, source: ReceiverLabels, count: u64) {
         self.spans[source as usize].get_or_init(|| spans(source))[1].inc_by(count);
     }
 

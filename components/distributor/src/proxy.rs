@@ -10,7 +10,7 @@ use crate::{Accepted, PartitionSink, Refusal};
 
 /// Where a request goes. It is chosen once for each request.
 #[derive(Clone)]
-pub enum Route {
+pub enum PushRoute {
     Partitions(Rc<dyn PartitionSink>),
     Proxy(Rc<Exporter>),
 }

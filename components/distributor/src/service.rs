@@ -1,20 +1,22 @@
 //! One request's way from its bytes to the partitions (write-path.md §2.2).
 
 use crate::answer::Accepted;
-use crate::config::{Config, TenantLimits};
-use crate::intake::Observer;
+use crate::config::{Config, DistributorLimits};
+use crate::intake::RequestObserver;
 use crate::limits::{
     FAILURE_LINES_PER_SECOND, IDLE_SCANNERS, REWRITE_GROWTH_BYTES, REWRITE_ON_SHARD,
     TRUNCATION_LINES_PER_SECOND,
 };
 use crate::metrics::{self, Metrics};
-use crate::proxy::{self, Route};
+use crate::proxy::{self, PushRoute};
 use crate::refusal::Refusal;
 use crate::sink::{PartitionSink, Push, PushError, Pushed};
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::spans::SpanWatch;
 use crate::split::split;
-use crate::tenants::{Distance, Distances, Known, RATE_LIMITED, SPAN_TOO_LARGE, Shared, Tenants};
+use crate::tenants::{
+    Distance, Distances, Known, RATE_LIMITED, SPAN_TOO_LARGE, SharedDistributorState, Tenants,
+};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::cell::RefCell;
@@ -35,20 +37,20 @@ use vivace_shards::time::{Instant, sleep, unix_nanos};
 
 /// The distributor of one shard; cheap to clone.
 #[derive(Clone)]
-pub struct Service {
+pub struct DistributorService {
     pub(crate) inner: Rc<Inner>,
 }
 
 pub(crate) struct Inner {
     pub config: Config,
-    limits: Box<dyn Fn(&str) -> TenantLimits>,
-    route: Box<dyn Fn(&str) -> Route>,
+    limits: Box<dyn Fn(&str) -> DistributorLimits>,
+    route: Box<dyn Fn(&str) -> PushRoute>,
     tenants: Tenants,
     metrics: Metrics,
     /// Idle ones, with the memory of their builders.
     scanners: RefCell<Vec<Scanner>>,
     watch: SpanWatch,
-    observers: RefCell<Vec<Rc<dyn Observer>>>,
+    observers: RefCell<Vec<Rc<dyn RequestObserver>>>,
     failures: RefCell<Throttle>,
     truncations: RefCell<Throttle>,
 }
@@ -56,7 +58,7 @@ pub(crate) struct Inner {
 /// What a receiver knows of a request besides its bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival<'a> {
-    pub source: Source,
+    pub source: ReceiverLabels,
     pub at: Instant,
     pub skip_metrics_generation: bool,
     pub is_sampled: bool,
@@ -64,13 +66,13 @@ pub(crate) struct Arrival<'a> {
     pub write_attributes: Option<&'a WriteAttributes>,
 }
 
-impl Service {
+impl DistributorService {
     /// `limits` gives a tenant's limits now, and `route` where its spans go; both are asked for each request. Call on a shard.
     pub fn new(
         config: Config,
-        shared: Arc<Shared>,
-        limits: impl Fn(&str) -> TenantLimits + 'static,
-        route: impl Fn(&str) -> Route + 'static,
+        shared: Arc<SharedDistributorState>,
+        limits: impl Fn(&str) -> DistributorLimits + 'static,
+        route: impl Fn(&str) -> PushRoute + 'static,
     ) -> Self {
         let watch = SpanWatch::new(&config);
         Self {
@@ -90,7 +92,7 @@ impl Service {
     }
 
     /// Adds an observer of accepted requests.
-    pub fn observe(&self, observer: Rc<dyn Observer>) {
+    pub fn observe(&self, observer: Rc<dyn RequestObserver>) {
         self.inner.observers.borrow_mut().push(observer);
     }
 
@@ -140,7 +142,7 @@ impl Service {
     async fn run(
         &self,
         tenant: &str,
-        limits: &TenantLimits,
+        limits: &DistributorLimits,
         request: Bytes,
         arrival: Arrival<'_>,
     ) -> Result<Accepted, Refusal> {
@@ -170,8 +172,8 @@ impl Service {
         }
         let observed = self.observed(tenant, &request, arrival).await?;
         let (spans, result) = match (inner.route)(tenant) {
-            Route::Proxy(exporter) => self.proxy(&exporter, &known, request, arrival).await,
-            Route::Partitions(sink) => {
+            PushRoute::Proxy(exporter) => self.proxy(&exporter, &known, request, arrival).await,
+            PushRoute::Partitions(sink) => {
                 let scanned = self.scan(&*sink, tenant, limits, &request, arrival).await;
                 let (scanned, _charge) = scanned.inspect_err(|refusal| {
                     // No active partition, or no memory. A malformed request has no spans to count.
@@ -210,8 +212,8 @@ impl Service {
         tenant: &str,
         request: &Bytes,
         arrival: Arrival<'_>,
-    ) -> Result<Option<(Vec<Rc<dyn Observer>>, Bytes)>, Refusal> {
-        let wanting = |observer: &&Rc<dyn Observer>| observer.wants(tenant);
+    ) -> Result<Option<(Vec<Rc<dyn RequestObserver>>, Bytes)>, Refusal> {
+        let wanting = |observer: &&Rc<dyn RequestObserver>| observer.wants(tenant);
         let observers: Vec<_> = self
             .inner
             .observers
@@ -285,7 +287,7 @@ impl Service {
         &self,
         sink: &dyn PartitionSink,
         tenant: &str,
-        limits: &TenantLimits,
+        limits: &DistributorLimits,
         request: &Bytes,
         arrival: Arrival<'_>,
     ) -> Result<(Scanned, Charge), Refusal> {

@@ -2,7 +2,7 @@
 
 /// The labels `receiver` and `transport` of the receiver metrics, with the collector's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum ReceiverLabels {
     OtlpGrpc,
     OtlpHttp,
     JaegerGrpc,
@@ -16,7 +16,7 @@ pub enum Source {
     Kafka,
 }
 
-impl Source {
+impl ReceiverLabels {
     /// A gateway names the source of the spans that it has translated in this header.
     pub const HEADER: &str = "x-vivace-source";
 

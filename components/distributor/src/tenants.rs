@@ -91,14 +91,14 @@ impl Tenant {
     }
 }
 
-/// One per process, made before the shards start; each shard's [`crate::Service`] gets a clone of the `Arc`.
-pub struct Shared {
+/// One per process, made before the shards start; each shard's [`crate::DistributorService`] gets a clone of the `Arc`.
+pub struct SharedDistributorState {
     directory: Directory<Tenant>,
     /// Kept so that every per-tenant metric has a series from the first scrape.
     first: Option<Arc<Tenant>>,
 }
 
-impl Shared {
+impl SharedDistributorState {
     /// `seed` is any secret number. `first_tenant` is exported from the start, with zeros: scrapers miss names without a series.
     /// The metrics are exported as long as the `Arc` lives.
     pub fn new(seed: u64, first_tenant: &str) -> Arc<Self> {
@@ -166,14 +166,14 @@ impl Shared {
     }
 }
 
-/// Exports the `Shared` made last, as long as somebody holds it: the registry never lets go of a collector.
+/// Exports the `SharedDistributorState` made last, as long as somebody holds it: the registry never lets go of a collector.
 struct TenantCollector {
     desc: Desc,
 }
 
-static LATEST: Mutex<Weak<Shared>> = Mutex::new(Weak::new());
+static LATEST: Mutex<Weak<SharedDistributorState>> = Mutex::new(Weak::new());
 
-fn export(shared: &Arc<Shared>) {
+fn export(shared: &Arc<SharedDistributorState>) {
     static REGISTERED: Once = Once::new();
     // A `Weak` is whole whatever panicked beside it.
     *LATEST.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
@@ -216,12 +216,12 @@ pub(crate) struct Known {
 
 /// The tenants one shard has met lately.
 pub(crate) struct Tenants {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDistributorState>,
     known: RefCell<TenantMap<Known>>,
 }
 
 impl Tenants {
-    pub fn new(shared: Arc<Shared>) -> Self {
+    pub fn new(shared: Arc<SharedDistributorState>) -> Self {
         let idle = u64::try_from(TENANT_IDLE.as_nanos()).unwrap_or(u64::MAX);
         let known = TenantMap::new(MAX_TENANTS, idle, vivace_shards::rand::u64());
         Self {

@@ -1,7 +1,7 @@
 //! Jaeger's and Zipkin's formats become OTLP, within the memory budget and without holding up the shard.
 
 use crate::answer::Accepted;
-use crate::intake::{Intake, Origin};
+use crate::intake::{Intake, RequestOrigin};
 use crate::limits::{BINARY_ON_SHARD, JSON_ON_SHARD};
 use crate::metrics;
 use crate::refusal::Refusal;
@@ -56,7 +56,7 @@ pub(crate) async fn submit(
     grant: &Grant,
     (format, parse_string_tags): (Format, bool),
     input: Bytes,
-    origin: Origin,
+    origin: RequestOrigin,
 ) -> Result<Accepted, Failure> {
     let otlp = to_otlp(format, input, parse_string_tags).await;
     let otlp = otlp.inspect_err(|(Failure::Body(refusal) | Failure::Refused(refusal))| {

@@ -1,10 +1,10 @@
 //! What the HTTP receivers of Jaeger and Zipkin share: one batch a request, 202 when it is durable, errors in plain text.
 
 use crate::http::skips_metrics;
-use crate::intake::{Intake, Origin};
+use crate::intake::{Intake, RequestOrigin};
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::translate::{Failure, submit};
 use http::{HeaderValue, Method, StatusCode, header};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use vivace_protocol::access::Grant;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError, response};
 
 /// The format of a request, or the answer to one that has none.
-pub(crate) type Recognized = Result<(Format, Source), Box<Response>>;
+pub(crate) type Recognized = Result<(Format, ReceiverLabels), Box<Response>>;
 
 /// What tells the two protocols apart.
 pub(crate) struct Dialect {
@@ -82,9 +82,9 @@ impl Handler {
             Ok(found) => found,
             Err(answer) => return *answer,
         };
-        let origin = Origin {
+        let origin = RequestOrigin {
             skip_metrics_generation: skips_metrics(&context.headers),
-            ..Origin::new(source)
+            ..RequestOrigin::new(source)
         };
         let encoding = match self.receiver.encoding_of(&context.headers) {
             Ok(encoding) => encoding,

@@ -4,7 +4,7 @@ use crate::intake::Intake;
 use crate::metrics;
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::translated_http::{Dialect, Handler};
 use http::StatusCode;
 use std::rc::Rc;
@@ -30,10 +30,10 @@ pub fn router(
     gate: Rc<dyn Gate>,
 ) -> Result<Router, TemplateError> {
     metrics::announce_sources(&[
-        Source::ZipkinV1Json,
-        Source::ZipkinV1Thrift,
-        Source::ZipkinV2Json,
-        Source::ZipkinV2Proto,
+        ReceiverLabels::ZipkinV1Json,
+        ReceiverLabels::ZipkinV1Thrift,
+        ReceiverLabels::ZipkinV2Json,
+        ReceiverLabels::ZipkinV2Proto,
     ]);
     let handler = Rc::new(Handler {
         dialect: &ZIPKIN,
@@ -46,13 +46,17 @@ pub fn router(
     Ok(router.add_route(handler.route("/{*path}")?))
 }
 
-fn format(context: &RequestContext) -> (Format, Source) {
+fn format(context: &RequestContext) -> (Format, ReceiverLabels) {
     let is_v1 = context.path().contains("api/v1/spans");
     match (is_v1, context.header("content-type")) {
-        (true, Some("application/x-thrift")) => (Format::ZipkinV1Thrift, Source::ZipkinV1Thrift),
-        (true, _) => (Format::ZipkinV1Json, Source::ZipkinV1Json),
-        (false, Some("application/x-protobuf")) => (Format::ZipkinV2Proto, Source::ZipkinV2Proto),
-        (false, _) => (Format::ZipkinV2Json, Source::ZipkinV2Json),
+        (true, Some("application/x-thrift")) => {
+            (Format::ZipkinV1Thrift, ReceiverLabels::ZipkinV1Thrift)
+        }
+        (true, _) => (Format::ZipkinV1Json, ReceiverLabels::ZipkinV1Json),
+        (false, Some("application/x-protobuf")) => {
+            (Format::ZipkinV2Proto, ReceiverLabels::ZipkinV2Proto)
+        }
+        (false, _) => (Format::ZipkinV2Json, ReceiverLabels::ZipkinV2Json),
     }
 }
 

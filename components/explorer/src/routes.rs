@@ -8,8 +8,8 @@ use std::sync::Arc;
 use http::{HeaderValue, Method, StatusCode, header};
 use serde::Serialize;
 use vivace_config::Config;
-use vivace_distributor::Source;
-use vivace_policy_store::Policies;
+use vivace_distributor::ReceiverLabels;
+use vivace_policy_store::PolicyStore;
 use vivace_protocol::access::Grant;
 use vivace_shards::http::{
     Methods, RequestContext, Response, ResponseBody, Route, Router, TemplateError, response,
@@ -34,7 +34,7 @@ const NAMES: [&str; 7] = [
 pub struct ServerInfo {
     pub config: Arc<Config>,
     pub limits: Arc<SharedLimits>,
-    pub policies: Policies,
+    pub policies: PolicyStore,
     pub blocklist: Arc<Blocklist>,
     pub receives_spans: bool,
     /// The name and address of each listener for spans.
@@ -280,7 +280,9 @@ impl<'p> Server<'p> {
 
 fn receivers(process: &ServerInfo, samples: &Samples) -> Vec<Receiver> {
     let receivers = process.receivers.iter().map(|(listener, address)| {
-        let sources = Source::ALL.iter().filter(|one| one.listener() == *listener);
+        let sources = ReceiverLabels::ALL
+            .iter()
+            .filter(|one| one.listener() == *listener);
         let spans = |name| sources.clone().map(|one| samples.of(name, *one)).sum();
         Receiver {
             name: listener.replacen('_', " ", 1),
@@ -341,7 +343,7 @@ impl Samples {
     }
 
     /// Of a metric with the labels `receiver` and `transport`.
-    fn of(&self, name: &str, source: Source) -> f64 {
+    fn of(&self, name: &str, source: ReceiverLabels) -> f64 {
         let mut series = self.0.get(name).into_iter().flatten();
         let found = series.find(|(labels, _)| labels.values().eq(source.labels()));
         found.map_or(0.0, |(_, value)| *value)

@@ -13,9 +13,9 @@ use crate::corruption::CorruptionReport;
 use crate::error::Error;
 use crate::metrics::Metrics;
 use crate::partition::Partition;
-use crate::reader::{self, Entry, Position, Reader};
+use crate::reader::{self, IngestLogReader, LogEntry, RecordPosition};
 use crate::scrub::scrub;
-use crate::shared::Shared;
+use crate::shared::SharedLogState;
 
 /// Hears of every record of a partition.
 pub trait Tail {
@@ -23,7 +23,7 @@ pub trait Tail {
     fn deliver(&self, partition: u32, offset: u64, record: &[Bytes]);
 
     /// The same with the record's place on the disk, for [`Handle::read_at`].
-    fn deliver_at(&self, partition: u32, offset: u64, position: Position, record: &[Bytes]) {
+    fn deliver_at(&self, partition: u32, offset: u64, position: RecordPosition, record: &[Bytes]) {
         let _ = position;
         self.deliver(partition, offset, record);
     }
@@ -31,20 +31,20 @@ pub trait Tail {
 
 /// What the log needs from outside.
 #[derive(Clone)]
-pub struct Deps {
+pub struct LogDeps {
     /// The same for every shard.
-    pub shared: Shared,
+    pub shared: SharedLogState,
     /// Which of so many partitions belong to this shard.
     pub owned: Rc<dyn Fn(u32) -> Vec<u32>>,
 }
 
 /// The log as a component.
-pub struct Service;
+pub struct LogService;
 
-impl Service {
+impl LogService {
     /// Opens the log on this shard and recovers the partitions that belong to it. Call it on every shard.
     #[boxed]
-    pub async fn start(config: Config, deps: Deps) -> Result<Handle, Error> {
+    pub async fn start(config: Config, deps: LogDeps) -> Result<Handle, Error> {
         let meta = deps.shared.open(&config).await?;
         let config = Rc::new(config);
         let metrics = Rc::new(Metrics::new());
@@ -106,7 +106,7 @@ struct Inner {
     count: u32,
     partitions: BTreeMap<u32, Rc<Partition>>,
     tasks: RefCell<Tasks>,
-    _shared: Shared,
+    _shared: SharedLogState,
 }
 
 #[derive(Default)]
@@ -169,15 +169,18 @@ impl Handle {
     }
 
     /// Reads from an offset on, or from the oldest record if that is later.
-    pub fn read(&self, partition: u32, from: u64) -> Result<Reader, Error> {
-        Ok(Reader::new(Rc::clone(self.partition(partition)?), from))
+    pub fn read(&self, partition: u32, from: u64) -> Result<IngestLogReader, Error> {
+        Ok(IngestLogReader::new(
+            Rc::clone(self.partition(partition)?),
+            from,
+        ))
     }
 
     /// Reads one record.
     #[boxed]
-    pub async fn read_one(&self, partition: u32, offset: u64) -> Result<Entry, Error> {
+    pub async fn read_one(&self, partition: u32, offset: u64) -> Result<LogEntry, Error> {
         let log = self.partition(partition)?;
-        let mut reader = Reader::short(Rc::clone(log), offset);
+        let mut reader = IngestLogReader::short(Rc::clone(log), offset);
         match reader.next().await? {
             Some(entry) if entry.offset == offset => Ok(entry),
             _ => Err(Error::NotFound {
@@ -194,8 +197,8 @@ impl Handle {
         &self,
         partition: u32,
         offset: u64,
-        position: Position,
-    ) -> Result<Entry, Error> {
+        position: RecordPosition,
+    ) -> Result<LogEntry, Error> {
         match reader::read_at(self.partition(partition)?, offset, position).await? {
             Some(entry) => Ok(entry),
             None => self.read_one(partition, offset).await,

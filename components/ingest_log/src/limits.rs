@@ -22,7 +22,7 @@ pub const MAX_PAYLOAD_BYTES: u64 = 256 << 20;
 /// one buffer and not three per record.
 pub const COPY_BELOW_BYTES: usize = 8 << 10;
 
-/// One read of a scan or of a [`crate::Reader`]; a frame larger than this is read whole.
+/// One read of a scan or of a [`crate::IngestLogReader`]; a frame larger than this is read whole.
 pub const READ_CHUNK_BYTES: usize = 512 << 10;
 
 /// How often bytes that must be there are read before the reader gives up: reads may come back short though the file goes on.

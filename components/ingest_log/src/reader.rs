@@ -16,7 +16,7 @@ use crate::survey::Hole;
 
 /// Where a record lies; remembering it makes reading the record again one I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
+pub struct RecordPosition {
     /// Base offset of the segment.
     pub segment: u64,
     /// First byte of the frame in it.
@@ -27,12 +27,12 @@ pub struct Position {
 
 /// A record as it was appended.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct LogEntry {
     pub offset: u64,
     /// Starts at an address that is a multiple of 8. Shares memory with its neighbours in the
     /// chunk that was read: copy what is kept for long.
     pub payload: Bytes,
-    pub position: Position,
+    pub position: RecordPosition,
     pub written_unix_nano: u64,
 }
 
@@ -40,7 +40,7 @@ pub struct Entry {
 ///
 /// Damaged ranges are skipped and reported once a second reading has found them the same, and
 /// records that retention has deleted are skipped; [`lost`](Reader::lost) counts both.
-pub struct Reader {
+pub struct IngestLogReader {
     partition: Rc<Partition>,
     next: u64,
     lost: u64,
@@ -48,9 +48,9 @@ pub struct Reader {
     cursor: Option<Cursor>,
 }
 
-impl Reader {
-    pub(crate) fn new(partition: Rc<Partition>, from: u64) -> Reader {
-        Reader {
+impl IngestLogReader {
+    pub(crate) fn new(partition: Rc<Partition>, from: u64) -> IngestLogReader {
+        IngestLogReader {
             partition,
             next: from,
             lost: 0,
@@ -60,10 +60,10 @@ impl Reader {
     }
 
     /// For one record.
-    pub(crate) fn short(partition: Rc<Partition>, from: u64) -> Reader {
-        Reader {
+    pub(crate) fn short(partition: Rc<Partition>, from: u64) -> IngestLogReader {
+        IngestLogReader {
             chunk_bytes: INDEX_STRIDE_BYTES as usize,
-            ..Reader::new(partition, from)
+            ..IngestLogReader::new(partition, from)
         }
     }
 
@@ -80,7 +80,7 @@ impl Reader {
     /// The next durable record; `None` at the end of the log, where it may be asked again later.
     /// After an error the same record is tried again.
     #[boxed]
-    pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
+    pub async fn next(&mut self) -> Result<Option<LogEntry>, Error> {
         loop {
             let start_offset = self.partition.start_offset();
             if self.next < start_offset {
@@ -105,7 +105,7 @@ impl Reader {
     }
 
     /// The next record of a segment; `None` at its end.
-    async fn next_in(&mut self, stretch: &Stretch) -> Result<Option<Entry>, Error> {
+    async fn next_in(&mut self, stretch: &Stretch) -> Result<Option<LogEntry>, Error> {
         let base = stretch.base;
         let mut cursor = match self.cursor.take().filter(|cursor| cursor.base == base) {
             Some(cursor) => cursor,
@@ -171,10 +171,10 @@ impl Reader {
                 header.written_unix_nano,
             );
             self.cursor = Some(cursor);
-            return Ok(Some(Entry {
+            return Ok(Some(LogEntry {
                 offset: header.offset,
                 payload,
-                position: Position {
+                position: RecordPosition {
                     segment: base,
                     byte: position,
                     frame_bytes: header.frame_bytes(),
@@ -223,8 +223,8 @@ impl Doubt {
 pub(crate) async fn read_at(
     partition: &Partition,
     offset: u64,
-    position: Position,
-) -> Result<Option<Entry>, Error> {
+    position: RecordPosition,
+) -> Result<Option<LogEntry>, Error> {
     let here = partition.stretch_of(offset);
     let Some(stretch) = here.filter(|stretch| stretch.base == position.segment) else {
         return Ok(None);
@@ -245,7 +245,7 @@ pub(crate) async fn read_at(
     let Some(header) = header else {
         return Ok(None);
     };
-    Ok(payload_of(&bytes, &header).map(|payload| Entry {
+    Ok(payload_of(&bytes, &header).map(|payload| LogEntry {
         offset,
         payload,
         position,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use vivace_shards::time::sleep;
 
 use crate::partition::Partition;
-use crate::reader::Reader;
+use crate::reader::IngestLogReader;
 
 pub(crate) async fn scrub(partitions: Vec<Rc<Partition>>) {
     for partition in partitions {
@@ -17,7 +17,7 @@ pub(crate) async fn scrub(partitions: Vec<Rc<Partition>>) {
         }
         // What was recovered at the start was read then, what comes later is fresh.
         let until = partition.newest_base();
-        let mut reader = Reader::new(Rc::clone(&partition), partition.start_offset());
+        let mut reader = IngestLogReader::new(Rc::clone(&partition), partition.start_offset());
         let mut since_pause = 0;
         while reader.next_offset() < until {
             match reader.next().await {

@@ -14,9 +14,9 @@ use crate::error::Error;
 use crate::meta::{self, Meta};
 
 /// One for each log and process: made before the shards start, given to each of them in
-/// [`crate::Deps`]. The directory stays locked until the last clone is gone.
+/// [`crate::LogDeps`]. The directory stays locked until the last clone is gone.
 #[derive(Clone, Default)]
-pub struct Shared {
+pub struct SharedLogState {
     state: Arc<Mutex<State>>,
 }
 
@@ -36,9 +36,9 @@ struct Opened {
     _lock: Arc<disk::Lock>,
 }
 
-impl Shared {
-    pub fn new() -> Shared {
-        Shared::default()
+impl SharedLogState {
+    pub fn new() -> SharedLogState {
+        SharedLogState::default()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -123,7 +123,7 @@ impl ProduceError {
 
 /// A reader cannot go on. All other troubles are waited out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
+pub enum ConsumeError {
     /// The records were deleted before they were read.
     #[error(
         "offset {wanted} of partition {partition} is out of range: the log start offset is {start}"
@@ -158,7 +158,7 @@ pub enum ReadError {
     Closed,
 }
 
-impl ReadError {
+impl ConsumeError {
     /// Never: another reader has to begin elsewhere.
     pub fn is_retryable(&self) -> bool {
         false

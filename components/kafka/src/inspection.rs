@@ -11,14 +11,14 @@ pub struct Inspection {
     /// Of the partition that has the fewest.
     pub replicas: u32,
     /// What ACLs allow this client. None: the brokers do not tell (before Kafka 2.3).
-    pub rights: Option<Rights>,
+    pub rights: Option<TopicRights>,
     /// The topic's configuration; empty if ACLs hide it.
     pub config: BTreeMap<String, String>,
 }
 
 /// Operations on a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rights {
+pub struct TopicRights {
     pub read: bool,
     pub write: bool,
 }

@@ -14,9 +14,9 @@ use crate::error::{Error, ProduceError};
 use crate::inspection::Inspection;
 #[cfg(feature = "sim")]
 use crate::limits;
-use crate::member::{Commit, Kind as MemberKind, Member, Membership};
-use crate::reader::{Kind, Reader};
-use crate::record::{End, KeyInCommits, Record, Topic};
+use crate::member::{CommittedOffset, GroupMember, Kind as MemberKind, Membership};
+use crate::reader::{Kind, TopicReader};
+use crate::record::{KafkaRecord, KeyInCommits, PartitionEnd, TopicMetadata};
 #[cfg(feature = "sim")]
 use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 
@@ -67,7 +67,7 @@ impl Kafka {
     }
 
     /// A topic that gets an id is not taken for a recreated one: it goes on without the id for as long as these commits name its old key.
-    /// Its readers still end once with [`crate::ReadError::Replaced`].
+    /// Its readers still end once with [`crate::ConsumeError::Replaced`].
     #[must_use]
     pub fn finding_key_in(self, commits: KeyInCommits) -> Self {
         match &self.0 {
@@ -84,13 +84,13 @@ impl Kafka {
     /// # Errors
     /// [`Error::Compacted`] for a compacted topic, unless ACLs hide its configuration.
     #[boxed]
-    pub async fn open(&self) -> Result<Topic, Error> {
+    pub async fn open(&self) -> Result<TopicMetadata, Error> {
         either!(self, client => client.open().await)
     }
 
     /// The topic as it is. Partitions may have been added.
     #[boxed]
-    pub async fn topic(&self) -> Result<Topic, Error> {
+    pub async fn topic(&self) -> Result<TopicMetadata, Error> {
         either!(self, client => client.topic().await)
     }
 
@@ -152,13 +152,13 @@ impl Kafka {
     }
 
     /// Reads a partition from an offset on. The offset belongs to the topic that [`Kafka::open`] or [`Kafka::topic`] returned last.
-    pub fn read(&self, partition: u32, from: u64) -> Result<Reader, Error> {
+    pub fn read(&self, partition: u32, from: u64) -> Result<TopicReader, Error> {
         let kind = match &self.0 {
             Backend::Cluster(cluster) => Kind::Cluster(Cluster::read(cluster, partition, from)?),
             #[cfg(feature = "sim")]
             Backend::Simulated(client) => Kind::Simulated(client.read(partition, from)),
         };
-        Ok(Reader(kind))
+        Ok(TopicReader(kind))
     }
 
     /// The next offset of each partition. Never older than the call; calls that come while a request is under way share the next one.
@@ -170,12 +170,17 @@ impl Kafka {
     /// As [`Kafka::ends`], but a partition that does not exist, or has no leader that answers, is missing from the map.
     #[boxed]
     pub async fn ends_of_available(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, Error> {
-        self.leader_ends(partitions).await.map(End::offsets)
+        self.leader_ends(partitions)
+            .await
+            .map(PartitionEnd::offsets)
     }
 
     /// As [`Kafka::ends_of_available`], with the leader epochs.
     #[boxed]
-    pub async fn leader_ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, End>, Error> {
+    pub async fn leader_ends(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, PartitionEnd>, Error> {
         either!(self, client => client.leader_ends(partitions).await)
     }
 
@@ -183,7 +188,11 @@ impl Kafka {
     ///
     /// Readers of the partition are not affected.
     #[boxed]
-    pub async fn record_at(&self, partition: u32, offset: u64) -> Result<Option<Record>, Error> {
+    pub async fn record_at(
+        &self,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Option<KafkaRecord>, Error> {
         either!(self, client => client.record_at(partition, offset).await)
     }
 
@@ -196,7 +205,7 @@ impl Kafka {
     /// What a group has committed: of each partition the next offset. Those without a commit are missing.
     #[boxed]
     pub async fn committed(&self, group: &str) -> Result<BTreeMap<u32, u64>, Error> {
-        Ok(Commit::offsets(&self.commits(group).await?))
+        Ok(CommittedOffset::offsets(&self.commits(group).await?))
     }
 
     /// As [`Kafka::committed`], with the metadata.
@@ -204,7 +213,7 @@ impl Kafka {
     /// # Errors
     /// [`Error::Refused`] if ACLs deny the group. A retryable error while the topic does not exist.
     #[boxed]
-    pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, Commit>, Error> {
+    pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, CommittedOffset>, Error> {
         either!(self, client => client.commits(group).await)
     }
 
@@ -213,7 +222,7 @@ impl Kafka {
     pub async fn commit(&self, group: &str, offsets: &BTreeMap<u32, u64>) -> Result<(), Error> {
         let commit = |(&partition, &offset): (&u32, &u64)| {
             let metadata = String::new();
-            (partition, Commit { offset, metadata })
+            (partition, CommittedOffset { offset, metadata })
         };
         let commits = offsets.iter().map(commit).collect();
         self.commit_all(group, &commits).await
@@ -224,15 +233,15 @@ impl Kafka {
     pub async fn commit_all(
         &self,
         group: &str,
-        commits: &BTreeMap<u32, Commit>,
+        commits: &BTreeMap<u32, CommittedOffset>,
     ) -> Result<(), Error> {
         either!(self, client => client.commit_all(group, commits).await)
     }
 
     /// Makes this process a member of a consumer group, which then gives it partitions.
     #[boxed]
-    pub async fn join(&self, membership: Membership) -> Result<Member, Error> {
-        Ok(Member(match &self.0 {
+    pub async fn join(&self, membership: Membership) -> Result<GroupMember, Error> {
+        Ok(GroupMember(match &self.0 {
             Backend::Cluster(cluster) => {
                 MemberKind::Cluster(ClusterMember::join(cluster, membership).await?)
             }
@@ -278,6 +287,6 @@ mod tests {
         fn shared<T: Send + Sync>() {}
         fn sent<T: Send>() {}
         shared::<Kafka>();
-        sent::<Reader>();
+        sent::<TopicReader>();
     }
 }

@@ -16,10 +16,10 @@ pub mod sim;
 #[cfg(feature = "testing")]
 pub mod testing;
 
-pub use cluster::{Connection, ErrorLog};
-pub use error::{Error, ProduceError, ReadError};
-pub use inspection::{Inspection, Rights};
+pub use cluster::{ErrorLog, KafkaConnection};
+pub use error::{ConsumeError, Error, ProduceError};
+pub use inspection::{Inspection, TopicRights};
 pub use kafka::Kafka;
-pub use member::{Commit, Member, Membership};
-pub use reader::{Fetched, Reader};
-pub use record::{End, KeyInCommits, Record, Topic};
+pub use member::{CommittedOffset, GroupMember, Membership};
+pub use reader::{FetchedRecords, TopicReader};
+pub use record::{KafkaRecord, KeyInCommits, PartitionEnd, TopicMetadata};

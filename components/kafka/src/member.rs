@@ -21,14 +21,14 @@ pub struct Membership {
 
 /// What a group remembers of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Commit {
+pub struct CommittedOffset {
     /// The next offset.
     pub offset: u64,
     /// What members tell each other about it.
     pub metadata: String,
 }
 
-impl Commit {
+impl CommittedOffset {
     /// The commits without their metadata.
     pub(crate) fn offsets(commits: &BTreeMap<u32, Self>) -> BTreeMap<u32, u64> {
         let offset = |(partition, commit): (&u32, &Self)| (*partition, commit.offset);
@@ -39,7 +39,7 @@ impl Commit {
 /// This process in a consumer group, which shares out the partitions among its members. Clones are the same member; it
 /// leaves when the last one is dropped.
 #[derive(Clone)]
-pub struct Member(pub(crate) Kind);
+pub struct GroupMember(pub(crate) Kind);
 
 #[derive(Clone)]
 pub(crate) enum Kind {
@@ -48,7 +48,7 @@ pub(crate) enum Kind {
     Simulated(SimMember),
 }
 
-impl Member {
+impl GroupMember {
     /// The partitions of this member. Further ones may follow, when others have let go of them.
     ///
     /// Says too that nothing is done any more with those it had before: they may go to others.
@@ -64,7 +64,7 @@ impl Member {
         }
     }
 
-    /// Resolves when the member is to have other partitions. Those that it had stay with it until [`Member::partitions`] is called, for at most
+    /// Resolves when the member is to have other partitions. Those that it had stay with it until [`GroupMember::partitions`] is called, for at most
     /// [`crate::limits::REVOKE_WAIT`].
     #[boxed]
     pub async fn changed(&self) {
@@ -87,7 +87,10 @@ impl Member {
 
     /// What the group has committed. Partitions without a commit are missing.
     #[boxed]
-    pub async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, Error> {
+    pub async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CommittedOffset>, Error> {
         match &self.0 {
             Kind::Cluster(member) => member.committed(partitions).await,
             #[cfg(feature = "sim")]
@@ -97,7 +100,7 @@ impl Member {
 
     /// Commits for partitions of this member. They are durable when this returns.
     #[boxed]
-    pub async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), Error> {
+    pub async fn commit(&self, commits: &BTreeMap<u32, CommittedOffset>) -> Result<(), Error> {
         match &self.0 {
             Kind::Cluster(member) => member.commit(commits).await,
             #[cfg(feature = "sim")]

@@ -3,13 +3,13 @@
 use vivace_boxed::boxed;
 
 use crate::cluster::ClusterReader;
-use crate::error::ReadError;
-use crate::record::Record;
+use crate::error::ConsumeError;
+use crate::record::KafkaRecord;
 #[cfg(feature = "sim")]
 use crate::sim::SimReader;
 
 /// Gives the records of a partition in order. Belongs to a shard, and may be moved to another.
-pub struct Reader(pub(crate) Kind);
+pub struct TopicReader(pub(crate) Kind);
 
 pub(crate) enum Kind {
     Cluster(ClusterReader),
@@ -17,11 +17,11 @@ pub(crate) enum Kind {
     Simulated(SimReader),
 }
 
-/// What [`Reader::fetch`] returns.
+/// What [`TopicReader::fetch`] returns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fetched {
+pub struct FetchedRecords {
     /// In order, up to a bound in bytes. May be empty.
-    pub records: Vec<Record>,
+    pub records: Vec<KafkaRecord>,
     /// The reader's position. Every offset below it was delivered, or has no record: a transaction marker, or an aborted or compacted record.
     pub next_offset: u64,
     /// Since the previous result the reader has reconnected or restarted, or Kafka has reported a log truncation. The log may differ from the
@@ -29,7 +29,7 @@ pub struct Fetched {
     pub interrupted: bool,
 }
 
-impl Reader {
+impl TopicReader {
     /// Waits until there are records, the position moves, or the reader resumes after an interruption.
     ///
     /// The future may be dropped: nothing is lost.
@@ -37,7 +37,7 @@ impl Reader {
     /// # Errors
     /// Where this reader cannot go on. Troubles that may pass are waited out.
     #[boxed]
-    pub async fn fetch(&mut self) -> Result<Fetched, ReadError> {
+    pub async fn fetch(&mut self) -> Result<FetchedRecords, ConsumeError> {
         match &mut self.0 {
             Kind::Cluster(reader) => reader.fetch().await,
             #[cfg(feature = "sim")]

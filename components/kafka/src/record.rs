@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// The topic at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Topic {
+pub struct TopicMetadata {
     /// From Kafka's own id of the topic: one that was deleted and made again has another. 0 on brokers without topic ids, and for
     /// a topic that was in use before they had any: see [`crate::Kafka::finding_key_in`].
     pub id: u64,
@@ -16,14 +16,14 @@ pub struct Topic {
     pub partitions: u32,
 }
 
-impl Topic {
+impl TopicMetadata {
     /// Whether the brokers have topic ids. If not, a recreated topic has the same `key`.
     pub fn has_id(&self) -> bool {
         self.id != 0
     }
 }
 
-/// A consumer group whose commits have the [`Topic::key`] in their metadata.
+/// A consumer group whose commits have the [`TopicMetadata::key`] in their metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyInCommits {
     pub group: &'static str,
@@ -33,14 +33,14 @@ pub struct KeyInCommits {
 
 /// Where a partition ends, according to its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct End {
+pub struct PartitionEnd {
     /// The offset of the next record.
     pub offset: u64,
     /// The leader's epoch, if the broker reports one.
     pub leader_epoch: Option<i32>,
 }
 
-impl End {
+impl PartitionEnd {
     pub(crate) fn offsets(ends: BTreeMap<u32, Self>) -> BTreeMap<u32, u64> {
         let offset = |(partition, end): (u32, Self)| (partition, end.offset);
         ends.into_iter().map(offset).collect()
@@ -49,7 +49,7 @@ impl End {
 
 /// A record as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct KafkaRecord {
     /// Its number in the partition.
     pub offset: u64,
     /// The tenant.
@@ -62,7 +62,7 @@ pub struct Record {
     pub leader_epoch: Option<i32>,
 }
 
-impl Record {
+impl KafkaRecord {
     /// What it counts against bounds in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.value.len()

@@ -1,7 +1,7 @@
 //! The decision before a batch is written to the log: which of its traces may come in.
 
 use crate::Error;
-use crate::shared::Reason;
+use crate::shared::DiscardReason;
 use crate::store::Store;
 use crate::tracker::{Piece, Rules, TraceLimits, Verdict};
 use std::ops::Range;
@@ -16,7 +16,7 @@ const SWEEP_AT_LIMIT_MILLIS: u32 = 250;
 /// Spans that were filtered out of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Discarded {
-    pub reason: Reason,
+    pub reason: DiscardReason,
     pub spans: u64,
 }
 
@@ -88,7 +88,7 @@ struct Rejected {
     trace: TraceId,
     rows: Range<usize>,
     bytes: u64,
-    reason: Reason,
+    reason: DiscardReason,
     total: u64,
 }
 
@@ -222,8 +222,8 @@ impl Store {
                         accepted += 1;
                         continue;
                     }
-                    Verdict::TooLarge { total } => (Reason::TraceTooLarge, total),
-                    Verdict::TooManyLive => (Reason::LiveTracesExceeded, 0),
+                    Verdict::TooLarge { total } => (DiscardReason::TraceTooLarge, total),
+                    Verdict::TooManyLive => (DiscardReason::LiveTracesExceeded, 0),
                 };
                 let (trace, rows) = view.trace_run(run);
                 rejected.push(Rejected {
@@ -243,7 +243,7 @@ impl Store {
             entry
                 .shared
                 .discard(reject.reason, reject.rows.len() as u64);
-            if reject.reason == Reason::TraceTooLarge {
+            if reject.reason == DiscardReason::TraceTooLarge {
                 inner.shared.cut(tenant, reject.trace);
             }
             if let Some(kept_back) = state.lines.pass(Instant::now().as_nanos()) {
@@ -286,7 +286,7 @@ fn summary(rejected: &[Rejected]) -> Vec<Discarded> {
             .map(|r| r.rows.len() as u64)
             .sum(),
     };
-    Reason::ALL
+    DiscardReason::ALL
         .map(count)
         .into_iter()
         .filter(|discarded| discarded.spans > 0)
@@ -315,7 +315,7 @@ fn without(
 fn log_rejected(tenant: &str, reject: &Rejected, limits: crate::TraceLimits, kept_back: u64) {
     let trace = reject.trace;
     match reject.reason {
-        Reason::TraceTooLarge => tracing::warn!(
+        DiscardReason::TraceTooLarge => tracing::warn!(
             max = limits.max_bytes_per_trace,
             traceSz = reject.bytes,
             totalSize = reject.total,
@@ -325,7 +325,7 @@ fn log_rejected(tenant: &str, reject: &Rejected, limits: crate::TraceLimits, kep
             kept_back,
             "TRACE_TOO_LARGE"
         ),
-        Reason::LiveTracesExceeded => tracing::warn!(
+        DiscardReason::LiveTracesExceeded => tracing::warn!(
             max = limits.max_live_traces,
             %trace,
             tenant,

@@ -15,12 +15,12 @@ use vivace_shards::metrics::{self, computed::Computed};
 
 /// Why spans were filtered out; the label value of `tempo_discarded_spans_total`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub enum DiscardReason {
     TraceTooLarge,
     LiveTracesExceeded,
 }
 
-impl Reason {
+impl DiscardReason {
     pub const ALL: [Self; 2] = [Self::TraceTooLarge, Self::LiveTracesExceeded];
 
     pub fn as_str(self) -> &'static str {
@@ -46,17 +46,17 @@ pub(crate) struct TenantShared {
     pub bytes_received: AtomicU64,
     pub records_processed: AtomicU64,
     pub records_dropped: [AtomicU64; DROP_REASONS.len()],
-    pub discarded: [AtomicU64; Reason::ALL.len()],
+    pub discarded: [AtomicU64; DiscardReason::ALL.len()],
 }
 
 impl TenantShared {
-    pub fn discard(&self, reason: Reason, spans: u64) {
+    pub fn discard(&self, reason: DiscardReason, spans: u64) {
         self.discarded[reason as usize].fetch_add(spans, Relaxed);
     }
 }
 
 /// One per process, made before the shards start; each shard's [`crate::Store`] gets a clone of the `Arc`.
-pub struct Shared {
+pub struct SharedLiveState {
     directory: Directory<TenantShared>,
     /// Stands in for tenants that cannot be counted on their own, and keeps their names in the metrics.
     nobody: Arc<TenantShared>,
@@ -66,7 +66,7 @@ pub struct Shared {
     pub(crate) metrics: Metrics,
 }
 
-impl Shared {
+impl SharedLiveState {
     /// `seed` is any secret number. `first_tenant` is exported from the start, with zeros: scrapers miss names without a series.
     /// The metrics are exported as long as the `Arc` lives.
     pub fn new(seed: u64, first_tenant: &str) -> Arc<Self> {
@@ -163,7 +163,7 @@ impl Shared {
             for (reason, count) in std::iter::zip(DROP_REASONS, &tenant.records_dropped) {
                 counts(&mut dropped, reason, count);
             }
-            for (reason, count) in std::iter::zip(Reason::ALL, &tenant.discarded) {
+            for (reason, count) in std::iter::zip(DiscardReason::ALL, &tenant.discarded) {
                 counts(&mut discarded, reason.as_str(), count);
             }
         };
@@ -179,14 +179,14 @@ impl Shared {
     }
 }
 
-/// Exports the `Shared` made last, as long as somebody holds it: the registry never lets go of a collector.
+/// Exports the `SharedLiveState` made last, as long as somebody holds it: the registry never lets go of a collector.
 struct TenantCollector {
     desc: Desc,
 }
 
-static LATEST: Mutex<Weak<Shared>> = Mutex::new(Weak::new());
+static LATEST: Mutex<Weak<SharedLiveState>> = Mutex::new(Weak::new());
 
-fn export(shared: &Arc<Shared>) {
+fn export(shared: &Arc<SharedLiveState>) {
     static REGISTERED: Once = Once::new();
     // A `Weak` is whole whatever panicked beside it.
     *LATEST.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);

@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::limits::{DISCARD_LINES_PER_SECOND, LENT_PART, MAX_INDEX_ENTRIES};
 use crate::partition::{Batch, Partition};
-use crate::shared::{Shared, TenantShared};
+use crate::shared::{SharedLiveState, TenantShared};
 use crate::tracker::Tracker;
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
@@ -89,7 +89,12 @@ impl State {
     }
 
     /// The tenant's number on this shard. With `must`, a tenant beyond the maximum is taken in all the same, uncounted.
-    pub fn tenant(&mut self, name: &str, shared: &Shared, must: bool) -> Result<u32, Error> {
+    pub fn tenant(
+        &mut self,
+        name: &str,
+        shared: &SharedLiveState,
+        must: bool,
+    ) -> Result<u32, Error> {
         if let Some(found) = self.find_tenant(name) {
             return Ok(found);
         }

@@ -3,7 +3,7 @@
 use crate::BoxError;
 use crate::config::Config;
 use crate::limits::WORK_PER_BREATH;
-use crate::shared::Shared;
+use crate::shared::SharedLiveState;
 use crate::state::State;
 use crate::tracker::TraceLimits;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ pub trait RecordReader {
 
 /// A record that was taken in.
 #[derive(Debug)]
-pub struct Held {
+pub struct HeldRecord {
     pub offset: u64,
     pub tenant: Box<str>,
     /// None: its bytes are in the log only.
@@ -51,7 +51,7 @@ pub struct Store {
 
 pub(crate) struct Inner {
     pub config: Config,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedLiveState>,
     pub limits: Box<dyn Fn(&str) -> TraceLimits>,
     pub reader: Rc<dyn RecordReader>,
     pub state: RefCell<State>,
@@ -84,7 +84,7 @@ impl Store {
     /// `limits` gives a tenant's limits now; it is asked for each batch. Call on a shard: the hash seed comes from its randomness.
     pub fn new(
         config: Config,
-        shared: Arc<Shared>,
+        shared: Arc<SharedLiveState>,
         limits: impl Fn(&str) -> TraceLimits + 'static,
         reader: Rc<dyn RecordReader>,
     ) -> Self {
@@ -172,7 +172,7 @@ impl Store {
     }
 
     /// The records of a partition with offsets in `from..to`, in their order. What is missing was never taken in.
-    pub fn held(&self, partition: u32, offsets: Range<u64>) -> Vec<Held> {
+    pub fn held(&self, partition: u32, offsets: Range<u64>) -> Vec<HeldRecord> {
         let state = self.inner.state.borrow();
         let Some(of_partition) = state.partitions.get(&partition) else {
             return Vec::new();
@@ -185,7 +185,7 @@ impl Store {
             .numbers(offsets)
             .filter_map(|number| {
                 let batch = of_partition.batches.get(number)?;
-                Some(Held {
+                Some(HeldRecord {
                     offset: batch.offset,
                     tenant: tenant(batch.tenant)?.into(),
                     batch: of_partition.resident(number).cloned(),

@@ -6,7 +6,7 @@ use vivace_shards::memory::{Charge, Kind, charge};
 use crate::QuerierError;
 
 /// What a job has found, and the memory that it takes on the shard which has found it.
-pub struct Answer {
+pub struct JobAnswer {
     pub partial: Partial,
     pub memory: FoundMemory,
 }

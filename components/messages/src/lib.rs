@@ -9,13 +9,13 @@ mod shortfalls;
 mod snapshot;
 mod source_error;
 
-pub use answer::{Answer, FoundMemory};
+pub use answer::{FoundMemory, JobAnswer};
 pub use live_store_error::LiveStoreError;
 pub use mailbox::{Inboxes, Message};
 pub use push::{PushError, Pushed};
-pub use querier_error::{QuerierError, StoreError};
+pub use querier_error::{ObjectReadError, QuerierError};
 pub use shortfalls::{METRICS_ROUTE, SEARCH_ROUTE, Shortfalls, lagged_requests};
 pub use snapshot::{LiveBatch, Snapshot};
 pub use source_error::{
-    SourceError, ask_error, block_error, http_status, lookup_error, peer_status,
+    TraceSourceError, ask_error, block_error, http_status, lookup_error, peer_status,
 };

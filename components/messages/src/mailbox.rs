@@ -9,7 +9,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender};
 use vivace_shards::peer::Peers;
 
-use crate::{Answer, LiveStoreError, PushError, Pushed, QuerierError, Snapshot};
+use crate::{JobAnswer, LiveStoreError, PushError, Pushed, QuerierError, Snapshot};
 
 /// Messages that may wait for one shard; beyond, senders get a retryable error.
 const WAITING_MAX: usize = 4096;
@@ -51,7 +51,7 @@ pub enum Message {
     Query {
         job: Arc<QueryJob>,
         source: Source,
-        reply: Reply<Result<Answer, QuerierError>>,
+        reply: Reply<Result<JobAnswer, QuerierError>>,
     },
 }
 

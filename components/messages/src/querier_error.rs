@@ -11,7 +11,7 @@ use vivace_traceql::ParseError;
 
 /// An object that could not be read.
 #[derive(Clone, Debug, Error)]
-pub enum StoreError {
+pub enum ObjectReadError {
     #[error("object not found")]
     NotFound,
     /// The object is there and will never be readable as it is: truncated or too large.
@@ -24,7 +24,7 @@ pub enum StoreError {
     Other { text: String, retryable: bool },
 }
 
-impl StoreError {
+impl ObjectReadError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::NotFound | Self::Damaged(_) | Self::Refused(_) => false,
@@ -44,7 +44,7 @@ pub enum QuerierError {
         tenant: String,
         block: Uuid,
         object: String,
-        source: StoreError,
+        source: ObjectReadError,
     },
     /// A block is not what it should be.
     #[error("block {block} of tenant {tenant} cannot be searched: {why}")]
@@ -106,7 +106,10 @@ impl QuerierError {
             Self::Corrupt { block, .. }
             | Self::Read {
                 block,
-                source: StoreError::NotFound | StoreError::Damaged(_) | StoreError::Refused(_),
+                source:
+                    ObjectReadError::NotFound
+                    | ObjectReadError::Damaged(_)
+                    | ObjectReadError::Refused(_),
                 ..
             } => Some(*block),
             _ => None,

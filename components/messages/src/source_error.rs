@@ -11,7 +11,7 @@ use crate::{LiveStoreError, QuerierError};
 
 /// A lookup that failed.
 #[derive(Debug, Error)]
-pub enum SourceError {
+pub enum TraceSourceError {
     /// The stores have no room or time for this now.
     #[error("{0}")]
     Busy(String),
@@ -35,13 +35,13 @@ pub enum SourceError {
     Failed(String),
 }
 
-impl From<Unmasked> for SourceError {
+impl From<Unmasked> for TraceSourceError {
     fn from(error: Unmasked) -> Self {
         Self::Failed(error.to_string())
     }
 }
 
-impl SourceError {
+impl TraceSourceError {
     /// Whether the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         matches!(
@@ -64,24 +64,24 @@ impl SourceError {
 }
 
 /// What Tempo's queriers would answer, for metrics.
-pub fn http_status<T>(outcome: &Result<T, SourceError>) -> u16 {
+pub fn http_status<T>(outcome: &Result<T, TraceSourceError>) -> u16 {
     match outcome {
         Ok(_) => 200,
         Err(error) => error.status().as_u16(),
     }
 }
 
-pub fn ask_error(error: AskError) -> SourceError {
+pub fn ask_error(error: AskError) -> TraceSourceError {
     match error {
-        AskError::Busy(_) => SourceError::Busy(error.to_string()),
-        AskError::Stopping => SourceError::Unavailable(error.to_string()),
+        AskError::Busy(_) => TraceSourceError::Busy(error.to_string()),
+        AskError::Stopping => TraceSourceError::Unavailable(error.to_string()),
     }
 }
 
-pub fn block_error(error: &QuerierError) -> SourceError {
+pub fn block_error(error: &QuerierError) -> TraceSourceError {
     let text = error.to_string();
     if let Some(block) = error.damaged_block() {
-        return SourceError::Damaged {
+        return TraceSourceError::Damaged {
             block: block.as_u128(),
             cause: text,
         };
@@ -89,39 +89,39 @@ pub fn block_error(error: &QuerierError) -> SourceError {
     match error {
         QuerierError::Memory { .. }
         | QuerierError::Gather { .. }
-        | QuerierError::JobOutput { .. } => SourceError::Busy(text),
-        QuerierError::Outdated { .. } => SourceError::Outdated(text),
-        _ if error.is_retryable() => SourceError::Unavailable(text),
-        _ => SourceError::Failed(text),
+        | QuerierError::JobOutput { .. } => TraceSourceError::Busy(text),
+        QuerierError::Outdated { .. } => TraceSourceError::Outdated(text),
+        _ if error.is_retryable() => TraceSourceError::Unavailable(text),
+        _ => TraceSourceError::Failed(text),
     }
 }
 
-pub fn lookup_error(error: &LiveStoreError) -> SourceError {
+pub fn lookup_error(error: &LiveStoreError) -> TraceSourceError {
     match error {
-        LiveStoreError::Memory(_) => SourceError::Busy(error.to_string()),
+        LiveStoreError::Memory(_) => TraceSourceError::Busy(error.to_string()),
         LiveStoreError::Released { .. } | LiveStoreError::OtherLog => {
-            SourceError::Outdated(error.to_string())
+            TraceSourceError::Outdated(error.to_string())
         }
         // Tempo answers 500 for lag.
-        LiveStoreError::Behind { .. } => SourceError::Incomplete(error.to_string()),
-        _ if error.is_retryable() => SourceError::Unavailable(error.to_string()),
-        _ => SourceError::Incomplete(error.to_string()),
+        LiveStoreError::Behind { .. } => TraceSourceError::Incomplete(error.to_string()),
+        _ if error.is_retryable() => TraceSourceError::Unavailable(error.to_string()),
+        _ => TraceSourceError::Incomplete(error.to_string()),
     }
 }
 
 /// The status that another process receives. Earlier releases take codes that they don't know for `Internal`.
-pub fn peer_status(error: &SourceError) -> Status {
+pub fn peer_status(error: &TraceSourceError) -> Status {
     let code = match error {
-        SourceError::Busy(_) => Code::ResourceExhausted,
-        SourceError::Unavailable(_) => Code::Unavailable,
-        SourceError::Outdated(_) => Code::Aborted,
-        SourceError::Damaged { block, cause } => {
+        TraceSourceError::Busy(_) => Code::ResourceExhausted,
+        TraceSourceError::Unavailable(_) => Code::Unavailable,
+        TraceSourceError::Outdated(_) => Code::Aborted,
+        TraceSourceError::Damaged { block, cause } => {
             let block = Uuid::from_u128(*block);
             return Status::new(Code::DataLoss, format!("{block}: {cause}"));
         }
-        SourceError::Incomplete(_) => Code::FailedPrecondition,
-        SourceError::TimedOut(_) => Code::DeadlineExceeded,
-        SourceError::Failed(_) => Code::Internal,
+        TraceSourceError::Incomplete(_) => Code::FailedPrecondition,
+        TraceSourceError::TimedOut(_) => Code::DeadlineExceeded,
+        TraceSourceError::Failed(_) => Code::Internal,
     };
     Status::new(code, error.to_string())
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use vivace_config::blocks::generator::MetricsGenerator;
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
-use vivace_metrics_generator::{Generator, Settings, Totals, resolve};
+use vivace_metrics_generator::{Generator, GeneratorSettings, Totals, resolve};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
 
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -77,7 +77,7 @@ fn cpu_nanos() -> u64 {
     spent.split(' ').next().unwrap().parse().unwrap()
 }
 
-fn tenant(processor: &str, most: u64) -> Settings {
+fn tenant(processor: &str, most: u64) -> GeneratorSettings {
     let mut limits = GeneratorLimits {
         processors: vec![processor.to_owned()],
         max_active_series: most,

@@ -2,7 +2,7 @@
 
 /// Spans of one shard since the last time they were taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct SpanCounts {
     pub received: u64,
     /// Came before, within the slack. They count nowhere else.
     pub copies: u64,
@@ -37,7 +37,7 @@ pub struct GraphCounts {
     pub message_overflow: u64,
 }
 
-impl Counts {
+impl SpanCounts {
     /// Spans that were not counted: processor, reason and number, under the names of
     /// `tempo_metrics_generator_spans_discarded_total`.
     pub fn discarded(&self) -> [(&'static str, &'static str, u64); 3] {

@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use vivace_model::SpanBatch;
 
-use crate::counts::Counts;
+use crate::counts::SpanCounts;
 use crate::host_info::HostInfo;
 use crate::registry::{Delta, Registry, Sweep, Take};
 use crate::service_graphs::{CountedUntil, MessageCache, ServiceGraphs, Watermark};
-use crate::settings::Settings;
+use crate::settings::GeneratorSettings;
 use crate::span_metrics::SpanMetrics;
 use crate::spans::{Batch, Keys, Selection, Texts};
 
 /// What a shard counted since the last time.
 #[derive(Debug)]
-pub struct Taken {
+pub struct ShardCounts {
     /// For `Totals::add`.
     pub delta: Delta,
-    pub counts: Counts,
+    pub counts: SpanCounts,
 }
 
 /// Counts the spans of one tenant that come to one shard. All spans of a trace have to come to the same one.
@@ -29,23 +29,23 @@ pub struct Generator {
     span_metrics: Option<SpanMetrics>,
     service_graphs: Option<ServiceGraphs>,
     host_info: Option<HostInfo>,
-    counts: Counts,
+    counts: SpanCounts,
     /// It goes on with the next step.
     sweep: Option<Sweep>,
     /// Of spans that are not in samples, while others are read again.
-    counts_before: Option<Counts>,
+    counts_before: Option<SpanCounts>,
     messages: Arc<MessageCache>,
     watermark: Watermark,
 }
 
 impl Generator {
     /// The only generator of its tenant.
-    pub fn new(settings: &Settings) -> Self {
+    pub fn new(settings: &GeneratorSettings) -> Self {
         Self::sharing(settings, Arc::default())
     }
 
     /// One of several, which match consumers with each other's producers. They need `set_watermark`.
-    pub fn sharing(settings: &Settings, messages: Arc<MessageCache>) -> Self {
+    pub fn sharing(settings: &GeneratorSettings, messages: Arc<MessageCache>) -> Self {
         let mut keys = Keys::default();
         let mut registry = Registry::new(settings.registry.clone());
         let span_metrics = settings.span_metrics.as_ref();
@@ -61,7 +61,7 @@ impl Generator {
             texts: Texts::default(),
             selection: Selection::new(settings.slack_ms),
             registry,
-            counts: Counts::default(),
+            counts: SpanCounts::default(),
             sweep: None,
             counts_before: None,
             messages,
@@ -87,7 +87,7 @@ impl Generator {
 
     /// Takes new settings, after everything was taken. Waiting calls are kept if only the limit of series is another one, and
     /// spans that came before if the slack is the same. Gives the generator that was replaced, if any: it may be large.
-    pub fn configure(&mut self, old: &Settings, new: &Settings) -> Option<Self> {
+    pub fn configure(&mut self, old: &GeneratorSettings, new: &GeneratorSettings) -> Option<Self> {
         if old.counts_like(new) {
             self.registry.set_max_entries(new.registry.max_entries);
             return None;
@@ -200,7 +200,7 @@ impl Generator {
     }
 
     /// What became of the spans.
-    fn take_counts(&mut self) -> Counts {
+    fn take_counts(&mut self) -> SpanCounts {
         let mut counts = std::mem::take(&mut self.counts);
         if let Some(span_metrics) = &mut self.span_metrics {
             counts.renamed = std::mem::take(span_metrics.renamed());
@@ -211,7 +211,7 @@ impl Generator {
         counts
     }
 
-    fn put_back(&mut self, counts: Counts) {
+    fn put_back(&mut self, counts: SpanCounts) {
         if let Some(span_metrics) = &mut self.span_metrics {
             *span_metrics.renamed() = counts.renamed;
         }
@@ -245,7 +245,7 @@ impl Generator {
     }
 
     /// What was counted since the last time.
-    pub fn take(&mut self, now_ms: i64) -> Taken {
+    pub fn take(&mut self, now_ms: i64) -> ShardCounts {
         let mut take = self.begin_take(now_ms);
         while self.take_some(&mut take) {}
         self.end_take(take)
@@ -260,8 +260,8 @@ impl Generator {
         self.registry.take_some(take)
     }
 
-    pub fn end_take(&mut self, take: Take) -> Taken {
-        Taken {
+    pub fn end_take(&mut self, take: Take) -> ShardCounts {
+        ShardCounts {
             delta: self.registry.end_take(take),
             counts: self.take_counts(),
         }

@@ -20,12 +20,13 @@ mod totals;
 mod values;
 
 pub use amount::Amount;
-pub use counts::{Counts, GraphCounts};
-pub use generator::{Generator, Taken};
+pub use counts::{GraphCounts, SpanCounts};
+pub use generator::{Generator, ShardCounts};
 pub use labels::{Label, Labels};
 pub use registry::{Delta, Exemplar, RegistrySettings};
 pub use service_graphs::{CountedUntil, MessageCache, Watermark};
-pub use settings::{FilterProblem, Problem, Settings, resolve};
+pub use settings::{FilterProblem, GeneratorSettings, SettingsProblem, resolve};
 pub use totals::{
-    Estimates, NativeHistogram, Sample, SampleKind, Stats, Totals, TotalsSettings, Value,
+    DemandEstimates, NativeHistogram, Sample, SampleKind, SampleValue, SeriesStats, Totals,
+    TotalsSettings,
 };

@@ -6,15 +6,15 @@ use vivace_boxed::boxed;
 use vivace_shards::time::Instant;
 
 use crate::outcome::{ExportError, Exported};
-use crate::settings::{Settings, TENANT};
+use crate::settings::{ExporterSettings, TENANT};
 use crate::transport::{TIMED_OUT, Transport};
 
 /// The connections of one shard to one endpoint.
-pub struct Client(Transport);
+pub struct OtlpClient(Transport);
 
-impl Client {
+impl OtlpClient {
     /// Has to be called on a shard. Connects with the first request.
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: ExporterSettings) -> Self {
         Self(Transport::new(settings))
     }
 

@@ -21,7 +21,7 @@ use crate::limits::{
 use crate::metrics::{Dropped, Metrics};
 use crate::outcome::{ExportError, Exported, Failure, Outcome};
 use crate::parts::{self, Part, Parts, Unfinished};
-use crate::settings::{NO_METRICS, SAMPLED, Settings, TENANT};
+use crate::settings::{ExporterSettings, NO_METRICS, SAMPLED, TENANT};
 use crate::transport::Transport;
 
 const TRUE: HeaderValue = HeaderValue::from_static("true");
@@ -42,7 +42,7 @@ struct Inner {
 
 impl Exporter {
     /// Has to be called on a shard. Connects with the first request.
-    pub fn new(settings: Settings, multitenancy: bool) -> Self {
+    pub fn new(settings: ExporterSettings, multitenancy: bool) -> Self {
         Self(Rc::new(Inner {
             transport: Transport::new(settings),
             multitenancy,

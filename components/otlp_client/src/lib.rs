@@ -11,7 +11,7 @@ pub mod self_tracing;
 mod settings;
 mod transport;
 
-pub use client::Client;
+pub use client::OtlpClient;
 pub use exporter::Exporter;
 pub use outcome::{ExportError, Exported};
-pub use settings::{Settings, SettingsError};
+pub use settings::{ExporterSettings, ExporterSettingsError};

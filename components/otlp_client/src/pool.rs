@@ -15,7 +15,7 @@ use crate::limits::{
     CONNECTION_AGE, CONNECTION_IDLE, IN_FLIGHT_REQUESTS, MAX_ADDRESS_BACKOFF, MIN_ADDRESS_BACKOFF,
     RESOLVE_AFTER_FAILURE, RESOLVE_INTERVAL,
 };
-use crate::settings::{Settings, Target};
+use crate::settings::{ExporterSettings, Target};
 
 #[derive(Clone)]
 pub(crate) struct Connection {
@@ -115,7 +115,7 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub fn new(settings: &Settings) -> Self {
+    pub fn new(settings: &ExporterSettings) -> Self {
         let version = match settings.target {
             Target::Grpc(_) => Version::Http2,
             Target::Http(_) => Version::Http1,

@@ -44,7 +44,7 @@ const SHORTEST_SECRET: usize = 6;
 /// A key of `adaptive_traces.forward` that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("adaptive_traces.forward.{key}: {why}")]
-pub struct SettingsError {
+pub struct ExporterSettingsError {
     /// The key, below `adaptive_traces.forward`.
     pub key: String,
     pub why: String,
@@ -52,8 +52,8 @@ pub struct SettingsError {
     pub is_missing_file: bool,
 }
 
-fn invalid(key: impl Into<String>, why: impl fmt::Display) -> SettingsError {
-    SettingsError {
+fn invalid(key: impl Into<String>, why: impl fmt::Display) -> ExporterSettingsError {
+    ExporterSettingsError {
         key: key.into(),
         why: why.to_string(),
         is_missing_file: false,
@@ -62,7 +62,7 @@ fn invalid(key: impl Into<String>, why: impl fmt::Display) -> SettingsError {
 
 /// Where and how spans are forwarded. Made once for all shards.
 #[derive(Clone)]
-pub struct Settings {
+pub struct ExporterSettings {
     pub(crate) address: Address,
     pub(crate) resolver: Resolver,
     pub(crate) tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
@@ -83,9 +83,9 @@ pub(crate) enum Target {
     Http(Uri),
 }
 
-impl Settings {
+impl ExporterSettings {
     /// `None` without an endpoint. Reads the files of certificates, and blocks for that.
-    pub fn new(forward: &Forward) -> Result<Option<Self>, SettingsError> {
+    pub fn new(forward: &Forward) -> Result<Option<Self>, ExporterSettingsError> {
         if forward.endpoint.is_empty() {
             return Ok(None);
         }
@@ -158,7 +158,7 @@ impl Settings {
 }
 
 /// Leaves out headers, path and query, which may hold credentials.
-impl fmt::Debug for Settings {
+impl fmt::Debug for ExporterSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut out = f.debug_struct("Settings");
         out.field("address", &self.address).finish_non_exhaustive()
@@ -166,7 +166,7 @@ impl fmt::Debug for Settings {
 }
 
 /// The URL, its authority, and whether it asks for TLS. Errors do not quote it.
-fn parse_url(text: &str) -> Result<(Uri, Authority, bool), SettingsError> {
+fn parse_url(text: &str) -> Result<(Uri, Authority, bool), ExporterSettingsError> {
     let malformed = || {
         let why =
             "must be a URL that starts with http:// or https://, such as http://distributor:4317";
@@ -183,7 +183,7 @@ fn parse_url(text: &str) -> Result<(Uri, Authority, bool), SettingsError> {
 }
 
 /// A path that ends with a slash is a base, to which OTLP's own path is added.
-fn http_target(url: &Uri) -> Result<Uri, SettingsError> {
+fn http_target(url: &Uri) -> Result<Uri, ExporterSettingsError> {
     let mut target = url.path().to_owned();
     if target.ends_with('/') {
         target.push_str("v1/traces");
@@ -194,7 +194,7 @@ fn http_target(url: &Uri) -> Result<Uri, SettingsError> {
     target.parse().map_err(|error| invalid("endpoint", error))
 }
 
-fn headers(forward: &Forward) -> Result<HeaderMap, SettingsError> {
+fn headers(forward: &Forward) -> Result<HeaderMap, ExporterSettingsError> {
     let mut headers = HeaderMap::new();
     for (name, value) in &forward.headers {
         let refuse = |why| invalid(format!("headers.{name}"), why);
@@ -233,9 +233,9 @@ fn secrets(headers: &HeaderMap, url: &Uri) -> Vec<String> {
 fn client_tls(
     keys: &ClientTls,
     host: &str,
-) -> Result<(Arc<ClientConfig>, ServerName<'static>), SettingsError> {
+) -> Result<(Arc<ClientConfig>, ServerName<'static>), ExporterSettingsError> {
     let client = tls::Client::new(&client_keys!(keys));
-    let client = client.map_err(|error| SettingsError {
+    let client = client.map_err(|error| ExporterSettingsError {
         is_missing_file: error.source.is_missing_file(),
         ..invalid(format!("tls.{}", error.key), &error.source)
     })?;

@@ -16,7 +16,7 @@ use vivace_shards::time::{Instant, timeout};
 use crate::limits::{RESPONSE_BYTES, SMALL_REQUEST_BYTES};
 use crate::outcome::{self, Failure, Outcome};
 use crate::pool::{Backend, Pool};
-use crate::settings::{Settings, Target};
+use crate::settings::{ExporterSettings, Target};
 
 /// How a call on one connection ended.
 enum Reply {
@@ -29,12 +29,12 @@ enum Reply {
 }
 
 pub(crate) struct Transport {
-    pub settings: Settings,
+    pub settings: ExporterSettings,
     pool: Pool,
 }
 
 impl Transport {
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: ExporterSettings) -> Self {
         let pool = Pool::new(&settings);
         Self { settings, pool }
     }

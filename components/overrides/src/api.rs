@@ -14,7 +14,7 @@ use vivace_shards::side;
 use vivace_shards::time::timeout;
 
 use crate::check::check;
-use crate::document::Document;
+use crate::document::OverridesDocument;
 use crate::limits::{DOCUMENT_BYTES, REQUEST_TIMEOUT};
 use crate::object;
 use crate::overrides::Overrides;
@@ -66,7 +66,7 @@ async fn serve(
         let (tags, config) = (if_match(request)?, Arc::clone(overrides.config()));
         let value = body(request).await?;
         let checked = side::blocking(move || {
-            let document = Document::read(&value, Origin::Request)?;
+            let document = OverridesDocument::read(&value, Origin::Request)?;
             check(&document, &config).map(|()| document)
         });
         Change::Replace(checked.await?.map_err(OverridesApiError::invalid)?, tags)
@@ -108,14 +108,14 @@ async fn get(
     let resolver = overrides.0.limits.current();
     let mut limits = resolver.runtime_limits(tenant).limits.clone();
     document.apply(&mut limits);
-    let merged = Document::of_limits(&limits).map_err(|why| {
+    let merged = OverridesDocument::of_limits(&limits).map_err(|why| {
         let text = format!("the runtime overrides cannot be shown: {why}");
         OverridesApiError(StatusCode::INTERNAL_SERVER_ERROR, text)
     })?;
     Ok(reply(Some(&merged), &etag))
 }
 
-fn reply(document: Option<&Document>, etag: &str) -> Response {
+fn reply(document: Option<&OverridesDocument>, etag: &str) -> Response {
     let mut response = match document {
         Some(document) => {
             response::with_type(StatusCode::OK, "application/json", document.to_string())

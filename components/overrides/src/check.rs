@@ -6,9 +6,9 @@ use vivace_config::blocks::tenant_limits::{CostLimits, GeneratorLimits, Limits};
 use vivace_config::types::{Duration, hours};
 use vivace_config::yaml::shorten;
 use vivace_metrics_generator::limits::{MAX_BORDERS, MAX_DIMENSIONS};
-use vivace_metrics_generator::{Problem, resolve};
+use vivace_metrics_generator::{SettingsProblem, resolve};
 
-use crate::document::Document;
+use crate::document::OverridesDocument;
 use crate::limits::{COLLECTION_INTERVALS, COST_DIMENSIONS, DOCUMENT_BYTES, NATIVE_BUCKETS};
 
 fn invalid(path: &str, value: &str, expected: &str) -> String {
@@ -17,7 +17,7 @@ fn invalid(path: &str, value: &str, expected: &str) -> String {
 }
 
 /// Compiles regular expressions, so it runs beside the shards.
-pub fn check(document: &Document, config: &Config) -> Result<(), String> {
+pub fn check(document: &OverridesDocument, config: &Config) -> Result<(), String> {
     let bytes = document.to_string().len();
     if bytes > DOCUMENT_BYTES {
         return Err(format!(
@@ -113,24 +113,24 @@ fn processors(mut own: GeneratorLimits) -> Result<(), String> {
         return Ok(());
     };
     Err(match problem {
-        Problem::Processor(name) => {
+        SettingsProblem::Processor(name) => {
             let expected = "span-metrics, service-graphs, one of their subprocessors, or host-info";
             invalid("processors", name, expected)
         }
-        Problem::Intrinsic(name) => invalid(
+        SettingsProblem::Intrinsic(name) => invalid(
             "processor.span_metrics.intrinsic_dimensions",
             name,
             "service, span_name, span_kind, status_code or status_message",
         ),
-        Problem::Mapping(name) => invalid(
+        SettingsProblem::Mapping(name) => invalid(
             "processor.span_metrics.dimension_mappings",
             name,
             "a label name that is not in use",
         ),
-        Problem::TooManyDimensions(processor) => {
+        SettingsProblem::TooManyDimensions(processor) => {
             format!("processor.{processor} has more than {MAX_DIMENSIONS} dimensions")
         }
-        Problem::Filter { processor, why } => {
+        SettingsProblem::Filter { processor, why } => {
             format!("processor.{processor}.filter_policies is not valid: {why}")
         }
     })

@@ -11,9 +11,9 @@ use crate::schema::{Origin, ROOT};
 
 /// Has only known fields, each of its type. Displays as JSON.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Document(Value);
+pub struct OverridesDocument(Value);
 
-impl Document {
+impl OverridesDocument {
     pub(crate) fn read(value: &Value, origin: Origin) -> Result<Self, String> {
         match value {
             Value::Object(_) => ROOT.read(value, "", origin).map(Self),
@@ -60,7 +60,7 @@ impl Document {
     }
 }
 
-impl fmt::Display for Document {
+impl fmt::Display for OverridesDocument {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::new();
         ROOT.write(&self.0, &mut text);

@@ -12,5 +12,5 @@ mod schema;
 mod write;
 
 pub use api::route;
-pub use document::Document;
+pub use document::OverridesDocument;
 pub use overrides::Overrides;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use vivace_shards::rand;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::document::Document;
+use crate::document::OverridesDocument;
 use crate::limits::OBJECT_BYTES;
 use crate::schema::Origin;
 
@@ -30,10 +30,10 @@ pub fn etag(object: &[u8]) -> String {
 }
 
 /// Without a document, a tombstone. The random revision makes the bytes of each write unique.
-pub fn encode(document: Option<&Document>) -> Bytes {
+pub fn encode(document: Option<&OverridesDocument>) -> Bytes {
     let revision = format!("{:016x}", rand::u64());
     let own = json!({"format": FORMAT, "revision": revision, "deleted": document.is_none()});
-    let text = match document.map(Document::to_string) {
+    let text = match document.map(OverridesDocument::to_string) {
         // A document always has members: its sections.
         Some(text) => format!("{},\"vivace\":{own}}}", &text[..text.len() - 1]),
         None => format!("{{\"vivace\":{own}}}"),
@@ -47,7 +47,7 @@ pub fn too_large(bytes: u64) -> Option<String> {
 }
 
 /// None for a tombstone.
-pub fn decode(object: &[u8]) -> Result<Option<Document>, String> {
+pub fn decode(object: &[u8]) -> Result<Option<OverridesDocument>, String> {
     too_large(object.len() as u64).map_or(Ok(()), Err)?;
     let value: Value = serde_json::from_slice(object).map_err(|error| error.to_string())?;
     let own = &value["vivace"];
@@ -59,6 +59,6 @@ pub fn decode(object: &[u8]) -> Result<Option<Document>, String> {
     }
     match own["deleted"] == true {
         true => Ok(None),
-        false => Document::read(&value, Origin::Store).map(Some),
+        false => OverridesDocument::read(&value, Origin::Store).map(Some),
     }
 }

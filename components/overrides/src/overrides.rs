@@ -8,10 +8,10 @@ use vivace_config::Config;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_shards::shutdown::Signal;
-use vivace_storage::{Error, Storage, Version};
+use vivace_storage::{Error, ObjectVersion, Storage};
 use vivace_tenants::{SharedLimits, UserOverrides};
 
-use crate::document::Document;
+use crate::document::OverridesDocument;
 use crate::limits::{TENANTS, TOTAL_BYTES};
 use crate::metrics::Metrics;
 
@@ -39,9 +39,9 @@ pub(crate) struct State {
 /// A tenant's object as it was last read or written.
 #[derive(Clone)]
 pub(crate) struct Entry {
-    pub version: Version,
+    pub version: ObjectVersion,
     /// None for a tombstone.
-    pub document: Option<Arc<Document>>,
+    pub document: Option<Arc<OverridesDocument>>,
     pub bytes: usize,
     /// `State::writes` after this process wrote it; else 0.
     pub write: u64,
@@ -128,7 +128,7 @@ impl Overrides {
     }
 
     /// The documents in force, by tenant.
-    pub fn documents(&self) -> BTreeMap<String, Arc<Document>> {
+    pub fn documents(&self) -> BTreeMap<String, Arc<OverridesDocument>> {
         let state = self.state();
         let entries = state.tenants.iter();
         let documents =
@@ -146,7 +146,7 @@ impl Overrides {
                 None => state.tenants.remove(&tenant),
             };
             if before.and_then(|entry| entry.document) != after {
-                let apply = |document: Arc<Document>| -> UserOverrides {
+                let apply = |document: Arc<OverridesDocument>| -> UserOverrides {
                     Arc::new(move |limits| document.apply(limits))
                 };
                 changed.push((tenant, after.map(apply)));

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_boxed::boxed;
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
-use vivace_storage::{DocumentPollError, Fetched, ObjectInfo};
+use vivace_storage::{ConditionalGet, DocumentPollError, ObjectInfo};
 
 use crate::limits::{
     ERROR_LOG_INTERVAL, FIRST_POLL_RETRY, MIN_POLL_INTERVAL, POLL_CONCURRENCY, POLL_REQUEST_TIMEOUT,
@@ -140,9 +140,9 @@ impl Overrides {
             (object::decode(&object), object.len())
         });
         Ok(match fetched.await.map_err(|error| error.to_string())? {
-            Fetched::Unchanged => None,
-            Fetched::Absent => Some(None),
-            Fetched::Changed((document, bytes), version) => Some(Some(Entry {
+            ConditionalGet::Unchanged => None,
+            ConditionalGet::Absent => Some(None),
+            ConditionalGet::Changed((document, bytes), version) => Some(Some(Entry {
                 version,
                 document: document?.map(Arc::new),
                 bytes,

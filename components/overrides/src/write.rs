@@ -9,11 +9,11 @@ use serde_json::Value;
 use vivace_limits::Backoff;
 use vivace_shards::{rand, side};
 use vivace_storage::{
-    ConflictRetry, DocumentUpdate, UpdateError, VerifiedWrite, Version, WriteAttempt,
+    ConflictRetry, DocumentUpdate, ObjectVersion, UpdateError, VerifiedWrite, WriteAttempt,
 };
 
 use crate::check::check;
-use crate::document::Document;
+use crate::document::OverridesDocument;
 use crate::limits::{WRITE_ATTEMPTS, WRITE_BACKOFF};
 use crate::object;
 use crate::overrides::{Entry, Overrides};
@@ -64,7 +64,7 @@ impl From<vivace_storage::Error> for OverridesApiError {
 /// With the entity tags of `If-Match`, unquoted.
 pub enum Change {
     /// The document has been checked.
-    Replace(Document, Vec<String>),
+    Replace(OverridesDocument, Vec<String>),
     Patch(Value),
     Delete(Vec<String>),
 }
@@ -72,9 +72,9 @@ pub enum Change {
 /// A tenant's object in the store.
 pub struct Stored {
     pub bytes: Bytes,
-    version: Version,
+    version: ObjectVersion,
     /// None for a tombstone; an error if the object is unusable.
-    pub document: Result<Option<Document>, String>,
+    pub document: Result<Option<OverridesDocument>, String>,
 }
 
 impl Stored {
@@ -90,7 +90,10 @@ impl Stored {
 
 impl Change {
     /// The document after the change.
-    fn apply(&self, stored: Option<&Stored>) -> Result<Option<Document>, OverridesApiError> {
+    fn apply(
+        &self,
+        stored: Option<&Stored>,
+    ) -> Result<Option<OverridesDocument>, OverridesApiError> {
         let stored = stored.filter(|stored| !matches!(stored.document, Ok(None)));
         let etag = stored.map(|stored| object::etag(&stored.bytes));
         let matches = |tags: &[String]| match &etag {
@@ -108,7 +111,7 @@ impl Change {
                     Some((_, Ok(document))) => document.as_ref(),
                     None => None,
                 };
-                Document::patched(before, patch)
+                OverridesDocument::patched(before, patch)
             }
         };
         document.map(Some).map_err(OverridesApiError::invalid)
@@ -124,7 +127,7 @@ struct TenantUpdate<'a> {
 
 impl DocumentUpdate for TenantUpdate<'_> {
     type Stored = Option<Stored>;
-    type Output = (Option<Arc<Document>>, String);
+    type Output = (Option<Arc<OverridesDocument>>, String);
     type Error = OverridesApiError;
     type WriteError = Infallible;
 
@@ -195,7 +198,7 @@ impl Overrides {
         &self,
         tenant: &str,
         change: Change,
-    ) -> Result<(Option<Arc<Document>>, String), OverridesApiError> {
+    ) -> Result<(Option<Arc<OverridesDocument>>, String), OverridesApiError> {
         let update = TenantUpdate {
             overrides: self,
             tenant,
@@ -215,7 +218,7 @@ impl Overrides {
         tenant: &str,
         change: &Change,
         stored: Option<&Stored>,
-    ) -> Result<Option<Arc<Document>>, OverridesApiError> {
+    ) -> Result<Option<Arc<OverridesDocument>>, OverridesApiError> {
         let Some(document) = change.apply(stored)? else {
             return Ok(None);
         };

@@ -13,7 +13,7 @@ use vivace_config::yaml::{Mark, Node};
 use vivace_config::{Config, LimitSource, Problem, Problems, TenantFile, TenantLimits, Warning};
 use vivace_sampling::PolicySet;
 
-use crate::effective::Source;
+use crate::effective::PolicySource;
 
 const POLICY_KEYS: [&str; 3] = ["keep", "policies", "tail_sampling"];
 
@@ -27,12 +27,15 @@ impl Defaults {
     }
 
     /// The document of a tenant with these limits.
-    pub fn document(&self, limits: &TenantLimits) -> (Cow<'_, Value>, Source) {
+    pub fn document(&self, limits: &TenantLimits) -> (Cow<'_, Value>, PolicySource) {
         let own = &limits.limits.adaptive_traces;
         if limits.source == LimitSource::Defaults || own.is_unset() {
-            return (Cow::Borrowed(&self.0), Source::Configuration);
+            return (Cow::Borrowed(&self.0), PolicySource::Configuration);
         }
-        (Cow::Owned(overlay(self.0.clone(), own)), Source::Overrides)
+        (
+            Cow::Owned(overlay(self.0.clone(), own)),
+            PolicySource::Overrides,
+        )
     }
 }
 

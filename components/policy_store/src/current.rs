@@ -5,15 +5,15 @@ use serde_json::Value;
 use vivace_sampling::{Policy, PolicySet, Problem};
 
 use crate::configured::Defaults;
-use crate::effective::{self, Source};
+use crate::effective::{self, PolicySource};
 use crate::limits::EXPIRED_FOR;
 use crate::object::Object;
-use crate::policies::Policies;
+use crate::policies::PolicyStore;
 use crate::refusal::PolicyApiError;
 
 pub struct Current {
     pub version: u64,
-    pub source: Source,
+    pub source: PolicySource,
     pub set: Result<PolicySet, Unusable>,
 }
 
@@ -24,22 +24,22 @@ pub struct Unusable {
 }
 
 impl Current {
-    pub fn of(policies: &Policies, object: &Object, tenant: &str, now: u64) -> Self {
+    pub fn of(policies: &PolicyStore, object: &Object, tenant: &str, now: u64) -> Self {
         match object.set(tenant) {
-            (version, Some(document)) => Self::new(document, version, Source::Stored, now),
+            (version, Some(document)) => Self::new(document, version, PolicySource::Stored, now),
             (version, None) => Self::configured(policies, tenant, version, now),
         }
     }
 
     /// The set that applies without a stored one.
-    pub fn configured(policies: &Policies, tenant: &str, version: u64, now: u64) -> Self {
+    pub fn configured(policies: &PolicyStore, tenant: &str, version: u64, now: u64) -> Self {
         let (defaults, resolver) = (Defaults::of(policies.config()), policies.0.limits.current());
         let (document, source) = defaults.document(resolver.limits(tenant));
         Self::new(&document, version, source, now)
     }
 
     /// Policies that expired long ago are left out, so the next write deletes them.
-    fn new(document: &Value, version: u64, source: Source, now: u64) -> Self {
+    fn new(document: &Value, version: u64, source: PolicySource, now: u64) -> Self {
         let is_listed = |policy: &Policy| {
             policy
                 .expires_at

@@ -11,7 +11,7 @@ use crate::api::request;
 use crate::current::Current;
 use crate::edit::{Change, Edit};
 use crate::effective::unix_seconds;
-use crate::policies::Policies;
+use crate::policies::PolicyStore;
 use crate::refusal::PolicyApiError;
 
 /// A set that is not stored, beside the one that it would replace.
@@ -21,7 +21,7 @@ pub struct Draft {
     pub current: PolicySet,
 }
 
-impl Policies {
+impl PolicyStore {
     /// The tenant's set as the bucket has it now, active or not.
     pub(crate) async fn current(
         &self,

@@ -9,9 +9,9 @@ use vivace_sampling::{Code, Policy, PolicySet, Problem, Randomness};
 use crate::anomaly;
 use crate::configured::{merge, with_defaults};
 use crate::current::{Current, policy_etag};
-use crate::effective::{self, Source};
+use crate::effective::{self, PolicySource};
 use crate::limits::SET_BYTES;
-use crate::policies::Policies;
+use crate::policies::PolicyStore;
 use crate::recommendations::{self, Item};
 use crate::refusal::PolicyApiError;
 
@@ -79,7 +79,7 @@ impl Change {
     /// The version of the result is the current one if there is nothing to write.
     pub fn apply(
         &self,
-        policies: &Policies,
+        policies: &PolicyStore,
         current: &Current,
         now: u64,
     ) -> Result<Edited, PolicyApiError> {
@@ -124,7 +124,7 @@ impl Change {
             }
             Edit::Recommended(item) => (self.recommended(current.usable()?, item, now)?, None),
             Edit::Reset => {
-                let version = if current.source == Source::Stored {
+                let version = if current.source == PolicySource::Stored {
                     version
                 } else {
                     current.version
@@ -150,7 +150,7 @@ impl Change {
             policy: index.and_then(|index| set.policies.get(index).cloned()),
             after: Current {
                 version,
-                source: Source::Stored,
+                source: PolicySource::Stored,
                 set: Ok(set),
             },
             warnings,

@@ -10,7 +10,7 @@ use xxhash_rust::xxh64::xxh64;
 /// Where a tenant's set comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Source {
+pub enum PolicySource {
     /// `adaptive_traces`, with `overrides.defaults.adaptive_traces`.
     Configuration,
     /// The tenant's entry in the overrides file, or that of `*`.
@@ -26,14 +26,14 @@ pub struct Effective {
     pub set: PolicySet,
     /// Counts the tenant's writes through the API; 0 if there were none.
     pub version: u64,
-    pub source: Source,
+    pub source: PolicySource,
     /// Of the settings, the policies and which of them have expired; not of version or source. Equal in all processes.
     pub fingerprint: u64,
 }
 
 impl Effective {
     /// `now` is in Unix seconds.
-    pub(crate) fn new(set: PolicySet, source: Source, now: u64) -> Self {
+    pub(crate) fn new(set: PolicySet, source: PolicySource, now: u64) -> Self {
         let in_force = |policy: &Policy| Policy {
             mode: policy.mode_at(now),
             version_created_at: None,

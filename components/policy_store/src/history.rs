@@ -4,10 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 use vivace_shards::side;
-use vivace_storage::{Modification, Storage, Version};
+use vivace_storage::{Modification, ObjectVersion, Storage};
 
 use crate::limits::VERSIONS;
-use crate::object::{self, Entry, RETRY, Revision, StoreError};
+use crate::object::{self, Entry, PolicyStoreError, RETRY, Revision};
 
 #[derive(Serialize, Deserialize)]
 struct History {
@@ -25,7 +25,7 @@ async fn read(
     storage: &Storage,
     tenant: &str,
     lineage: &str,
-) -> Result<(Vec<Revision>, Option<Version>), StoreError> {
+) -> Result<(Vec<Revision>, Option<ObjectVersion>), PolicyStoreError> {
     let key = key(tenant);
     let warn = |why: String| {
         tracing::warn!(
@@ -46,7 +46,7 @@ pub async fn list(
     storage: &Storage,
     tenant: &str,
     current: Entry,
-) -> Result<Vec<Revision>, StoreError> {
+) -> Result<Vec<Revision>, PolicyStoreError> {
     let (mut versions, _) = read(storage, tenant, &current.lineage).await?;
     versions.retain(|earlier| earlier.version < current.revision.version);
     versions.insert(0, current.revision);
@@ -55,8 +55,12 @@ pub async fn list(
 }
 
 /// Adds the version that is about to be replaced.
-pub async fn archive(storage: &Storage, tenant: &str, current: &Entry) -> Result<(), StoreError> {
-    let add = async || -> Result<Modification<()>, StoreError> {
+pub async fn archive(
+    storage: &Storage,
+    tenant: &str,
+    current: &Entry,
+) -> Result<(), PolicyStoreError> {
+    let add = async || -> Result<Modification<()>, PolicyStoreError> {
         let (mut versions, stored) = read(storage, tenant, &current.lineage).await?;
         if versions.contains(&current.revision) {
             return Ok(Modification::Unchanged(()));
@@ -81,5 +85,5 @@ pub async fn archive(storage: &Storage, tenant: &str, current: &Entry) -> Result
     };
     let key = key(tenant);
     let modified = storage.modify_document(&key, RETRY, add).await?;
-    modified.map_err(|error| StoreError::of_modification(key, error))
+    modified.map_err(|error| PolicyStoreError::of_modification(key, error))
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 use vivace_shards::{rand, side};
-use vivace_storage::{ConflictRetry, ModifyError, Storage, Version};
+use vivace_storage::{ConflictRetry, ModifyError, ObjectVersion, Storage};
 
 use crate::limits::{ATTEMPTS, RETRY_PAUSE};
 
@@ -28,7 +28,7 @@ pub const RETRY: ConflictRetry = ConflictRetry {
 
 /// Why the policies could not be read or written.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub enum PolicyStoreError {
     #[error(transparent)]
     Storage(#[from] vivace_storage::Error),
     #[error(transparent)]
@@ -39,7 +39,7 @@ pub enum StoreError {
     Contended(String),
 }
 
-impl StoreError {
+impl PolicyStoreError {
     pub(crate) fn of_modification(key: String, error: ModifyError) -> Self {
         match error {
             ModifyError::Write(error) => Self::Storage(error),
@@ -150,8 +150,8 @@ pub async fn read_replaceable<T: DeserializeOwned + Send + 'static>(
     storage: &Storage,
     key: &str,
     on_damage: impl FnOnce(String),
-) -> Result<(Option<T>, Option<Version>), StoreError> {
-    let read = storage.read_document::<_, StoreError>(key, |bytes| parse::<T>(&bytes));
+) -> Result<(Option<T>, Option<ObjectVersion>), PolicyStoreError> {
+    let read = storage.read_document::<_, PolicyStoreError>(key, |bytes| parse::<T>(&bytes));
     match read.await? {
         None => Ok((None, None)),
         Some((Ok(content), version)) => Ok((Some(content), Some(version))),
@@ -159,7 +159,7 @@ pub async fn read_replaceable<T: DeserializeOwned + Send + 'static>(
             on_damage(why);
             Ok((None, Some(version)))
         }
-        Some((Err(why @ Unreadable::Newer(_)), _)) => Err(StoreError::Unreadable {
+        Some((Err(why @ Unreadable::Newer(_)), _)) => Err(PolicyStoreError::Unreadable {
             key: key.to_owned(),
             why,
         }),

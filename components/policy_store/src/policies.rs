@@ -15,9 +15,9 @@ use crate::limits::KNOWN_CHECK;
 use crate::metrics::Metrics;
 use crate::snapshot::{Snapshot, Stored};
 
-/// One for the process. One shard keeps it up to date with [`Policies::run`].
+/// One for the process. One shard keeps it up to date with [`PolicyStore::run`].
 #[derive(Clone)]
-pub struct Policies(pub(crate) Arc<Shared>);
+pub struct PolicyStore(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
     pub limits: Arc<SharedLimits>,
@@ -40,7 +40,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Policies {
+impl PolicyStore {
     /// Fails if the configuration has an invalid set, and logs its warnings. `limits` should have been started with
     /// [`check_overrides`](crate::check_overrides).
     pub fn new(limits: Arc<SharedLimits>) -> Result<Self, Problems> {
@@ -69,13 +69,13 @@ impl Policies {
         })))
     }
 
-    /// Whether the object in the bucket has been read, or found absent. Until then [`Policies::of`] lacks the stored sets.
+    /// Whether the object in the bucket has been read, or found absent. Until then [`PolicyStore::of`] lacks the stored sets.
     #[inline]
     pub fn is_known(&self) -> bool {
         self.0.is_known.load(Ordering::Acquire)
     }
 
-    /// Resolves once [`Policies::is_known`].
+    /// Resolves once [`PolicyStore::is_known`].
     #[boxed]
     pub async fn until_known(&self) {
         while !self.is_known() {
@@ -83,7 +83,7 @@ impl Policies {
         }
     }
 
-    /// Grows whenever some tenant's set may have changed, and when the policies become known. Read it before [`Policies::of`].
+    /// Grows whenever some tenant's set may have changed, and when the policies become known. Read it before [`PolicyStore::of`].
     #[inline]
     pub fn changes(&self) -> u64 {
         self.0.changes.load(Ordering::Acquire)
@@ -95,7 +95,7 @@ impl Policies {
         self.0.any.load(Ordering::Acquire)
     }
 
-    /// The tenant's set; None if it has no active policies. It takes a lock: keep the result until [`Policies::changes`] grows.
+    /// The tenant's set; None if it has no active policies. It takes a lock: keep the result until [`PolicyStore::changes`] grows.
     pub fn of(&self, tenant: &str) -> Option<Arc<Effective>> {
         lock(&self.0.current).of(tenant).cloned()
     }

@@ -10,8 +10,8 @@ use vivace_shards::time::{Instant, sleep, unix_nanos};
 use vivace_storage::{ObjectInfo, Storage};
 
 use crate::limits::{RECORD_RETRY, SMALL_OBJECT_BYTES, TICK, TIME_RESOLUTION};
-use crate::object::{self, KEY, Object, StoreError};
-use crate::policies::{Policies, lock};
+use crate::object::{self, KEY, Object, PolicyStoreError};
+use crate::policies::{PolicyStore, lock};
 use crate::snapshot::Stored;
 
 /// Size and time of a large object at the last poll.
@@ -22,13 +22,13 @@ struct Seen {
     is_settled: bool,
 }
 
-impl Policies {
+impl PolicyStore {
     /// Reads the object in the bucket, once. If it cannot be parsed, the last good one stays in force.
     #[boxed]
-    pub async fn refresh(&self, storage: &Storage) -> Result<(), StoreError> {
+    pub async fn refresh(&self, storage: &Storage) -> Result<(), PolicyStoreError> {
         match self.read(storage).await?.unreadable {
             None => Ok(()),
-            Some(why) => Err(StoreError::Unreadable {
+            Some(why) => Err(PolicyStoreError::Unreadable {
                 key: KEY.to_owned(),
                 why,
             }),
@@ -42,7 +42,7 @@ impl Policies {
     }
 
     /// What the bucket has now, which is put in force. `object` is the last good one.
-    pub(crate) async fn read(&self, storage: &Storage) -> Result<Stored, StoreError> {
+    pub(crate) async fn read(&self, storage: &Storage) -> Result<Stored, PolicyStoreError> {
         let metrics = &self.0.metrics;
         let known = self.snapshot().stored.clone();
         let read = storage.get_versioned(KEY).await;
@@ -82,7 +82,7 @@ impl Policies {
                 }
                 Ok(()) => {}
                 Err(error) => {
-                    let is_unreadable = matches!(error, StoreError::Unreadable { .. });
+                    let is_unreadable = matches!(error, PolicyStoreError::Unreadable { .. });
                     if last_error.replace(is_unreadable) != Some(is_unreadable) {
                         self.log_failure(&error);
                     }
@@ -97,7 +97,7 @@ impl Policies {
         }
     }
 
-    fn log_failure(&self, error: &StoreError) {
+    fn log_failure(&self, error: &PolicyStoreError) {
         let then = match (self.is_known(), &self.snapshot().stored.object) {
             (false, _) => "no trace is decided until they are loaded",
             (true, None) => "all spans are kept until they are loaded",
@@ -110,7 +110,7 @@ impl Policies {
         &self,
         storage: &Storage,
         seen: &mut Option<Seen>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<(), PolicyStoreError> {
         let before = seen.take();
         if self.snapshot().stored.bytes <= SMALL_OBJECT_BYTES {
             return self.refresh(storage).await;

@@ -6,7 +6,7 @@ use vivace_sampling::{Code, Problem};
 use vivace_shards::http::Rejection;
 use vivace_shards::side;
 
-use crate::object::StoreError;
+use crate::object::PolicyStoreError;
 
 /// The body of an error response.
 #[derive(Debug, Serialize)]
@@ -70,14 +70,14 @@ impl From<Rejection> for PolicyApiError {
     }
 }
 
-impl From<StoreError> for PolicyApiError {
-    fn from(error: StoreError) -> Self {
+impl From<PolicyStoreError> for PolicyApiError {
+    fn from(error: PolicyStoreError) -> Self {
         Self::unavailable(error.to_string())
     }
 }
 
 impl From<side::Error> for PolicyApiError {
     fn from(error: side::Error) -> Self {
-        StoreError::from(error).into()
+        PolicyStoreError::from(error).into()
     }
 }

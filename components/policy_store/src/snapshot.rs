@@ -7,10 +7,10 @@ use std::sync::Arc;
 use serde_json::Value;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::{Config, Resolver};
-use vivace_storage::Version;
+use vivace_storage::ObjectVersion;
 
 use crate::configured::Defaults;
-use crate::effective::{self, Effective, Source};
+use crate::effective::{self, Effective, PolicySource};
 use crate::metrics::Metrics;
 use crate::object::{Object, Sampled, Unreadable};
 
@@ -22,7 +22,7 @@ pub struct Stored {
     /// The last one that could be parsed; an empty one if there is none in the bucket.
     pub object: Option<Arc<Object>>,
     /// Of what the bucket has, parsed or not.
-    pub version: Option<Version>,
+    pub version: Option<ObjectVersion>,
     pub bytes: usize,
     /// Why what the bucket has is not `object`.
     pub unreadable: Option<Unreadable>,
@@ -47,7 +47,7 @@ pub struct Snapshot {
     /// When the next policy expires, in Unix seconds.
     pub next_expiry: Option<u64>,
     /// By the hash of the document, version and source.
-    compiled: HashMap<(u64, u64, Source), Compiled>,
+    compiled: HashMap<(u64, u64, PolicySource), Compiled>,
     invalid: usize,
 }
 
@@ -91,7 +91,7 @@ impl Snapshot {
                 .as_ref()
                 .map_or((0, None), |object| object.set(tenant));
             let (set, source) = match stored {
-                Some(set) => (Cow::Borrowed(set), Source::Stored),
+                Some(set) => (Cow::Borrowed(set), PolicySource::Stored),
                 None => defaults.document(resolver.limits(tenant)),
             };
             let effective = new.compile(before, tenant, (&set, version, source), now);
@@ -109,7 +109,7 @@ impl Snapshot {
         &mut self,
         before: Option<&Self>,
         tenant: &str,
-        (set, version, source): (&Value, u64, Source),
+        (set, version, source): (&Value, u64, PolicySource),
         now: u64,
     ) -> Option<Arc<Effective>> {
         let key = (effective::hash(set), version, source);

@@ -11,11 +11,11 @@ use vivace_storage::{DocumentUpdate, Storage, UpdateError, WriteAttempt};
 
 use crate::current::Current;
 use crate::edit::{Change, Edited, timestamp};
-use crate::effective::{Source, unix_seconds};
+use crate::effective::{PolicySource, unix_seconds};
 use crate::history;
 use crate::limits::{OBJECT_BYTES, TENANTS, WRITE_IDS};
-use crate::object::{self, Entry, KEY, Object, RETRY, Revision, StoreError, Unreadable};
-use crate::policies::Policies;
+use crate::object::{self, Entry, KEY, Object, PolicyStoreError, RETRY, Revision, Unreadable};
+use crate::policies::PolicyStore;
 use crate::refusal::PolicyApiError;
 use crate::snapshot::Stored;
 
@@ -25,10 +25,10 @@ fn write_id(change: &Change) -> String {
 
 impl Stored {
     /// The object that reads show and writes change. In place of a damaged one it is the last good one.
-    pub fn usable(&self) -> Result<Arc<Object>, StoreError> {
+    pub fn usable(&self) -> Result<Arc<Object>, PolicyStoreError> {
         match (&self.object, &self.unreadable) {
             (Some(object), None | Some(Unreadable::Damaged(_))) => Ok(Arc::clone(object)),
-            (_, Some(why)) => Err(StoreError::Unreadable {
+            (_, Some(why)) => Err(PolicyStoreError::Unreadable {
                 key: KEY.to_owned(),
                 why: why.clone(),
             }),
@@ -47,7 +47,7 @@ struct Prepared {
 
 /// A change of a tenant's set. It is recognized by its write ID in the tenant's entry.
 struct SetUpdate<'a> {
-    policies: &'a Policies,
+    policies: &'a PolicyStore,
     storage: &'a Storage,
     change: Arc<Change>,
 }
@@ -56,7 +56,7 @@ impl DocumentUpdate for SetUpdate<'_> {
     type Stored = (Stored, Arc<Object>);
     type Output = Edited;
     type Error = PolicyApiError;
-    type WriteError = StoreError;
+    type WriteError = PolicyStoreError;
 
     async fn read(&mut self) -> Result<Self::Stored, PolicyApiError> {
         let stored = self.policies.read(self.storage).await?;
@@ -67,7 +67,7 @@ impl DocumentUpdate for SetUpdate<'_> {
     async fn write(
         &mut self,
         (stored, object): Self::Stored,
-    ) -> Result<WriteAttempt<Edited, StoreError>, PolicyApiError> {
+    ) -> Result<WriteAttempt<Edited, PolicyStoreError>, PolicyApiError> {
         let (policies, storage) = (self.policies, self.storage);
         let (own, change) = (policies.clone(), Arc::clone(&self.change));
         let prepared = side::blocking(move || own.prepare(&object, &change)).await??;
@@ -92,7 +92,7 @@ impl DocumentUpdate for SetUpdate<'_> {
     }
 }
 
-impl Policies {
+impl PolicyStore {
     /// Applies a change to a tenant's set, durably. It is in force in this process when this returns.
     pub(crate) async fn change(
         &self,
@@ -111,7 +111,7 @@ impl Policies {
             UpdateError::Write(error) => error.into(),
             UpdateError::Contended => {
                 self.0.metrics.failed_writes.inc();
-                StoreError::Contended(KEY.to_owned()).into()
+                PolicyStoreError::Contended(KEY.to_owned()).into()
             }
         })
     }
@@ -148,7 +148,7 @@ impl Policies {
             version: edited.after.version,
             created_at: timestamp(now),
             set: set
-                .filter(|_| edited.after.source == Source::Stored)
+                .filter(|_| edited.after.source == PolicySource::Stored)
                 .map(PolicySet::to_value),
         };
         entry.writes.push(id);
@@ -202,7 +202,7 @@ impl Policies {
         stored: &Stored,
         object: Object,
         bytes: Bytes,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<bool, PolicyStoreError> {
         let (since, size) = (self.snapshot().stored.epoch, bytes.len());
         let written = async {
             if stored.unreadable.is_some() {
@@ -233,7 +233,7 @@ impl Policies {
     }
 
     /// Writes the object if it lacks tenants that are sampled. A lost race changes the policies, so the caller comes again.
-    pub(crate) async fn record_sampled(&self, storage: &Storage) -> Result<(), StoreError> {
+    pub(crate) async fn record_sampled(&self, storage: &Storage) -> Result<(), PolicyStoreError> {
         let is_recorded = |stored: &Stored| {
             let object = stored
                 .object

@@ -91,7 +91,7 @@ impl Weighter<PartKey, KeptPart> for PartBytes {
 
 /// The decoded parts of one chunk.
 pub(crate) struct ChunkParts {
-    pub caches: Arc<Caches>,
+    pub caches: Arc<QuerierCaches>,
     pub tenant: Arc<str>,
     pub block: Uuid,
     pub group: u32,
@@ -122,13 +122,13 @@ impl SharedParts for ChunkParts {
 
 /// The kept pages of one block.
 pub(crate) struct BlockPages<'c> {
-    caches: &'c Caches,
+    caches: &'c QuerierCaches,
     tenant: Arc<str>,
     block: Uuid,
 }
 
 impl<'c> BlockPages<'c> {
-    pub fn new(caches: &'c Caches, tenant: &Arc<str>, meta: &BlockMeta) -> Self {
+    pub fn new(caches: &'c QuerierCaches, tenant: &Arc<str>, meta: &BlockMeta) -> Self {
         let (tenant, block) = (Arc::clone(tenant), meta.block_id);
         Self {
             caches,
@@ -185,7 +185,7 @@ fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
 }
 
 /// The caches of the process; made before the shards start.
-pub struct Caches {
+pub struct QuerierCaches {
     pub(crate) filters: Cache<FilterKey, Arc<BloomShard>, FilterBytes>,
     pub(crate) blocks: Cache<BlockKey, Arc<OpenBlock>, BlockBytes>,
     /// All trace ids of blocks, for queries that look at whole traces.
@@ -199,7 +199,7 @@ pub struct Caches {
     bytes: u64,
 }
 
-impl Caches {
+impl QuerierCaches {
     /// Caches that together hold at most `bytes`. Whoever makes them charges that to the memory budgets.
     pub fn new(bytes: u64) -> Arc<Self> {
         let filters = bytes / 8 * FILTER_EIGHTHS;

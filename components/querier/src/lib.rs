@@ -10,12 +10,12 @@ mod requests;
 mod sidecar;
 mod source;
 
-pub use cache::Caches;
+pub use cache::QuerierCaches;
 pub use lookup::Querier;
-pub use query::{Overlap, QueryPlan, Unit, View, matching_spans, run_job};
+pub use query::{Overlap, QueryPlan, ScanUnit, TenantView, matching_spans, run_job};
 pub use query::{block_of_sort_key, with_sort_keys};
-pub use requests::{Operation, RequestMetrics, RequestTimer};
+pub use requests::{QueryOperation, RequestMetrics, RequestTimer};
 pub use sidecar::Sidecar;
-pub use source::{Blocks, Part};
+pub use source::{BlockSource, ObjectPart};
 pub use vivace_block_reader::limits::REQUEST_BYTES;
-pub use vivace_messages::{Answer, FoundMemory, QuerierError as Error, StoreError};
+pub use vivace_messages::{FoundMemory, JobAnswer, ObjectReadError, QuerierError as Error};

@@ -23,14 +23,14 @@ use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 
 use crate::Error;
-use crate::cache::{BlockPages, Caches};
+use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
     BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
 use crate::sidecar::FailedSidecars;
-use crate::{Blocks, Part, StoreError};
+use crate::{BlockSource, ObjectPart, ObjectReadError};
 
 /// The querier of one shard; cheap to clone.
 #[derive(Clone)]
@@ -39,8 +39,8 @@ pub struct Querier {
 }
 
 struct Inner {
-    blocks: Rc<dyn Blocks>,
-    caches: Arc<Caches>,
+    blocks: Rc<dyn BlockSource>,
+    caches: Arc<QuerierCaches>,
     metrics: Metrics,
     lines: RefCell<Throttle>,
     gate: Rc<Gate>,
@@ -49,7 +49,7 @@ struct Inner {
 }
 
 impl Querier {
-    pub fn new(blocks: Rc<dyn Blocks>, caches: Arc<Caches>) -> Self {
+    pub fn new(blocks: Rc<dyn BlockSource>, caches: Arc<QuerierCaches>) -> Self {
         Self {
             inner: Rc::new(Inner {
                 blocks,
@@ -150,7 +150,7 @@ impl Querier {
 
 /// What queries over all spans need.
 impl Querier {
-    pub(crate) fn caches(&self) -> &Caches {
+    pub(crate) fn caches(&self) -> &QuerierCaches {
         &self.inner.caches
     }
 
@@ -162,11 +162,11 @@ impl Querier {
         &self.inner.gate
     }
 
-    pub(crate) fn shared_caches(&self) -> Arc<Caches> {
+    pub(crate) fn shared_caches(&self) -> Arc<QuerierCaches> {
         Arc::clone(&self.inner.caches)
     }
 
-    pub(crate) fn blocks(&self) -> &dyn Blocks {
+    pub(crate) fn blocks(&self) -> &dyn BlockSource {
         &*self.inner.blocks
     }
 
@@ -327,7 +327,7 @@ impl Block<'_> {
         let is_missing = matches!(
             error,
             Error::Read {
-                source: StoreError::NotFound,
+                source: ObjectReadError::NotFound,
                 ..
             }
         );
@@ -347,7 +347,7 @@ impl Block<'_> {
         Err(error)
     }
 
-    fn failed(&self, object: BlockObject, source: StoreError) -> Error {
+    fn failed(&self, object: BlockObject, source: ObjectReadError) -> Error {
         Error::Read {
             tenant: self.tenant.to_string(),
             block: self.meta.block_id,
@@ -371,7 +371,7 @@ impl Block<'_> {
         })
     }
 
-    async fn read(&self, object: BlockObject, part: Part) -> Result<Bytes, Error> {
+    async fn read(&self, object: BlockObject, part: ObjectPart) -> Result<Bytes, Error> {
         let key = keys::block_object(self.tenant, self.meta.block_id, object);
         let read = self.inner.blocks.read(&key, part).await;
         let bytes = read.map_err(|source| self.failed(object, source))?;
@@ -424,7 +424,7 @@ impl Block<'_> {
 
     async fn filter(&self, number: u32) -> Result<BloomShard, Error> {
         let object = BlockObject::Bloom(number);
-        let bytes = self.read(object, Part::Bloom).await?;
+        let bytes = self.read(object, ObjectPart::Bloom).await?;
         let name = object.file_name();
         if bytes.len() as u64 > FILTER_BYTES {
             let text = format!("{name} has {} bytes, more than {FILTER_BYTES}", bytes.len());
@@ -491,7 +491,11 @@ struct Rows<'l, 'b> {
 }
 
 impl Rows<'_, '_> {
-    async fn read(&self, range: Range<u64>, part: fn(Range<u64>) -> Part) -> Result<Bytes, Error> {
+    async fn read(
+        &self,
+        range: Range<u64>,
+        part: fn(Range<u64>) -> ObjectPart,
+    ) -> Result<Bytes, Error> {
         let charge = self.block.charge(range.end.saturating_sub(range.start))?;
         self.charges.borrow_mut().push(charge);
         self.block.read(BlockObject::Data, part(range)).await
@@ -501,7 +505,7 @@ impl Rows<'_, '_> {
 #[async_trait(?Send)]
 impl Ranges for Rows<'_, '_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.read(range, Part::Pages).await?)
+        Ok(self.read(range, ObjectPart::Pages).await?)
     }
 
     async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
@@ -525,6 +529,6 @@ struct Footer<'r, 'l, 'b>(&'r Rows<'l, 'b>);
 #[async_trait(?Send)]
 impl Ranges for Footer<'_, '_, '_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.0.read(range, Part::Footer).await?)
+        Ok(self.0.read(range, ObjectPart::Footer).await?)
     }
 }

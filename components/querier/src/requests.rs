@@ -13,7 +13,7 @@ const REQUEST_BUCKETS: &[f64] = &[
 
 /// What a request asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
+pub enum QueryOperation {
     TraceById,
     Search,
     TagNames,
@@ -21,7 +21,7 @@ pub enum Operation {
     Metrics,
 }
 
-impl Operation {
+impl QueryOperation {
     pub fn of(job: &QueryJob) -> Self {
         match &job.question {
             Question::Search(_) => Self::Search,
@@ -99,16 +99,16 @@ impl RequestMetrics {
     }
 
     /// A querier begins a request.
-    pub fn begin(&self, operation: Operation) -> RequestTimer<'_> {
+    pub fn begin(&self, operation: QueryOperation) -> RequestTimer<'_> {
         self.timer(operation, false)
     }
 
     /// A live store begins a request.
-    pub fn begin_live(&self, operation: Operation) -> RequestTimer<'_> {
+    pub fn begin_live(&self, operation: QueryOperation) -> RequestTimer<'_> {
         self.timer(operation, true)
     }
 
-    fn timer(&self, operation: Operation, is_live: bool) -> RequestTimer<'_> {
+    fn timer(&self, operation: QueryOperation, is_live: bool) -> RequestTimer<'_> {
         RequestTimer {
             metrics: self,
             operation,
@@ -122,7 +122,7 @@ impl RequestMetrics {
 /// A request under way. Dropped before its end, it counts as canceled.
 pub struct RequestTimer<'m> {
     metrics: &'m RequestMetrics,
-    operation: Operation,
+    operation: QueryOperation,
     is_live: bool,
     started: Instant,
     status: Option<u16>,

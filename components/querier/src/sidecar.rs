@@ -20,7 +20,7 @@ use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
 use crate::cache::{KeptPart, PartOf};
 use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECAR_TIMEOUT, SIDECARS_AT_ONCE};
 use crate::lookup::Querier;
-use crate::{Part, StoreError};
+use crate::{ObjectPart, ObjectReadError};
 
 /// What is cached of a sidecar.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -135,7 +135,7 @@ impl Querier {
             cost,
         };
         let directory = reader.cached(SidecarPart::Directory, async {
-            let head = reader.read(0, Part::SidecarDirectory).await?;
+            let head = reader.read(0, ObjectPart::SidecarDirectory).await?;
             let directory = Directory::parse(&head, meta)?.ok_or(Unavailable::Missing)?;
             Ok((directory.memory_bytes(), directory))
         });
@@ -194,7 +194,9 @@ impl Sidecar<'_> {
         // As read, and without checksums.
         let charge = try_charge(2 * (stored.end - stored.start), Kind::Query);
         let _charge = charge.map_err(|error| Unavailable::Failed(error.to_string()))?;
-        let stored = self.reader.read(entry.object, Part::SidecarPages(stored));
+        let stored = self
+            .reader
+            .read(entry.object, ObjectPart::SidecarPages(stored));
         Ok(entry.verified(aligned, &stored.await?)?)
     }
 }
@@ -241,7 +243,7 @@ impl Reader<'_> {
         value
     }
 
-    async fn read(&self, object: u32, part: Part) -> Result<Bytes, Unavailable> {
+    async fn read(&self, object: u32, part: ObjectPart) -> Result<Bytes, Unavailable> {
         let failed = self.querier.failed_sidecars();
         if failed.contains(self.meta.block_id) {
             return Err(Unavailable::Failed("a recent read has failed".into()));
@@ -250,7 +252,7 @@ impl Reader<'_> {
         let key = keys::block_object(self.tenant, self.meta.block_id, object);
         let read = timeout(SIDECAR_TIMEOUT, self.querier.blocks().read(&key, part)).await;
         let read = read.unwrap_or_else(|_| {
-            Err(StoreError::Other {
+            Err(ObjectReadError::Other {
                 text: format!("reading {key} timed out after {SIDECAR_TIMEOUT:?}"),
                 retryable: true,
             })
@@ -260,9 +262,11 @@ impl Reader<'_> {
         self.cost.set((reads + 1, bytes + length));
         self.querier.count_read(1, length);
         read.map_err(|error| match error {
-            StoreError::NotFound => Unavailable::Missing,
-            StoreError::Damaged(why) | StoreError::Refused(why) => Unavailable::Damaged(why),
-            StoreError::Other { text, .. } => {
+            ObjectReadError::NotFound => Unavailable::Missing,
+            ObjectReadError::Damaged(why) | ObjectReadError::Refused(why) => {
+                Unavailable::Damaged(why)
+            }
+            ObjectReadError::Other { text, .. } => {
                 failed.insert(self.meta.block_id);
                 Unavailable::Failed(text)
             }

@@ -9,11 +9,11 @@ use futures_util::future::{LocalBoxFuture, try_join_all};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
 use vivace_block_reader::limits::REQUEST_BYTES;
-use vivace_messages::StoreError;
+use vivace_messages::ObjectReadError;
 
 /// What is read of an object. Whoever keeps copies knows by it how often each will be asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum ObjectPart {
     /// A part of the bloom filter, which is an object of its own.
     Bloom,
     /// The end of `data.parquet`: its footer and the indexes of its pages.
@@ -26,7 +26,7 @@ pub enum Part {
     SidecarPages(Range<u64>),
 }
 
-impl Part {
+impl ObjectPart {
     /// None: the whole object.
     pub fn range(self) -> Option<Range<u64>> {
         match self {
@@ -37,7 +37,7 @@ impl Part {
 }
 
 /// The blocks of all tenants, and the bytes of their objects.
-pub trait Blocks {
+pub trait BlockSource {
     /// Every block that may hold a trace of the tenant: live ones, and those compacted so recently that what replaced them may
     /// not be listed yet. A span may be in several. An error says why the list is not known.
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String>;
@@ -58,18 +58,18 @@ pub trait Blocks {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>>;
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>>;
 
     /// Several parts of the pages of one object, in order.
     fn read_pages<'a>(
         &'a self,
         key: &'a str,
         ranges: &'a [Range<u64>],
-    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, StoreError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, ObjectReadError>> {
         let reads = ranges
             .iter()
-            .map(|range| self.read(key, Part::Pages(range.clone())));
+            .map(|range| self.read(key, ObjectPart::Pages(range.clone())));
         try_join_all(reads).boxed_local()
     }
 

@@ -24,7 +24,7 @@ use crate::run::Queue;
 use crate::source::{TraceSource, tenant_label};
 
 /// What the query API needs.
-pub struct Deps {
+pub struct ApiDeps {
     /// In front of every `/api` path; empty or starting with `/` (`http_api_prefix`).
     pub prefix: String,
     /// Bound of a query; zero = none (`query_frontend.api_timeout`).
@@ -48,19 +48,19 @@ pub struct Deps {
     /// Another backend in which traces are looked up as well.
     pub external: Option<External>,
     /// Search, tags and metrics; None: only traces by id are served.
-    pub queries: Option<Queries>,
+    pub queries: Option<QueryDeps>,
 }
 
 /// What queries need.
 #[derive(Clone)]
-pub struct Queries {
+pub struct QueryDeps {
     /// Cuts queries into jobs.
     pub source: Rc<dyn QuerySource>,
     pub config: QueryConfig,
 }
 
 pub(crate) struct Api {
-    pub(crate) deps: Deps,
+    pub(crate) deps: ApiDeps,
     pub(crate) metrics: Metrics,
     /// Of traces by id.
     pub(crate) objective: Objective,
@@ -68,10 +68,10 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(deps: Deps) -> Self {
+    pub(crate) fn new(deps: ApiDeps) -> Self {
         let metrics = Metrics::register(&deps.first_tenant);
         let (running, outstanding) = match &deps.queries {
-            Some(Queries { config, .. }) => {
+            Some(QueryDeps { config, .. }) => {
                 (config.running_jobs, config.max_outstanding_per_tenant)
             }
             None => (RUNNING_JOBS, usize::MAX),

@@ -22,11 +22,11 @@ use crate::limits::ANSWER_FACTOR;
 use crate::mask::Redactor;
 use crate::metrics::Op;
 use crate::params::{
-    BadParameter, Mode, Pairs, Pruning, TraceByIdParams, TraceFilter, parse_pruning,
+    BadParameter, LookupMode, Pairs, Pruning, TraceByIdParams, TraceFilter, parse_pruning,
     parse_trace_by_id,
 };
 use crate::query::Question;
-use crate::source::{Recent, SourceError, is_restricted, tenant_label};
+use crate::source::{Recent, TraceSourceError, is_restricted, tenant_label};
 use crate::trace_filter::{self, SpanIds};
 use crate::traced;
 use crate::{partial, prune};
@@ -225,14 +225,14 @@ impl Api {
             };
             let stored = async {
                 let (whole, mut own) = (caller.before_mask(), Recent::default());
-                if matches!(params.mode, Mode::All | Mode::Recent) {
+                if matches!(params.mode, LookupMode::All | LookupMode::Recent) {
                     own = traced::step(
                         "query.find_recent",
                         self.deps.traces.find_recent(&whole, params.trace_id),
                     )
                     .await?;
                 }
-                if matches!(params.mode, Mode::All | Mode::Blocks) {
+                if matches!(params.mode, LookupMode::All | LookupMode::Blocks) {
                     let found = traced::step(
                         "query.find_in_blocks",
                         self.deps.traces.find_in_blocks(&whole, &lookup),
@@ -278,7 +278,7 @@ impl Api {
         let inspected_bytes: u64 = fragments.iter().map(fragment_bytes).sum();
         let needed = inspected_bytes * ANSWER_FACTOR;
         let _charge = memory::try_charge(needed, Kind::Query).map_err(|over| {
-            SourceError::Busy(format!("not enough memory for this trace: {over}"))
+            TraceSourceError::Busy(format!("not enough memory for this trace: {over}"))
         })?;
         let filtered = match &params.filter {
             Some(filter) if !fragments.is_empty() => {
@@ -305,14 +305,14 @@ impl Api {
         caller: &Caller,
         params: &TraceByIdParams,
         max_bytes: u64,
-    ) -> Result<Fetched, SourceError> {
+    ) -> Result<Fetched, TraceSourceError> {
         let Some(external) = self.deps.external.as_ref().filter(|_| params.external) else {
             return Ok(Fetched::default());
         };
         // On the heap: most lookups don't need the state of a connection.
         let fetched = Box::pin(external.find(caller, params, max_bytes)).await;
         match (params.mode, &fetched.failure) {
-            (Mode::External, Some(why)) => Err(SourceError::Failed(why.clone())),
+            (LookupMode::External, Some(why)) => Err(TraceSourceError::Failed(why.clone())),
             _ => Ok(fetched),
         }
     }
@@ -362,11 +362,11 @@ pub(crate) struct Found {
 
 impl Found {
     /// Fails if nothing was found, but not everything could be read.
-    pub fn check_absence(&self) -> Result<(), SourceError> {
+    pub fn check_absence(&self) -> Result<(), TraceSourceError> {
         match &self.external_failure {
             _ if !self.combined.is_empty() => Ok(()),
             _ if !self.gaps.is_empty() => Err(partial::maybe_in(&self.gaps)),
-            Some(why) => Err(SourceError::Failed(format!(
+            Some(why) => Err(TraceSourceError::Failed(format!(
                 "the trace was not found in the data that is readable. {why}"
             ))),
             None => Ok(()),

@@ -18,7 +18,7 @@ use crate::metrics::Op;
 use crate::params::{TraceByIdParams, parse_trace_by_id};
 use crate::partial;
 use crate::run::no_memory;
-use crate::source::{SourceError, tenant_label};
+use crate::source::{TraceSourceError, tenant_label};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -126,7 +126,7 @@ impl Api {
             .chain(external_failure.clone())
             .collect();
         let text = text.and_then(|text| with_status(text, &reasons));
-        let text = text.map_err(|error| SourceError::Failed(error.to_string()))?;
+        let text = text.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
         running.complete(inspected, self.objective);
         let answer = partial::marked(answer::json(text, charge), &gaps);
         Ok(match external_failure {

@@ -8,11 +8,11 @@ use vivace_block::Commits;
 use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, LiveRange};
 
 use crate::partial::SharedGaps;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// What a query fails without.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
+pub enum RequiredCoverage {
     /// Any gap fails it. For redactions, which must not take a partial search for a complete one.
     Everything,
     /// An outage of live stores or Kafka fails it; other gaps make it partial.
@@ -23,7 +23,7 @@ pub enum Need {
 
 /// Which records of a partition are asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Extent {
+pub enum RecordExtent {
     /// Exactly those that are in no block of the list.
     Uncommitted,
     /// All that a live store has; some may be in blocks too.
@@ -49,15 +49,15 @@ pub struct Coverage {
     pub caller: Caller,
     /// Those of the query's blocklist.
     pub commits: Arc<Commits>,
-    pub need: Need,
+    pub need: RequiredCoverage,
     gaps: SharedGaps,
     /// Not asked again. At most the blocks and partitions of the view.
     skipped: RefCell<BTreeSet<Gap>>,
-    outage: RefCell<Option<SourceError>>,
+    outage: RefCell<Option<TraceSourceError>>,
 }
 
 impl Coverage {
-    pub fn new(caller: Caller, commits: Arc<Commits>, need: Need) -> Self {
+    pub fn new(caller: Caller, commits: Arc<Commits>, need: RequiredCoverage) -> Self {
         Self {
             caller,
             commits,
@@ -73,12 +73,12 @@ impl Coverage {
     }
 
     /// The query lacks these, unless it needs everything.
-    pub fn lacks(&self, gaps: &Gaps) -> Result<(), SourceError> {
-        if self.need == Need::Everything && !gaps.is_empty() {
+    pub fn lacks(&self, gaps: &Gaps) -> Result<(), TraceSourceError> {
+        if self.need == RequiredCoverage::Everything && !gaps.is_empty() {
             let text = format!("this request needs complete results. {gaps}");
             return Err(match gaps.has_live_data() {
-                true => SourceError::Unavailable(text),
-                false => SourceError::Failed(text),
+                true => TraceSourceError::Unavailable(text),
+                false => TraceSourceError::Failed(text),
             });
         }
         self.gaps.merge(gaps);
@@ -86,14 +86,14 @@ impl Coverage {
     }
 
     /// The query goes on, and is partial.
-    pub fn lacks_one(&self, gap: Gap, cause: &str) -> Result<(), SourceError> {
+    pub fn lacks_one(&self, gap: Gap, cause: &str) -> Result<(), TraceSourceError> {
         let mut gaps = Gaps::default();
         gaps.add(gap, cause);
         self.lacks(&gaps)
     }
 
     /// The query goes on without a block or partition, unless it needs everything.
-    pub fn skip(&self, gap: Gap, cause: &str) -> Result<(), SourceError> {
+    pub fn skip(&self, gap: Gap, cause: &str) -> Result<(), TraceSourceError> {
         self.lacks_one(gap, cause)?;
         self.skipped.borrow_mut().insert(gap);
         Ok(())
@@ -104,14 +104,14 @@ impl Coverage {
     }
 
     /// Live stores or Kafka have failed: the query goes on without that live data, unless it needs it.
-    pub fn skip_outage(&self, gap: Gap, error: SourceError) -> Result<(), SourceError> {
+    pub fn skip_outage(&self, gap: Gap, error: TraceSourceError) -> Result<(), TraceSourceError> {
         self.outage(gap, error)?;
         self.skipped.borrow_mut().insert(gap);
         Ok(())
     }
 
-    fn outage(&self, gap: Gap, error: SourceError) -> Result<(), SourceError> {
-        if self.need != Need::Nothing {
+    fn outage(&self, gap: Gap, error: TraceSourceError) -> Result<(), TraceSourceError> {
+        if self.need != RequiredCoverage::Nothing {
             return Err(error);
         }
         self.gaps.add(gap, &error.to_string());
@@ -120,7 +120,7 @@ impl Coverage {
     }
 
     /// The first outage that the query has gone on without.
-    pub fn take_outage(&self) -> Option<SourceError> {
+    pub fn take_outage(&self) -> Option<TraceSourceError> {
         self.outage.take()
     }
 
@@ -132,13 +132,13 @@ impl Coverage {
         &self,
         ends: &Result<BTreeMap<u32, u64>, String>,
         ring: Option<&BTreeSet<u32>>,
-        extent: Extent,
-    ) -> Result<LivePlan, SourceError> {
+        extent: RecordExtent,
+    ) -> Result<LivePlan, TraceSourceError> {
         let commits = &*self.commits;
         let mut plan = LivePlan::default();
         if let Err(cause) = ends {
             let text = format!("failed to get the end offset of the ingest log: {cause}");
-            self.outage(Gap::LiveData, SourceError::Unavailable(text))?;
+            self.outage(Gap::LiveData, TraceSourceError::Unavailable(text))?;
         }
         for partition in self.partitions(ring) {
             let (gap, from) = (Gap::Partition(partition), commits.live_from(partition));
@@ -162,8 +162,8 @@ impl Coverage {
                     plan.truncated.push((partition, cause));
                     continue;
                 }
-                (Some(end), Extent::Uncommitted) if from < end => (from, end),
-                (Some(end @ 1..), Extent::All) => (0, end),
+                (Some(end), RecordExtent::Uncommitted) if from < end => (from, end),
+                (Some(end @ 1..), RecordExtent::All) => (0, end),
                 (Some(0), _) if ring.is_none() => continue,
                 (Some(end), _) => (end, end),
                 // Nothing says that it has ever had spans.
@@ -173,11 +173,11 @@ impl Coverage {
                         let text = format!(
                             "Kafka has no leader for partition {partition}, or the topic has no such partition"
                         );
-                        self.outage(gap, SourceError::Unavailable(text))?;
+                        self.outage(gap, TraceSourceError::Unavailable(text))?;
                     }
                     match extent {
                         // Live stores give what they have, without waiting for any record.
-                        Extent::All if !commits.unknown => (0, 0),
+                        RecordExtent::All if !commits.unknown => (0, 0),
                         _ => continue,
                     }
                 }
@@ -223,7 +223,7 @@ mod tests {
         }
     }
 
-    fn coverage(commits: Commits, need: Need) -> Coverage {
+    fn coverage(commits: Commits, need: RequiredCoverage) -> Coverage {
         Coverage::new(Caller::unrestricted("a"), Arc::new(commits), need)
     }
 
@@ -246,18 +246,18 @@ mod tests {
     fn a_partition_without_a_leader_matters_only_if_it_has_spans() {
         let ring = BTreeSet::from([0, 1]);
         for ring in [Some(&ring), None] {
-            let strict = coverage(commits(), Need::Everything);
-            let plan = strict.plan(&ends(&[(0, 12), (1, 10)]), ring, Extent::Uncommitted);
+            let strict = coverage(commits(), RequiredCoverage::Everything);
+            let plan = strict.plan(&ends(&[(0, 12), (1, 10)]), ring, RecordExtent::Uncommitted);
             let plan = plan.unwrap();
             assert_eq!(ranges(&plan), [(0, 10, 12)]);
             assert_eq!(plan.idle[0].ranges[0].partition, 1);
 
             let without_1 = ends(&[(0, 12), (2, 0)]);
-            let recent = coverage(commits(), Need::LiveData);
-            let error = recent.plan(&without_1, ring, Extent::Uncommitted);
+            let recent = coverage(commits(), RequiredCoverage::LiveData);
+            let error = recent.plan(&without_1, ring, RecordExtent::Uncommitted);
             assert!(error.unwrap_err().to_string().contains("partition 1"));
-            let lenient = coverage(commits(), Need::Nothing);
-            let plan = lenient.plan(&without_1, ring, Extent::Uncommitted);
+            let lenient = coverage(commits(), RequiredCoverage::Nothing);
+            let plan = lenient.plan(&without_1, ring, RecordExtent::Uncommitted);
             assert_eq!(ranges(&plan.unwrap()), [(0, 10, 12)]);
             assert_eq!(gaps(&lenient), [Gap::Partition(1)]);
         }
@@ -266,13 +266,13 @@ mod tests {
     #[test]
     fn a_partition_has_left_only_a_ring_that_is_known() {
         let ends = ends(&[(0, 10), (1, 10), (2, 5), (3, 4)]);
-        let strict = coverage(commits(), Need::Everything);
+        let strict = coverage(commits(), RequiredCoverage::Everything);
         // Partition 3 is newer than the blocklist.
         let ring = BTreeSet::from([0, 3]);
-        let plan = strict.plan(&ends, Some(&ring), Extent::All).unwrap();
+        let plan = strict.plan(&ends, Some(&ring), RecordExtent::All).unwrap();
         assert_eq!(ranges(&plan), [(0, 0, 10), (3, 0, 4)]);
         assert_eq!(plan.removed, [(2, 5)]);
-        let plan = strict.plan(&ends, None, Extent::Uncommitted).unwrap();
+        let plan = strict.plan(&ends, None, RecordExtent::Uncommitted).unwrap();
         assert_eq!(ranges(&plan), [(2, 0, 5)]);
     }
 
@@ -282,15 +282,19 @@ mod tests {
         let generation = commits.generations.entry(1).or_default();
         (generation.number, generation.overlap_end) = (1, 15);
         let ends = ends(&[(0, 4), (1, 20), (2, 0)]);
-        let recent = coverage(commits.clone(), Need::LiveData);
-        let plan = recent.plan(&ends, None, Extent::Uncommitted).unwrap();
+        let recent = coverage(commits.clone(), RequiredCoverage::LiveData);
+        let plan = recent.plan(&ends, None, RecordExtent::Uncommitted).unwrap();
         assert_eq!(ranges(&plan), [(1, 15, 20)]);
         assert_eq!(plan.parts[0].log, commits.log_of(1));
         assert_eq!(plan.truncated[0].0, 0);
         assert_eq!(gaps(&recent), [Gap::Partition(1)]);
         assert!(!recent.is_skipped(Gap::Partition(1)));
-        let redaction = coverage(commits, Need::Everything);
-        assert!(redaction.plan(&ends, None, Extent::Uncommitted).is_err());
+        let redaction = coverage(commits, RequiredCoverage::Everything);
+        assert!(
+            redaction
+                .plan(&ends, None, RecordExtent::Uncommitted)
+                .is_err()
+        );
         assert!(redaction.skip(Gap::Block(Default::default()), "x").is_err());
     }
 
@@ -298,17 +302,17 @@ mod tests {
     fn without_kafka_lookups_take_what_live_stores_have() {
         let (ends, ring): (Ends, _) = (Err("timed out".into()), BTreeSet::from([0]));
         for (unknown, extent, expected) in [
-            (false, Extent::All, &[(0, 0, 0)][..]),
-            (false, Extent::Uncommitted, &[]),
-            (true, Extent::All, &[]),
+            (false, RecordExtent::All, &[(0, 0, 0)][..]),
+            (false, RecordExtent::Uncommitted, &[]),
+            (true, RecordExtent::All, &[]),
         ] {
             let commits = Commits {
                 unknown,
                 ..commits()
             };
-            let recent = coverage(commits.clone(), Need::LiveData);
+            let recent = coverage(commits.clone(), RequiredCoverage::LiveData);
             assert!(recent.plan(&ends, Some(&ring), extent).is_err());
-            let lenient = coverage(commits, Need::Nothing);
+            let lenient = coverage(commits, RequiredCoverage::Nothing);
             let plan = lenient.plan(&ends, Some(&ring), extent).unwrap();
             assert_eq!(ranges(&plan), expected);
             assert_eq!(gaps(&lenient), [Gap::LiveData]);

@@ -6,7 +6,7 @@ use vivace_shards::grpc::{Code, Gone, Status};
 
 use crate::params::{BadMetrics, BadParameter};
 use crate::run::QueueFull;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// Why a query has no answer. The text goes to the client as it is.
 #[derive(Debug, Error)]
@@ -39,7 +39,7 @@ pub enum QueryError {
     Timeout,
     /// A job failed.
     #[error(transparent)]
-    Source(#[from] SourceError),
+    Source(#[from] TraceSourceError),
     /// The client has gone.
     #[error("context canceled")]
     Gone,
@@ -100,19 +100,21 @@ impl QueryError {
         let code = match self {
             Self::Bad(_) => Code::InvalidArgument,
             Self::Text(_) => Code::Unknown,
-            Self::QueueFull | Self::NoQueue | Self::Source(SourceError::Busy(_)) => {
+            Self::QueueFull | Self::NoQueue | Self::Source(TraceSourceError::Busy(_)) => {
                 Code::ResourceExhausted
             }
-            Self::Source(SourceError::Unavailable(_) | SourceError::Outdated(_)) => {
+            Self::Source(TraceSourceError::Unavailable(_) | TraceSourceError::Outdated(_)) => {
                 Code::Unavailable
             }
             Self::Source(
-                SourceError::Damaged { .. } | SourceError::Incomplete(_) | SourceError::Failed(_),
+                TraceSourceError::Damaged { .. }
+                | TraceSourceError::Incomplete(_)
+                | TraceSourceError::Failed(_),
             )
             | Self::Math => Code::Internal,
             Self::NotFound(_) => Code::NotFound,
             Self::Unsupported(_) => Code::Unimplemented,
-            Self::Source(SourceError::TimedOut(_)) => Code::DeadlineExceeded,
+            Self::Source(TraceSourceError::TimedOut(_)) => Code::DeadlineExceeded,
             Self::Timeout => {
                 return Status::new(Code::DeadlineExceeded, "context deadline exceeded");
             }

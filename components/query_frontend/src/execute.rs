@@ -7,10 +7,10 @@ use vivace_protocol::internal::{Caller, MetricsQuestion, TagsQuestion, WantedTag
 use vivace_query_metrics::MetricsPlan;
 use vivace_shards::time::unix_nanos;
 
-use crate::api::{Api, Queries};
+use crate::api::{Api, QueryDeps};
 use crate::config::nanos;
 use crate::error::QueryError;
-use crate::jobs::Jobs;
+use crate::jobs::FrontendJobs;
 use crate::limits::{BEGINNINGS_MAX, TAG_CONDITION_GROUPS};
 use crate::metrics::Op;
 use crate::params::{
@@ -18,7 +18,7 @@ use crate::params::{
     plan_metrics, plan_names, plan_search, plan_values,
 };
 use crate::run::{MetricsRun, Rules, Runner, SearchRun, TagBounds, TagsRun};
-use crate::source::{SourceError, is_restricted, tenant_label};
+use crate::source::{TraceSourceError, is_restricted, tenant_label};
 use crate::traced;
 
 /// Which of the tag endpoints.
@@ -31,8 +31,9 @@ pub enum TagsOf {
 }
 
 impl Api {
-    pub(crate) fn queries(&self) -> Result<&Queries, QueryError> {
-        let missing = || SourceError::Unavailable("queries are not served by this process".into());
+    pub(crate) fn queries(&self) -> Result<&QueryDeps, QueryError> {
+        let missing =
+            || TraceSourceError::Unavailable("queries are not served by this process".into());
         Ok(self.deps.queries.as_ref().ok_or_else(missing)?)
     }
 
@@ -44,7 +45,7 @@ impl Api {
         let mut beginnings = 1;
         loop {
             match query().await {
-                Err(QueryError::Source(SourceError::Outdated(_)))
+                Err(QueryError::Source(TraceSourceError::Outdated(_)))
                     if beginnings < BEGINNINGS_MAX =>
                 {
                     beginnings += 1;
@@ -220,7 +221,7 @@ impl Api {
         &self,
         callers: &[Caller],
         op: Op,
-        jobs: Vec<Jobs<T>>,
+        jobs: Vec<FrontendJobs<T>>,
         (concurrent, is_cautious): (usize, bool),
     ) -> Result<Runner<T>, QueryError> {
         let rules = Rules {

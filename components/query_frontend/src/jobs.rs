@@ -15,23 +15,24 @@ use vivace_query_metrics::Partials;
 use vivace_traceql::Query;
 
 use crate::partial::SharedGaps;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// Starts the work of a job. It is called again when a try has failed in a way that may pass.
-pub type Start<T> = Box<dyn Fn() -> LocalBoxFuture<'static, Result<(T, Cost), SourceError>>>;
+pub type JobStarter<T> =
+    Box<dyn Fn() -> LocalBoxFuture<'static, Result<(T, Cost), TraceSourceError>>>;
 
 /// A piece of a query that can run on its own.
-pub struct Job<T> {
+pub struct FrontendJob<T> {
     /// About what it reads.
     pub bytes: u64,
     /// Unix nanoseconds: no span in it starts later. `u64::MAX` for live data.
     pub newest: u64,
-    pub run: Start<T>,
+    pub run: JobStarter<T>,
 }
 
 /// The jobs of one query over one tenant, newest data first. They begin in this order, so a job may wait for those before it.
-pub struct Jobs<T> {
-    pub jobs: Vec<Job<T>>,
+pub struct FrontendJobs<T> {
+    pub jobs: Vec<FrontendJob<T>>,
     /// Blocks looked at, and their bytes.
     pub blocks: u32,
     pub block_bytes: u64,
@@ -81,7 +82,7 @@ pub trait QuerySource {
         &'a self,
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Vec<TraceResult>>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError>>;
 
     /// Evaluates traces of an answer again over everything that is known of them, where more than one place has a part. Those that
     /// don't match any more as a whole are left out; the order stays.
@@ -90,14 +91,14 @@ pub trait QuerySource {
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
         found: Vec<TraceResult>,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, TraceSourceError>>;
 
     /// Jobs of a metrics query.
     fn metrics<'a>(
         &'a self,
         caller: &'a Caller,
         question: MetricsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>>;
 
     /// Whether the tenant has sampling policies now, so that `with(unsampled=true)` reads its spans before sampling.
     fn has_unsampled(&self, _tenant: &str) -> bool {
@@ -109,7 +110,7 @@ pub trait QuerySource {
         &'a self,
         caller: &'a Caller,
         question: TagsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<FoundTags>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<FoundTags>, TraceSourceError>>;
 
     /// A trace's whole spans that match a filter, for `q` of trace by id: ids of spans.
     fn matching_spans<'a>(
@@ -117,5 +118,5 @@ pub trait QuerySource {
         query: &'a Query,
         trace_id: TraceId,
         fragments: &'a [vivace_protocol::trace::Fragment],
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, TraceSourceError>>;
 }

@@ -11,7 +11,7 @@ use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_traceql::{AllowedAttribute, Field, Intrinsic, Scope};
 
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// The attribute that marks the outline of a hidden span.
 const REDACTED: &str = "access.redacted";
@@ -30,7 +30,7 @@ pub(crate) struct Redactor<'r> {
 }
 
 impl<'r> Redactor<'r> {
-    pub fn new(restriction: &'r Restriction) -> Result<Self, SourceError> {
+    pub fn new(restriction: &'r Restriction) -> Result<Self, TraceSourceError> {
         Ok(Self {
             restriction,
             mask: Mask::new(restriction).map_err(failed)?,
@@ -41,7 +41,10 @@ impl<'r> Redactor<'r> {
     }
 
     /// The visible spans, in batches that have nothing else.
-    pub async fn visible(&mut self, stored: Vec<Fragment>) -> Result<Vec<Fragment>, SourceError> {
+    pub async fn visible(
+        &mut self,
+        stored: Vec<Fragment>,
+    ) -> Result<Vec<Fragment>, TraceSourceError> {
         let (mut visible, mut builder) = (Vec::new(), SpanBatchBuilder::new());
         for Fragment { batch, rows } in stored {
             let mut chunk = BatchChunk::new(&batch, breathe);
@@ -79,19 +82,22 @@ impl<'r> Redactor<'r> {
         }
     }
 
-    fn finish(&mut self, builder: &mut SpanBatchBuilder) -> Result<Option<Fragment>, SourceError> {
+    fn finish(
+        &mut self,
+        builder: &mut SpanBatchBuilder,
+    ) -> Result<Option<Fragment>, TraceSourceError> {
         let rows = 0..builder.span_count();
         let Some(batch) = builder.finish() else {
             return Ok(None);
         };
         let charged = self.memory.try_grow(batch.as_bytes().len() as u64);
-        charged.map_err(|_| SourceError::Busy("not enough memory for this trace".into()))?;
+        charged.map_err(|_| TraceSourceError::Busy("not enough memory for this trace".into()))?;
         Ok(Some(Fragment { batch, rows }))
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> SourceError {
-    SourceError::Failed(format!("failed to apply the label policy: {error}"))
+fn failed(error: impl std::fmt::Display) -> TraceSourceError {
+    TraceSourceError::Failed(format!("failed to apply the label policy: {error}"))
 }
 
 /// Adds what is left of a hidden span.

@@ -12,7 +12,7 @@ use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::unix_nanos;
 
 use crate::config::nanos;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// Names the gaps of every partial HTTP answer, also where the body has no field for them.
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("x-vivace-partial");
@@ -110,10 +110,10 @@ pub(crate) fn lacking(mut response: Response, name: &str) -> Response {
 }
 
 /// In the place of "not found", which nobody can claim while there are gaps.
-pub(crate) fn maybe_in(gaps: &Gaps) -> SourceError {
+pub(crate) fn maybe_in(gaps: &Gaps) -> TraceSourceError {
     let text = format!("the trace was not found in the data that is readable. {gaps}");
     match gaps.has_live_data() {
-        true => SourceError::Unavailable(text),
-        false => SourceError::Failed(text),
+        true => TraceSourceError::Unavailable(text),
+        false => TraceSourceError::Failed(text),
     }
 }

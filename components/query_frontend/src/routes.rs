@@ -11,7 +11,7 @@ use vivace_shards::http::response;
 use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateError};
 use vivace_shards::memory::Kind;
 
-use crate::api::{Api, Deps};
+use crate::api::{Api, ApiDeps};
 use crate::execute::TagsOf;
 use crate::limits::DIFF_REQUEST_BYTES;
 use crate::query::Question;
@@ -22,7 +22,7 @@ use crate::{jaeger, stream};
 pub struct Frontend(Rc<Api>);
 
 /// The routes of a front end that serves HTTP only.
-pub fn routes(deps: Deps) -> Result<Vec<Route>, TemplateError> {
+pub fn routes(deps: ApiDeps) -> Result<Vec<Route>, TemplateError> {
     Frontend::new(deps).routes()
 }
 
@@ -31,7 +31,7 @@ fn only_post() -> Response {
 }
 
 impl Frontend {
-    pub fn new(deps: Deps) -> Self {
+    pub fn new(deps: ApiDeps) -> Self {
         Self(Rc::new(Api::new(deps)))
     }
 

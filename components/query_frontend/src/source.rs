@@ -1,7 +1,7 @@
 //! What the query frontend needs of others.
 
 use futures_util::future::LocalBoxFuture;
-pub use vivace_messages::SourceError;
+pub use vivace_messages::TraceSourceError;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps};
 use vivace_protocol::trace::Fragment;
@@ -15,7 +15,7 @@ pub struct Recent {
     /// Partitions that could not be read.
     pub gaps: Gaps,
     /// Set if one of the gaps is an outage of live stores or Kafka: the error of a lookup that can't do without live data.
-    pub outage: Option<SourceError>,
+    pub outage: Option<TraceSourceError>,
 }
 
 /// Finds the pieces of a trace, wherever they lie. Dropping a future gives its lookup up.
@@ -30,14 +30,14 @@ pub trait TraceSource {
         &'a self,
         caller: &'a Caller,
         trace_id: TraceId,
-    ) -> LocalBoxFuture<'a, Result<Recent, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>>;
 
     /// All pieces of the trace in the tenant's blocks.
     fn find_in_blocks<'a>(
         &'a self,
         caller: &'a Caller,
         lookup: &'a BlockLookup,
-    ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>>;
 
     /// Whether a lookup that reaches up to this time (Unix nanoseconds) fails during an outage of live data.
     fn needs_live_data(&self, _end: u64) -> bool {

@@ -4,7 +4,7 @@ use vivace_protocol::internal::{Caller, Cost};
 use vivace_shards::trace::{Kind, Span};
 
 use crate::run::Progress;
-use crate::source::{SourceError, tenant_label};
+use crate::source::{TraceSourceError, tenant_label};
 
 /// Tells the request's span what is asked. `query` is empty for a lookup by ID.
 pub fn asked(callers: &[Caller], query: &str) {
@@ -29,8 +29,8 @@ pub fn finished(progress: &Progress) {
 /// Runs a step of a query in a span of its own.
 pub async fn step<T>(
     name: &'static str,
-    work: impl Future<Output = Result<T, SourceError>>,
-) -> Result<T, SourceError> {
+    work: impl Future<Output = Result<T, TraceSourceError>>,
+) -> Result<T, TraceSourceError> {
     let span = Span::current().child(name, Kind::Internal);
     let result = span.scope(work).await;
     result.inspect_err(|error| span.fail(error))
@@ -38,8 +38,8 @@ pub async fn step<T>(
 
 /// Runs a job in a span of its own.
 pub async fn job<T>(
-    work: impl Future<Output = Result<(T, Cost), SourceError>>,
-) -> Result<(T, Cost), SourceError> {
+    work: impl Future<Output = Result<(T, Cost), TraceSourceError>>,
+) -> Result<(T, Cost), TraceSourceError> {
     let described = async {
         let result = work.await;
         result.inspect(|(_, own)| cost(&Span::current(), own))

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::desc::Unreadable;
-use crate::lifecycle::Refused;
+use crate::lifecycle::PartitionChangeError;
 use crate::limits::PARTITIONS;
 
 /// Each text says what, and with what.
@@ -51,7 +51,10 @@ pub enum Error {
     },
 
     #[error("cannot change partition {partition}: {source}")]
-    Refused { partition: u32, source: Refused },
+    Refused {
+        partition: u32,
+        source: PartitionChangeError,
+    },
 
     #[error("partition {partition} exceeds the limit of {PARTITIONS} partitions")]
     TooManyPartitions { partition: u32 },
@@ -76,7 +79,7 @@ impl Error {
             | Self::Store { .. }
             | Self::Contended { .. }
             | Self::NotJoined { .. } => true,
-            Self::Refused { source, .. } => *source == Refused::Locked,
+            Self::Refused { source, .. } => *source == PartitionChangeError::Locked,
             Self::Setting { .. }
             | Self::Unreadable { .. }
             | Self::TooManyPartitions { .. }

@@ -24,11 +24,11 @@ pub use desc::{Instance, InstanceState, Partition, PartitionState, UnknownState}
 pub use error::Error;
 pub use gossip::Member;
 pub use instances::Instances;
-pub use lifecycle::Refused;
+pub use lifecycle::PartitionChangeError;
 pub use partition_ring::PartitionRing;
 pub use placement::Placement;
 #[cfg(feature = "sim")]
 pub use rings::SimRings;
 pub use rings::{Changes, Rings};
-pub use settings::Settings;
+pub use settings::RingSettings;
 pub use tokens::partition_of;

@@ -24,7 +24,7 @@ pub struct Rules {
 
 /// Why the state of a partition cannot be changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum PartitionChangeError {
     #[error("there is no such partition")]
     Missing,
     #[error("its state is locked")]
@@ -52,10 +52,13 @@ fn rounded_up(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos().div_ceil(1_000_000_000)).unwrap_or(i64::MAX)
 }
 
-fn existing(ring: &mut PartitionRingDesc, partition: u32) -> Result<&mut Partition, Refused> {
+fn existing(
+    ring: &mut PartitionRingDesc,
+    partition: u32,
+) -> Result<&mut Partition, PartitionChangeError> {
     let found = ring.partitions.get_mut(&partition);
     let found = found.filter(|found| found.state != PartitionState::Deleted);
-    found.ok_or(Refused::Missing)
+    found.ok_or(PartitionChangeError::Missing)
 }
 
 /// Adds a pending partition if there is none. False: there is.
@@ -82,7 +85,7 @@ pub fn own(
     instance: &str,
     partition: u32,
     now: i64,
-) -> Result<bool, Refused> {
+) -> Result<bool, PartitionChangeError> {
     existing(ring, partition)?;
     let last = ring.owners.get(instance);
     if last.is_some_and(|last| last.state == OwnerState::Active && last.partition == partition) {
@@ -115,15 +118,15 @@ pub fn change(
     partition: u32,
     to: PartitionState,
     now: i64,
-) -> Result<bool, Refused> {
+) -> Result<bool, PartitionChangeError> {
     use PartitionState::{Active, Inactive, Pending};
 
     let found = existing(ring, partition)?;
     match (found.state, to) {
         (from, to) if from == to => return Ok(false),
-        _ if found.is_locked => return Err(Refused::Locked),
+        _ if found.is_locked => return Err(PartitionChangeError::Locked),
         (Pending | Active, Inactive) | (Inactive, Active) => {}
-        (from, to) => return Err(Refused::Transition { from, to }),
+        (from, to) => return Err(PartitionChangeError::Transition { from, to }),
     }
     (found.state, found.since) = (to, later(now, found.since));
     Ok(true)
@@ -135,7 +138,7 @@ pub fn lock(
     partition: u32,
     is_locked: bool,
     now: i64,
-) -> Result<bool, Refused> {
+) -> Result<bool, PartitionChangeError> {
     let found = existing(ring, partition)?;
     if found.is_locked == is_locked {
         return Ok(false);

@@ -20,7 +20,7 @@ use crate::gossip::Member;
 use crate::instances::Instances;
 use crate::limits::NAME_BYTES;
 use crate::partition_ring::PartitionRing;
-use crate::settings::Settings;
+use crate::settings::RingSettings;
 use crate::shared::Shared;
 use crate::watched::Watched;
 use crate::world::World;
@@ -37,7 +37,7 @@ pub struct Rings {
 #[derive(Clone, Debug)]
 #[cfg(feature = "sim")]
 pub struct SimRings {
-    pub settings: Settings,
+    pub settings: RingSettings,
     pub delay: Range<Duration>,
 }
 
@@ -45,7 +45,7 @@ pub struct SimRings {
 impl Default for SimRings {
     fn default() -> Self {
         Self {
-            settings: Settings::new(&Config::default(), "host"),
+            settings: RingSettings::new(&Config::default(), "host"),
             delay: Duration::from_millis(1)..Duration::from_millis(100),
         }
     }
@@ -82,7 +82,7 @@ impl Drop for Running {
 impl Rings {
     /// Begins to follow the rings. Their work is done on the side runtime; in the simulator on this shard, with what the process's [`SimRings`]
     /// share.
-    pub fn start(settings: Settings) -> Result<Self, Error> {
+    pub fn start(settings: RingSettings) -> Result<Self, Error> {
         #[cfg(feature = "sim")]
         if let Some(world) = sim::durable(SimRings::default) {
             let settings = settings.sharing(&world.settings);
@@ -100,7 +100,7 @@ impl Rings {
     }
 
     /// An observer starts whatever its settings are: it may share a host and its gossip port, or lack the certificate of the gossip.
-    fn observe(world: &World, mut settings: Settings) -> Result<Self, Error> {
+    fn observe(world: &World, mut settings: RingSettings) -> Result<Self, Error> {
         let mut started = Self::within(world.clone(), &settings);
         if let Err(error @ Error::Listen { .. }) = &started {
             tracing::warn!("{error}; using a free port instead");
@@ -123,7 +123,7 @@ impl Rings {
         Self::within(World::Simulated { delay }, &settings)
     }
 
-    fn within(world: World, settings: &Settings) -> Result<Self, Error> {
+    fn within(world: World, settings: &RingSettings) -> Result<Self, Error> {
         // Also ends what has begun if something fails.
         let running = Running(Arc::default());
         Ok(Self {

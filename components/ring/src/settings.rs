@@ -27,7 +27,7 @@ use crate::world::World;
 
 /// The settings of both rings. Clones share what is kept `inmemory`.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct RingSettings {
     pub memberlist: Memberlist,
     /// `live_store.ring`.
     pub ring: Ring,
@@ -59,7 +59,7 @@ fn parse_ip(text: &str) -> Option<IpAddr> {
     text.trim_matches(['[', ']']).parse().ok()
 }
 
-impl Settings {
+impl RingSettings {
     /// `host` is the name of the machine.
     pub fn new(config: &Config, host: &str) -> Self {
         let live_store = &config.live_store;
@@ -168,13 +168,13 @@ pub fn heartbeat_period(ring: &Ring) -> Duration {
 
 /// The stores of a process.
 pub struct Stores<'a> {
-    settings: &'a Settings,
+    settings: &'a RingSettings,
     /// There as soon as a ring needs it.
     gossip: Option<Silent>,
 }
 
 impl<'a> Stores<'a> {
-    pub fn new(settings: &'a Settings) -> Self {
+    pub fn new(settings: &'a RingSettings) -> Self {
         Self {
             settings,
             gossip: None,
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_short_heartbeat_timeout_speeds_up_heartbeats_and_gossip() {
-        let mut settings = Settings::new(&Config::default(), "host");
+        let mut settings = RingSettings::new(&Config::default(), "host");
         for (timeout, want) in [(60, [5000, 1000]), (0, [5000, 1000]), (5, [1250, 250])] {
             settings.ring.heartbeat_timeout = vivace_config::types::secs(timeout);
             let times = [heartbeat_period(&settings.ring), settings.gossip_interval()];
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn this_process_as_a_live_store() {
-        let mut settings = Settings::new(&Config::default(), "tempo-live-store-3");
+        let mut settings = RingSettings::new(&Config::default(), "tempo-live-store-3");
         let me = settings.instance();
         assert_eq!(
             (me.id.as_str(), me.partition()),
@@ -324,7 +324,9 @@ mod tests {
             let mut config = Config::default();
             config.server.grpc_listen_address = listening.into();
             config.memberlist.bind_addr = vivace_config::types::Csv(vec![gossip.into()]);
-            Settings::new(&config, "live-store-0").instance().address
+            RingSettings::new(&config, "live-store-0")
+                .instance()
+                .address
         };
         assert_eq!(announced("10.1.2.3", "0.0.0.0"), "10.1.2.3:9095");
         assert_eq!(announced("[fd00::1]", "0.0.0.0"), "[fd00::1]:9095");

@@ -4,7 +4,7 @@ use vivace_model::TraceId;
 use vivace_sampling::Charge;
 
 use crate::sampler::{Sampler, seconds};
-use crate::step::{Keep, Sampled, Step};
+use crate::step::{KeptTrace, Sampled, Step};
 use crate::tenant::{Phase, Tenant};
 
 /// Keeps and pins of one tenant, from a step of another partition.
@@ -62,7 +62,7 @@ impl Sampler {
         let (mut keeps, mut new_pins) = (Vec::new(), Vec::new());
         for keep in &theirs.keeps {
             if tenant.has_dropped(keep.id, floor) {
-                keeps.push(Keep {
+                keeps.push(KeptTrace {
                     is_revised: true,
                     ..*keep
                 });

@@ -9,7 +9,7 @@ use vivace_sampling::{Candidate, Verdict};
 
 use crate::limits::{STEP_INTERVAL, STEP_TRACES};
 use crate::metrics::Tally;
-use crate::step::{Keep, Sampled};
+use crate::step::{KeptTrace, Sampled};
 use crate::tenant::{Compiled, Phase, Tenant, Trace};
 
 /// A trace with spans in the due records, or one whose wait for late spans is over.
@@ -231,7 +231,7 @@ impl Tenant {
         verdict: Option<&Verdict>,
         now: u32,
         policies: &mut Vec<String>,
-    ) -> Option<Keep> {
+    ) -> Option<KeptTrace> {
         let was_kept = self.keeps.get(due.id).is_some();
         let policy = verdict.and_then(|verdict| compiled.rules.policy_name(verdict.policy));
         let policy = policy.unwrap_or_default();
@@ -271,7 +271,7 @@ impl Tenant {
                 policies.push(name.to_owned());
                 policies.len() - 1
             });
-        Some(Keep {
+        Some(KeptTrace {
             id: due.id,
             threshold: kept.threshold,
             policy: policy as u32,

@@ -9,15 +9,15 @@ use crate::pins::PIN_POLICY;
 use crate::tenant::{Compiled, Phase, Tenant, Trace};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TraceOutcome {
     Undecided,
     Keep,
     Drop,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Decision {
-    pub outcome: Outcome,
+pub struct ExplainedDecision {
+    pub outcome: TraceOutcome,
     /// Unix seconds. None: not yet, or a drop from before the sampler's start.
     pub decided: Option<u32>,
     /// Of the policy set that has kept the trace, or whose votes these are.
@@ -33,10 +33,10 @@ pub struct Decision {
     pub anomaly: Option<String>,
 }
 
-impl Decision {
+impl ExplainedDecision {
     /// Of a trace that the sampler has not read yet.
     pub const UNDECIDED: Self = Self {
-        outcome: Outcome::Undecided,
+        outcome: TraceOutcome::Undecided,
         decided: None,
         version: None,
         policy: None,
@@ -55,9 +55,9 @@ impl Decision {
         let mut json = json!({
             "trace_id": format!("{:032x}", u128::from_be_bytes(id.0)),
             "decision": match self.outcome {
-                Outcome::Undecided => "undecided",
-                Outcome::Keep => "keep",
-                Outcome::Drop => "drop",
+                TraceOutcome::Undecided => "undecided",
+                TraceOutcome::Keep => "keep",
+                TraceOutcome::Drop => "drop",
             },
             "decided_at": decided.map(|at| at.to_rfc3339_opts(SecondsFormat::Secs, true)),
             "policy_set_version": self.version,
@@ -96,23 +96,23 @@ fn votes(Compiled { rules, .. }: &Compiled, id: TraceId, trace: &Trace) -> Expla
 }
 
 impl Tenant {
-    pub fn explain(&self, id: TraceId, floor: u64) -> Option<Decision> {
+    pub fn explain(&self, id: TraceId, floor: u64) -> Option<ExplainedDecision> {
         let trace = self
             .traces
             .get(id)
             .filter(|trace| trace.offset >= floor && trace.phase != Phase::Outdated);
         let current = trace.zip(self.compiled.as_ref());
-        let known = Decision {
+        let known = ExplainedDecision {
             version: current.map(|(_, compiled)| compiled.version),
             votes: current.map(|(trace, compiled)| votes(compiled, id, trace)),
             anomaly: (self.compiled.as_ref())
                 .and_then(|own| own.learned.anomalies.as_ref()?.reason(id)),
-            ..Decision::UNDECIDED
+            ..ExplainedDecision::UNDECIDED
         };
         if let Some(kept) = self.keeps.get(id) {
             let reason = self.keeps.reason(kept);
-            return Some(Decision {
-                outcome: Outcome::Keep,
+            return Some(ExplainedDecision {
+                outcome: TraceOutcome::Keep,
                 decided: Some(kept.decided),
                 version: reason.map(|reason| reason.version),
                 policy: reason
@@ -129,8 +129,8 @@ impl Tenant {
         }
         let voted = Some(trace.voted).filter(|at| *at > 0);
         let threshold = Threshold::from_probability(trace.probability.into());
-        Some(Decision {
-            outcome: Outcome::Drop,
+        Some(ExplainedDecision {
+            outcome: TraceOutcome::Drop,
             decided: voted,
             threshold,
             probability: voted.map(|_| threshold.map_or(0.0, Threshold::probability)),

@@ -17,7 +17,7 @@ use crate::limits::{
     JOIN_GROUP_BYTES, JOIN_GROUP_SPANS, JOIN_MEMORY_BYTES, JOIN_READ_BYTES, JOIN_TRACE_SPANS,
     REJOIN_INTERVAL, SCATTERED_RECORDS,
 };
-use crate::sampler::{Record, Sampler};
+use crate::sampler::{AdaptiveRecord, Sampler};
 use crate::tenant::{Phase, Tenant};
 
 /// The recent store of a partition.
@@ -27,7 +27,7 @@ pub trait RecentRecords {
     fn offsets_of(&self, tenant: &str, id: TraceId) -> Vec<u64>;
 
     /// Reads some records from the front of ascending offsets, and takes those offsets off. It leaves out what is gone.
-    async fn read(&self, offsets: &mut &[u64]) -> Vec<Record>;
+    async fn read(&self, offsets: &mut &[u64]) -> Vec<AdaptiveRecord>;
 
     /// The join takes this much memory now.
     fn charge(&self, bytes: u64);
@@ -108,9 +108,9 @@ impl Sampler {
     }
 
     /// Of the due records. None if the step can be decided at once.
-    pub fn unresolved(&self, due: &[Record]) -> Option<Unresolved> {
+    pub fn unresolved(&self, due: &[AdaptiveRecord]) -> Option<Unresolved> {
         let mut all = self.nothing_unresolved();
-        let mut of_tenants: BTreeMap<&str, Vec<&Record>> = BTreeMap::new();
+        let mut of_tenants: BTreeMap<&str, Vec<&AdaptiveRecord>> = BTreeMap::new();
         for record in due {
             of_tenants.entry(&record.tenant).or_default().push(record);
         }
@@ -169,7 +169,12 @@ pub struct Joiner {
 
 impl Joiner {
     /// `due`: records that need not be read again, ascending.
-    pub async fn run(&mut self, all: &mut Unresolved, due: &[Record], recent: &impl RecentRecords) {
+    pub async fn run(
+        &mut self,
+        all: &mut Unresolved,
+        due: &[AdaptiveRecord],
+        recent: &impl RecentRecords,
+    ) {
         let since = all.clock.saturating_sub(REJOIN_INTERVAL.as_nanos() as u64);
         self.joined_at.retain(|_, at| *at > since);
         let last_due = due.last().map_or(u64::MAX, |record| record.offset);
@@ -226,7 +231,7 @@ fn group_len(traces: &[&mut Wanted]) -> usize {
 async fn join(
     group: &mut [&mut Wanted],
     (tenant, queries): (&str, &TraceQueries),
-    due: &[Record],
+    due: &[AdaptiveRecord],
     recent: &impl RecentRecords,
     budget: &mut u64,
 ) {
@@ -266,6 +271,6 @@ async fn join(
     }
 }
 
-fn record_bytes(record: &Record) -> usize {
+fn record_bytes(record: &AdaptiveRecord) -> usize {
     record.batch.as_bytes().len()
 }

@@ -19,16 +19,17 @@ mod table;
 mod tenant;
 
 pub use adopt::Adopted;
-pub use explain::{Decision, Outcome};
+pub use explain::{ExplainedDecision, TraceOutcome};
 pub use joins::{Joiner, RecentRecords, Unresolved};
 pub use learning::Learning;
 pub use metrics::{PartitionMetrics, head_dropped};
 pub use pins::Pinning;
 pub use preview::{
-    Arrival, Estimate, Estimates, Layout, Preview, Recommendation, Report, Sample, recommend,
+    Estimate, Layout, Preview, PreviewEstimates, PreviewReport, PreviewSample, Recommendation,
+    TraceArrival, recommend,
 };
-pub use sampler::{Due, Record, Sampler, Settings};
-pub use selection::{Copier, Rows, Selection};
-pub use stats::{MinuteStats, Stats, Volume};
-pub use step::{Keep, Part, Position, Sampled, Step, StepError};
+pub use sampler::{AdaptiveRecord, DueRecords, Sampler, SamplerSettings};
+pub use selection::{Copier, RowSelection, Rows};
+pub use stats::{MinuteStats, SamplingStats, Volume};
+pub use step::{KeptTrace, Sampled, Step, StepError, StepPosition, TenantStep};
 pub use tenant::ActiveSet;

@@ -12,7 +12,7 @@ use vivace_shards::metrics::{
 
 use crate::sampler::Sampler;
 use crate::stats::NewTraces;
-use crate::step::{Keep, Sampled};
+use crate::step::{KeptTrace, Sampled};
 use crate::tenant::Compiled;
 
 const RESULTS: [&str; 2] = ["dropped", "kept"];
@@ -218,7 +218,7 @@ impl Tally {
     }
 
     /// The due spans of a trace.
-    pub fn add(&mut self, spans: u64, is_late: bool, keep: Option<&Keep>) {
+    pub fn add(&mut self, spans: u64, is_late: bool, keep: Option<&KeptTrace>) {
         self.late[usize::from(keep.is_some())] += if is_late { spans } else { 0 };
         if let Some(keep) = keep {
             let at = keep.policy as usize;

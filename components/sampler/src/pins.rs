@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_sampling::{Annotate, Charge, Threshold};
 
-use crate::explain::{Decision, Outcome};
+use crate::explain::{ExplainedDecision, TraceOutcome};
 use crate::limits::{PIN_MEMORY_PARTS, TENANT_PINS};
-use crate::sampler::{Due, Sampler, seconds};
-use crate::step::{Part, Sampled, Step};
+use crate::sampler::{DueRecords, Sampler, seconds};
+use crate::step::{Sampled, Step, TenantStep};
 use crate::tenant::Tenant;
 
 /// In `at.policy` and the decisions API. No policy's name begins with `_`.
@@ -74,12 +74,12 @@ impl Sampler {
 
     /// A step that only brings back earlier spans of some tenants.
     pub(crate) fn step_without_records(&mut self, parts: Vec<(&str, Sampled)>) -> Step {
-        let mut step = self.decide(&Due::default(), &[]);
+        let mut step = self.decide(&DueRecords::default(), &[]);
         for (name, sampled) in parts {
             // Its parts only have borders, which these repeat.
             step.parts.retain(|part| part.tenant != name);
             let border = self.tenants[name].border.max(step.done);
-            step.parts.push(Part {
+            step.parts.push(TenantStep {
                 tenant: name.to_owned(),
                 from: border,
                 to: border,
@@ -143,17 +143,21 @@ impl Tenant {
     }
 
     /// `decision` is that of the policies.
-    pub(crate) fn with_pin(&self, id: TraceId, decision: Option<Decision>) -> Option<Decision> {
+    pub(crate) fn with_pin(
+        &self,
+        id: TraceId,
+        decision: Option<ExplainedDecision>,
+    ) -> Option<ExplainedDecision> {
         let Some(pin) = self.pins.get(id).filter(|_| self.keeps.get(id).is_none()) else {
             return decision;
         };
-        Some(Decision {
-            outcome: Outcome::Keep,
+        Some(ExplainedDecision {
+            outcome: TraceOutcome::Keep,
             decided: Some(pin.decided),
             policy: Some(PIN_POLICY.to_owned()),
             threshold: None,
             probability: None,
-            ..decision.unwrap_or(Decision::UNDECIDED)
+            ..decision.unwrap_or(ExplainedDecision::UNDECIDED)
         })
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_sampling::Charge;
 
-use crate::explain::Decision;
+use crate::explain::ExplainedDecision;
 use crate::learning::{Learning, Scratch};
 use crate::limits::{
     EXPIRED_AT_ONCE, STEP_BYTES, STEP_INTERVAL, STEP_INTERVAL_BEHIND, STEP_TENANTS, STEP_TRACES,
@@ -15,8 +15,8 @@ use crate::limits::{
 };
 use crate::metrics::{self, Gauges, Tally};
 use crate::recent::Recent;
-use crate::stats::Stats;
-use crate::step::{Part, Step};
+use crate::stats::SamplingStats;
+use crate::step::{Step, TenantStep};
 use crate::tenant::{ActiveSet, Pass, Tenant, Waiting};
 
 const SECOND: u64 = 1_000_000_000;
@@ -24,7 +24,7 @@ const SECOND: u64 = 1_000_000_000;
 const SCRATCH_SUMMARIES: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct SamplerSettings {
     /// How long records that are done stay in the recent store, and how many bytes of them. 0 bytes: no limit.
     pub recent: Duration,
     pub recent_bytes: u64,
@@ -38,7 +38,7 @@ pub struct Settings {
 
 /// A record of the adaptive log.
 #[derive(Clone, Debug)]
-pub struct Record {
+pub struct AdaptiveRecord {
     pub offset: u64,
     pub tenant: String,
     pub batch: SpanBatch,
@@ -46,7 +46,7 @@ pub struct Record {
 
 /// The records of the next step.
 #[derive(Debug, Default)]
-pub struct Due {
+pub struct DueRecords {
     /// Ascending.
     pub offsets: Vec<u64>,
     /// By tenant: how many of its waiting records. 0: it only has traces that have waited for late spans.
@@ -54,10 +54,10 @@ pub struct Due {
 }
 
 pub struct Sampler {
-    pub(crate) settings: Settings,
+    pub(crate) settings: SamplerSettings,
     pub(crate) tenants: BTreeMap<String, Tenant>,
     recent: Recent,
-    stats: Stats,
+    stats: SamplingStats,
     /// Unix nanoseconds.
     clock: u64,
     /// The next offset to observe.
@@ -89,16 +89,16 @@ fn nanos(duration: Duration) -> u64 {
 
 impl Sampler {
     /// One that learns alone.
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: SamplerSettings) -> Self {
         Self::with_learning(settings, &Learning::default())
     }
 
-    pub fn with_learning(settings: Settings, learning: &Learning) -> Self {
+    pub fn with_learning(settings: SamplerSettings, learning: &Learning) -> Self {
         Self {
             settings,
             tenants: BTreeMap::new(),
             recent: Recent::default(),
-            stats: Stats::default(),
+            stats: SamplingStats::default(),
             clock: 0,
             lead: 0,
             resumed: 0,
@@ -184,7 +184,7 @@ impl Sampler {
         is_outdated
     }
 
-    pub fn observe_again(&mut self, record: &Record) {
+    pub fn observe_again(&mut self, record: &AdaptiveRecord) {
         if let Some(tenant) = self.tenants.get_mut(&record.tenant) {
             tenant.observe(
                 record.offset,
@@ -206,7 +206,7 @@ impl Sampler {
         self.clock
     }
 
-    pub fn stats(&self) -> &Stats {
+    pub fn stats(&self) -> &SamplingStats {
         &self.stats
     }
 
@@ -221,7 +221,7 @@ impl Sampler {
     }
 
     /// Takes in the next record, at the time of the clock.
-    pub fn observe(&mut self, record: &Record) {
+    pub fn observe(&mut self, record: &AdaptiveRecord) {
         let Some(tenant) = self.tenants.get_mut(&record.tenant) else {
             debug_assert!(false, "the tenant's policies were not set");
             return;
@@ -292,7 +292,7 @@ impl Sampler {
     }
 
     /// The oldest records that are due, as many as a step takes.
-    pub fn due(&self) -> Due {
+    pub fn due(&self) -> DueRecords {
         let all: Vec<(&String, &Tenant)> = self.tenants.iter().collect();
         let is_due = |tenant: &Tenant, record: &Waiting| {
             self.is_crowded || tenant.due_at(record) <= self.clock
@@ -313,7 +313,7 @@ impl Sampler {
             true => STEP_TRACES.min(self.sum(|tenant| tenant.waiting_traces) / 8 + 1),
             false => STEP_TRACES,
         };
-        let (mut due, mut bytes, mut traces) = (Due::default(), 0, 0);
+        let (mut due, mut bytes, mut traces) = (DueRecords::default(), 0, 0);
         while bytes < STEP_BYTES
             && traces < most_traces
             && due.counts.len() < STEP_TENANTS
@@ -341,7 +341,7 @@ impl Sampler {
     /// it calls anything else; if another writer's step counts instead, this sampler is of no use any more.
     ///
     /// With nothing due the step only says that the one before is forwarded, and where the floor is.
-    pub fn decide(&mut self, due: &Due, records: &[Record]) -> Step {
+    pub fn decide(&mut self, due: &DueRecords, records: &[AdaptiveRecord]) -> Step {
         let mut of_tenants: BTreeMap<&str, Vec<&SpanBatch>> = BTreeMap::new();
         for record in records {
             of_tenants
@@ -385,7 +385,7 @@ impl Sampler {
             }
             (self.stats).add(name, times.1, &batches, sampled.as_ref(), &tally.new);
             metrics::report(name, &tally, sampled.as_ref().zip(tenant.compiled.as_ref()));
-            parts.push(Part {
+            parts.push(TenantStep {
                 tenant: name.clone(),
                 from,
                 to: tenant.border,
@@ -397,7 +397,7 @@ impl Sampler {
             .tenants
             .iter()
             .filter(|(name, tenant)| tenant.border > done && !due.counts.contains_key(*name));
-        parts.extend(ahead.map(|(name, tenant)| Part {
+        parts.extend(ahead.map(|(name, tenant)| TenantStep {
             tenant: name.clone(),
             from: tenant.border,
             to: tenant.border,
@@ -445,7 +445,7 @@ impl Sampler {
 
     /// Forgets what is too old or too much. Call it between steps, until it returns false: each call does a bounded part.
     pub fn expire(&mut self) -> bool {
-        let Settings {
+        let SamplerSettings {
             recent,
             recent_bytes,
             memory_bytes,
@@ -524,7 +524,7 @@ impl Sampler {
     }
 
     /// None: nothing is known of the trace.
-    pub fn explain(&self, tenant: &str, id: TraceId) -> Option<Decision> {
+    pub fn explain(&self, tenant: &str, id: TraceId) -> Option<ExplainedDecision> {
         let tenant = self.tenants.get(tenant)?;
         tenant.with_pin(id, tenant.explain(id, self.recent.floor))
     }

@@ -8,9 +8,9 @@ use vivace_sampling::{Kept, PolicySet, Randomness, Stamp, Stamper};
 
 use crate::limits::BATCH_BYTES;
 use crate::pins::PIN_POLICY;
-use crate::step::{Part, Sampled};
+use crate::step::{Sampled, TenantStep};
 
-/// Scratch space of [`Selection::next`].
+/// Scratch space of [`RowSelection::next`].
 #[derive(Default)]
 pub struct Copier {
     stamper: Stamper,
@@ -54,8 +54,8 @@ struct Run<'s> {
 }
 
 /// The rows to forward out of some records of one tenant.
-pub struct Selection<'s> {
-    part: &'s Part,
+pub struct RowSelection<'s> {
+    part: &'s TenantStep,
     /// Only what stamping reads.
     set: PolicySet,
     /// By partition, then in the order of the log.
@@ -63,10 +63,10 @@ pub struct Selection<'s> {
     copied: usize,
 }
 
-impl<'s> Selection<'s> {
+impl<'s> RowSelection<'s> {
     /// `is_hidden`: the trace is being redacted.
     pub fn new(
-        part: &'s Part,
+        part: &'s TenantStep,
         rows: Rows,
         batches: impl Iterator<Item = &'s SpanBatch>,
         partitions: &Partitions,

@@ -78,7 +78,7 @@ struct Row {
 }
 
 #[derive(Default)]
-pub struct Stats {
+pub struct SamplingStats {
     /// Ascending, each with its rows sorted by tenant and policy.
     minutes: VecDeque<(u64, Vec<Row>)>,
     rows: usize,
@@ -86,7 +86,7 @@ pub struct Stats {
     first_minute: u64,
 }
 
-impl Stats {
+impl SamplingStats {
     /// `time`: when the batches were received, in Unix nanoseconds. `sampled`: None if they are forwarded whole.
     pub(crate) fn add(
         &mut self,
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn old_minutes_yield_to_time_and_to_many_tenants() {
-        let mut stats = Stats::default();
+        let mut stats = SamplingStats::default();
         let mut add = |tenant: &str, minute: u64| {
             stats.add(tenant, minute * MINUTE, &[], None, &NewTraces::default());
             assert!(stats.rows <= STATS_ROWS);

@@ -22,13 +22,13 @@ pub struct Step {
     /// With this step, all records below this offset are done.
     pub done: u64,
     /// The tenants of this step, and those that are done beyond `done`.
-    pub parts: Vec<Part>,
-    pub position: Position,
+    pub parts: Vec<TenantStep>,
+    pub position: StepPosition,
 }
 
 /// What ties a step to its two logs. The state machine only carries it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Position {
+pub struct StepPosition {
     /// The adaptive log that the offsets belong to.
     pub log: u64,
     /// Offsets and hashes of some of its records, which tell a log that was truncated and has grown back.
@@ -39,7 +39,7 @@ pub struct Position {
 
 /// One tenant in a step: its records from `from` up to `to`. Those before are done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct TenantStep {
     pub tenant: String,
     pub from: u64,
     pub to: u64,
@@ -59,7 +59,7 @@ pub struct Sampled {
     /// Names of policies.
     pub policies: Vec<String>,
     /// Every trace that the step forwards, also those that an earlier step has kept.
-    pub keeps: Vec<Keep>,
+    pub keeps: Vec<KeptTrace>,
     /// Pinned traces of the step's records that are not among the keeps: their spans get weight 0.
     pub pinned: Vec<TraceId>,
     /// Traces that this step pins: their spans from before the step are forwarded with weight 0.
@@ -67,7 +67,7 @@ pub struct Sampled {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Keep {
+pub struct KeptTrace {
     pub id: TraceId,
     pub threshold: Threshold,
     /// A position in [`Sampled::policies`].
@@ -185,7 +185,7 @@ impl Step {
     }
 
     pub fn encode(&self) -> Bytes {
-        let part = |part: &Part| PartMessage {
+        let part = |part: &TenantStep| PartMessage {
             tenant: part.tenant.clone(),
             from: part.from,
             to: part.to,
@@ -225,7 +225,7 @@ impl Step {
             return Err(malformed("its number or its floor is out of range"));
         }
         let part = |part: PartMessage| {
-            Ok(Part {
+            Ok(TenantStep {
                 tenant: part.tenant,
                 from: part.from,
                 to: part.to,
@@ -239,7 +239,7 @@ impl Step {
             floor: message.floor,
             done: message.done,
             parts: parts.collect::<Result<_, StepError>>()?,
-            position: Position {
+            position: StepPosition {
                 log: message.log,
                 checkpoints: std::iter::zip(message.checkpoint_offsets, message.checkpoint_hashes)
                     .collect(),
@@ -251,7 +251,7 @@ impl Step {
 
 impl Sampled {
     /// None: no policy has voted for it, as in a set with head sampling only.
-    pub fn policy_of(&self, keep: &Keep) -> Option<&str> {
+    pub fn policy_of(&self, keep: &KeptTrace) -> Option<&str> {
         let name = self.policies.get(keep.policy as usize)?;
         Some(name.as_str()).filter(|name| !name.is_empty())
     }
@@ -298,7 +298,7 @@ impl Sampled {
         }
         let keeps = ids.iter().zip(message.thresholds).zip(message.reasons);
         let keeps = keeps.map(|((id, threshold), reason)| {
-            Some(Keep {
+            Some(KeptTrace {
                 id: TraceId(*id),
                 threshold: Threshold::from_u64(threshold.swap_bytes())?,
                 policy: Some(reason >> 1).filter(|at| (*at as usize) < message.policies.len())?,

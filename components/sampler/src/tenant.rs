@@ -10,7 +10,7 @@ use vivace_sampling::{Annotate, Limiter, PolicySet, Randomness, Rules, Summary};
 use crate::keeps::Keeps;
 use crate::learning::{Learned, Learning, Scratch};
 use crate::limits::{INDEX_RECORD_BYTES, INDEX_TRACE_BYTES, OVERSTAY_PARTS};
-use crate::sampler::Settings;
+use crate::sampler::SamplerSettings;
 use crate::table::{Fate, Table};
 
 /// The policies of a tenant that are in force.
@@ -126,7 +126,7 @@ impl Tenant {
         &mut self,
         name: &str,
         active: Option<ActiveSet<'_>>,
-        settings: &Settings,
+        settings: &SamplerSettings,
         learning: &Learning,
     ) -> bool {
         let fingerprint = active.map(|active| active.fingerprint);

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_distributor::{PartitionSink, Route};
+use vivace_distributor::{PartitionSink, PushRoute};
 use vivace_model::SpanBatchBuilder;
 use vivace_policy_store::Effective;
 use vivace_sampler_io::{EmbeddedSink, SamplingState, SpanDestination};
@@ -17,7 +17,7 @@ use crate::topic::TopicSink;
 /// Routes the requests of a distributor. One for each shard.
 pub struct SamplerGateway {
     shared: Arc<SamplingState>,
-    pass_through: Route,
+    pass_through: PushRoute,
     adaptive: Rc<dyn PartitionSink>,
     /// By the fingerprint of a set with head sampling, as of `changes`.
     heads: RefCell<HashMap<u64, Rc<dyn PartitionSink>>>,
@@ -35,8 +35,8 @@ impl SamplerGateway {
         Self {
             shared,
             pass_through: match destination {
-                SpanDestination::Log(sink) => Route::Partitions(sink),
-                SpanDestination::Otlp(exporter) => Route::Proxy(Rc::new(exporter)),
+                SpanDestination::Log(sink) => PushRoute::Partitions(sink),
+                SpanDestination::Otlp(exporter) => PushRoute::Proxy(Rc::new(exporter)),
             },
             adaptive,
             heads: RefCell::default(),
@@ -46,18 +46,18 @@ impl SamplerGateway {
     }
 
     /// Where the next request of `tenant` goes.
-    pub fn route(&self, tenant: &str) -> Route {
+    pub fn route(&self, tenant: &str) -> PushRoute {
         let policies = self.shared.policies();
         if !policies.any() {
             return self.pass_through.clone();
         }
         let (changes, is_known) = (policies.changes(), policies.is_known());
         match policies.of(tenant) {
-            Some(effective) if is_known => Route::Partitions(self.sink_of(&effective, changes)),
+            Some(effective) if is_known => PushRoute::Partitions(self.sink_of(&effective, changes)),
             // Until the stored policies are read, spans wait in the adaptive log. A single process that has never sampled goes on without.
-            Some(_) => Route::Partitions(Rc::clone(&self.adaptive)),
+            Some(_) => PushRoute::Partitions(Rc::clone(&self.adaptive)),
             None if !is_known && self.has_adaptive_log() => {
-                Route::Partitions(Rc::clone(&self.adaptive))
+                PushRoute::Partitions(Rc::clone(&self.adaptive))
             }
             None => self.pass_through.clone(),
         }

@@ -19,7 +19,7 @@ mod upload;
 
 pub use blocklist::{Blocklist, CompactedBlock, TenantBlocks, Update};
 pub use blocks::BlockIds;
-pub use conditional::{Created, Fetched, Version};
+pub use conditional::{ConditionalGet, Created, ObjectVersion};
 pub use document::{
     ConflictRetry, DocumentPollError, DocumentUpdate, Modification, ModifyError, UpdateError,
     VerifiedWrite, WriteAttempt,

@@ -7,7 +7,7 @@ use ::http::Method;
 use vivace_protocol::access::Part;
 use vivace_protocol::internal::wire;
 use vivace_querier::RequestMetrics;
-use vivace_querier_io::{JOIN, Joining, QueryService};
+use vivace_querier_io::{JOIN, JoinMessage, QueryService};
 use vivace_query_frontend::Frontend;
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Methods, Router};
@@ -185,7 +185,7 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
     if let (Target::QueryFrontend, Some(cluster)) = (process.target, &process.cluster) {
         let queriers = Arc::clone(&cluster.queriers);
         server = server.unary(JOIN, async move |call: Call| {
-            let joining = Joining::decode(&call.message)?;
+            let joining = JoinMessage::decode(&call.message)?;
             queriers.heard(call.peer.ip(), &joining)?;
             Ok(bytes::Bytes::new())
         });

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use vivace_api_client::{Credentials, read_token};
-use vivace_backend_scheduler::grpc::Client;
+use vivace_backend_scheduler::grpc::SchedulerGrpcClient;
 use vivace_backend_scheduler::{Criteria, Submitted};
-use vivace_backend_worker::offline::{Request, Work};
+use vivace_backend_worker::offline::{OfflineRequest, OfflineWork};
 use vivace_cli_files::blocks::split_flags;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_model::TraceId;
@@ -125,7 +125,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
     let here = |work, wanted: &Here| {
         offline::run(
             &flags,
-            Request {
+            OfflineRequest {
                 work,
                 tenant: wanted.tenant.clone(),
                 dry_run: wanted.dry_run,
@@ -147,8 +147,8 @@ pub fn run(arguments: &[String]) -> ExitCode {
         Command::Redact(_) if has_tls => Err("redact does not support TLS".into()),
         Command::Redact(wanted) => token().and_then(|token| redact(wanted, token)),
         Command::Blocks { tenant, json } => return blocks(&flags, tenant.as_deref(), *json),
-        Command::Compact(wanted) => here(Work::Compact, wanted),
-        Command::Retention(wanted) => here(Work::Retention, wanted),
+        Command::Compact(wanted) => here(OfflineWork::Compact, wanted),
+        Command::Retention(wanted) => here(OfflineWork::Retention, wanted),
     };
     finish(done)
 }
@@ -250,7 +250,7 @@ fn submit(
             .ok_or("the server name resolves to no address")?;
         let connection = HttpClient::connect(address, Version::Http2).await;
         let connection = connection.map_err(|error| error.to_string())?;
-        let client = Client::new(Connection::new(connection), PATIENCE);
+        let client = SchedulerGrpcClient::new(Connection::new(connection), PATIENCE);
         let client = client.with_authorization(authorization).counting_traces();
         let submitted = client.redact(&tenant, &criteria, dry_run).await;
         submitted.map_err(|status| status.message.to_string())

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use vivace_cli::BucketSource;
-use vivace_cli_files::blocks::Source;
+use vivace_cli_files::blocks::ObjectSource;
 use vivace_config::Command;
 use vivace_storage::Storage;
 
@@ -17,7 +17,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 }
 
 /// The bucket that the flags name.
-fn connect(flags: &[String]) -> Result<Box<dyn Source>, String> {
+fn connect(flags: &[String]) -> Result<Box<dyn ObjectSource>, String> {
     let command = Command::parse(flags).map_err(|error| error.to_string())?;
     let Command::Run(invocation) = command else {
         return Err("only configuration flags are allowed here".to_owned());

@@ -11,7 +11,7 @@ use vivace_config::blocks::server::{LogFormat, LogLevel};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::text::{self, TextError};
 use vivace_config::{Command, Config, Error as ConfigError, Invocation, Loaded, Source, load};
-use vivace_distributor::kafka_receiver::Receivers;
+use vivace_distributor::kafka_receiver::KafkaReceivers;
 use vivace_shards::runtime::{self, Cpus};
 use vivace_shards::{BoxError, shutdown};
 
@@ -286,7 +286,7 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
     }
     let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), shards);
     let mut process = Process::new(config, given, shards, listeners, seed)?;
-    process.distributor.kafka_receivers = Arc::new(Receivers::start(&process.config)?);
+    process.distributor.kafka_receivers = Arc::new(KafkaReceivers::start(&process.config)?);
     let process = Arc::new(process);
     let runtime = settings::runtime(&process.config, plan, process.memory.budgets);
     shutdown::on_termination_signals()?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_config::Config;
 use vivace_gateway::Authenticator;
-use vivace_gateway_proxy::{ClusterKeys, Upstreams, Verifier};
+use vivace_gateway_proxy::{AssertionVerifier, ClusterKeys, Upstreams};
 use vivace_shards::BoxError;
 use vivace_tenants::{Authority, TableGate, TenantHeader};
 
@@ -24,7 +24,7 @@ pub fn authority(process: &Arc<Process>) -> Result<Rc<dyn Authority>, BoxError> 
     }
     let keys = process.cluster()?.keys()?;
     vivace_gateway_proxy::sign_calls(config, keys.clone());
-    Ok(Rc::new(Verifier::new(config, keys)))
+    Ok(Rc::new(AssertionVerifier::new(config, keys)))
 }
 
 /// The gate of one listener.

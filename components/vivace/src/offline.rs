@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, mpsc};
 
-use vivace_backend_worker::offline::{self, Request, Work};
+use vivace_backend_worker::offline::{self, OfflineRequest, OfflineWork};
 use vivace_config::Command;
 use vivace_shards::BoxError;
 use vivace_shards::runtime::{self, Config as Runtime};
@@ -15,7 +15,7 @@ use crate::logging::{self, Format};
 use crate::process::{Given, Process};
 
 /// Does it, and gives what is to be printed in the end. Progress goes to standard error.
-pub fn run(flags: &[String], request: Request) -> Result<String, BoxError> {
+pub fn run(flags: &[String], request: OfflineRequest) -> Result<String, BoxError> {
     let Command::Run(invocation) = Command::parse(flags)? else {
         return Err("only configuration flags are allowed here".into());
     };
@@ -29,7 +29,7 @@ pub fn run(flags: &[String], request: Request) -> Result<String, BoxError> {
     };
     // What is removed is told by policy.
     let level = match (request.work, request.dry_run) {
-        (Work::Retention, false) => "info,vivace_shards=warn",
+        (OfflineWork::Retention, false) => "info,vivace_shards=warn",
         _ => "warn",
     };
     let _lines = logging::start(level, Format::Logfmt);
@@ -74,7 +74,7 @@ pub fn on_one_shard<T: Send + 'static, F: Future<Output = T> + 'static>(
     Ok(outcome.try_recv().ok())
 }
 
-async fn work(process: &Process, request: &Request) -> Result<String, BoxError> {
+async fn work(process: &Process, request: &OfflineRequest) -> Result<String, BoxError> {
     let limits = Rc::new(ShardLimits::new(Arc::clone(&process.limits)));
     let context = process.backend.worker_context(&process.store, &limits)?;
     offline::run(context, process.store.querier()?, &process.host, request).await

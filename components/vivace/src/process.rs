@@ -6,7 +6,7 @@ use vivace_config::Config;
 use vivace_gateway::Gateway;
 use vivace_otlp_client::self_tracing;
 use vivace_overrides::Overrides;
-use vivace_policy_store::Policies;
+use vivace_policy_store::PolicyStore;
 use vivace_sampler_io::{SamplingState, SamplingTopics};
 use vivace_shards::BoxError;
 use vivace_shards::grpc::health::Health;
@@ -61,15 +61,15 @@ pub struct Process {
     /// User-configurable overrides, if they are enabled. A gateway applies none.
     pub overrides: Option<Overrides>,
     /// The sampling policies of all tenants.
-    pub policies: Policies,
+    pub policies: PolicyStore,
     pub sampling: Arc<SamplingState>,
     pub distributor: DistributorState,
     pub live_store: LiveStoreState,
     pub store: Store,
     pub backend: BackendState,
-    pub generator: Arc<vivace_metrics_generator::service::Shared>,
+    pub generator: Arc<vivace_metrics_generator::service::SharedGeneratorState>,
     /// None unless the environment asks for traces of the process itself.
-    pub self_tracing: Option<self_tracing::Settings>,
+    pub self_tracing: Option<self_tracing::SelfTracingSettings>,
     gateway: OnceLock<Result<Arc<Gateway>, String>>,
 }
 
@@ -97,7 +97,7 @@ impl Process {
             given.expand_env,
             check,
         )?);
-        let (policies, redactions) = (Policies::new(Arc::clone(&limits))?, Arc::default());
+        let (policies, redactions) = (PolicyStore::new(Arc::clone(&limits))?, Arc::default());
         let has_kafka = cluster
             .as_ref()
             .is_some_and(|cluster| target.samples() || cluster.kafka().is_ok());
@@ -112,13 +112,13 @@ impl Process {
             shards,
             memory.anomalies,
         )?;
-        let identity = self_tracing::Identity {
+        let identity = self_tracing::ResourceDefaults {
             target: &config.target,
             version: crate::version::VIVACE_VERSION,
             host: &host,
         };
         Ok(Self {
-            self_tracing: self_tracing::Settings::from_environment(&identity),
+            self_tracing: self_tracing::SelfTracingSettings::from_environment(&identity),
             host,
             target,
             since: unix_nanos(),
@@ -128,7 +128,9 @@ impl Process {
             endpoints: OnceLock::new(),
             gateway: OnceLock::new(),
             backend: BackendState::new(target, shards, given.has_retention),
-            generator: Arc::new(vivace_metrics_generator::service::Shared::new(shards)),
+            generator: Arc::new(
+                vivace_metrics_generator::service::SharedGeneratorState::new(shards),
+            ),
             overrides: match target {
                 Target::Gateway => None,
                 _ => Overrides::open(&limits),

@@ -8,7 +8,7 @@ use crate::settings;
 
 /// Does what the arguments after `doctor` ask for.
 pub fn doctor(arguments: &[String]) -> ExitCode {
-    let server = vivace_cli::doctor::Server {
+    let server = vivace_cli::doctor::ServerSetup {
         load: &|invocation| {
             load_config(&with_default_file(invocation)).map_err(|error| error.to_string())
         },

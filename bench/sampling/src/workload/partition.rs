@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use foldhash::HashMap;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_sampler::Record;
+use vivace_sampler::AdaptiveRecord;
 
 use super::MINUTE;
 
@@ -15,7 +15,7 @@ const RETENTION: u32 = 7 * MINUTE;
 #[derive(Default)]
 pub struct Partition {
     /// Each with its time, in seconds since the start.
-    records: VecDeque<(u32, Record)>,
+    records: VecDeque<(u32, AdaptiveRecord)>,
     first: u64,
     offsets: HashMap<TraceId, VecDeque<u64>>,
 }
@@ -26,7 +26,7 @@ impl Partition {
         for (id, _) in batch.view().trace_runs() {
             self.offsets.entry(id).or_default().push_back(offset);
         }
-        let record = Record {
+        let record = AdaptiveRecord {
             offset,
             tenant: TENANT.to_owned(),
             batch,
@@ -44,7 +44,7 @@ impl Partition {
         }
     }
 
-    pub fn get(&self, offset: u64) -> Option<(u32, &Record)> {
+    pub fn get(&self, offset: u64) -> Option<(u32, &AdaptiveRecord)> {
         let (second, record) = self.records.get(offset.checked_sub(self.first)? as usize)?;
         Some((*second, record))
     }

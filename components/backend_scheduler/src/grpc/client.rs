@@ -12,7 +12,7 @@ use vivace_protocol::tempopb::backend_scheduler::{
     CompactionDetail, JobStatus, NextJobRequest, NextJobResponse, RedactionResult,
     SubmitRedactionRequest, SubmitRedactionResponse, UpdateJobStatusRequest,
 };
-use vivace_shards::grpc::client::{CallOptions, Client as Connection};
+use vivace_shards::grpc::client::{CallOptions, Client};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::metrics::counter_vec;
 
@@ -28,15 +28,15 @@ use crate::redaction::submit::wanted;
 
 /// Asks the scheduler behind a connection, Vivace's or Tempo's.
 #[derive(Clone)]
-pub struct Client {
-    grpc: Connection,
+pub struct SchedulerGrpcClient {
+    grpc: Client,
     options: CallOptions,
     counts_traces: bool,
 }
 
-impl Client {
+impl SchedulerGrpcClient {
     /// `patience` has to be longer than the scheduler's `job_timeout`.
-    pub fn new(grpc: Connection, patience: Duration) -> Self {
+    pub fn new(grpc: Client, patience: Duration) -> Self {
         let mut options = CallOptions {
             timeout: Some(patience),
             max_recv_message_bytes: JOB_BYTES,

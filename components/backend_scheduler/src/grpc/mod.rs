@@ -4,8 +4,8 @@ mod client;
 mod convert;
 mod server;
 
-pub use client::Client;
-pub use server::{Request, add, add_with, answer};
+pub use client::SchedulerGrpcClient;
+pub use server::{SchedulerCall, add, add_with, answer};
 
 const NEXT: &str = "/tempopb.BackendScheduler/Next";
 const UPDATE_JOB: &str = "/tempopb.BackendScheduler/UpdateJob";

@@ -24,11 +24,11 @@ use super::{
 use crate::compactors::is_compactor;
 use crate::redaction::submit::criteria;
 use crate::state::Asking;
-use crate::{Refused, Scheduler};
+use crate::{Scheduler, SchedulerRefusal};
 
 /// A call, as it goes to the shard of the scheduler.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct SchedulerCall {
     method: Method,
     message: Bytes,
     /// The worker merges blocks of different formats.
@@ -60,7 +60,7 @@ pub fn add(scheduler: &Scheduler, server: Server) -> Server {
 /// As [`add`], where the scheduler is on another shard: `ask` brings it the request, for [`answer`].
 pub fn add_with(
     server: Server,
-    ask: impl Fn(Request) -> LocalBoxFuture<'static, Result<Bytes, Status>> + 'static,
+    ask: impl Fn(SchedulerCall) -> LocalBoxFuture<'static, Result<Bytes, Status>> + 'static,
 ) -> Server {
     let ask = Rc::new(ask);
     let methods = [
@@ -74,7 +74,7 @@ pub fn add_with(
     methods.into_iter().fold(server, |server, (path, method)| {
         let ask = Rc::clone(&ask);
         server.unary(path, async move |call: Call| {
-            let request = Request {
+            let request = SchedulerCall {
                 method,
                 merges_any: call.metadata.contains_key(MERGES_ANY),
                 merges_wide: call.metadata.contains_key(MERGES_WIDE),
@@ -91,7 +91,7 @@ pub fn add_with(
 
 /// What the scheduler says to a request.
 #[boxed]
-pub async fn answer(scheduler: &Scheduler, request: &Request) -> Result<Bytes, Status> {
+pub async fn answer(scheduler: &Scheduler, request: &SchedulerCall) -> Result<Bytes, Status> {
     match request.method {
         Method::Next | Method::NextCompaction => {
             let next: NextJobRequest = read(&request.message)?;
@@ -128,7 +128,7 @@ pub async fn answer(scheduler: &Scheduler, request: &Request) -> Result<Bytes, S
     }
 }
 
-async fn submit(scheduler: &Scheduler, request: &Request) -> Result<Bytes, Status> {
+async fn submit(scheduler: &Scheduler, request: &SchedulerCall) -> Result<Bytes, Status> {
     let wanted: SubmitRedactionRequest = read(&request.message)?;
     let invalid = |why| Status::new(Code::InvalidArgument, why);
     let dry_run = match RedactionMode::try_from(wanted.mode) {
@@ -197,14 +197,20 @@ fn outcome(scheduler: &Scheduler, request: &UpdateJobStatusRequest) -> Result<Ou
     })
 }
 
-fn status(refused: Refused) -> Status {
+fn status(refused: SchedulerRefusal) -> Status {
     let code = match refused {
-        Refused::StandingBy { .. } | Refused::SearchUnavailable { .. } => Code::Unavailable,
-        Refused::NotDurable { .. } | Refused::SearchFailed { .. } => Code::Internal,
-        Refused::UnknownJob { .. } | Refused::NoBlocks { .. } => Code::NotFound,
-        Refused::WrongOutcome { .. } | Refused::Invalid(_) => Code::InvalidArgument,
-        Refused::NotNow { .. } => Code::FailedPrecondition,
-        Refused::UnderRedaction { .. } => Code::AlreadyExists,
+        SchedulerRefusal::StandingBy { .. } | SchedulerRefusal::SearchUnavailable { .. } => {
+            Code::Unavailable
+        }
+        SchedulerRefusal::NotDurable { .. } | SchedulerRefusal::SearchFailed { .. } => {
+            Code::Internal
+        }
+        SchedulerRefusal::UnknownJob { .. } | SchedulerRefusal::NoBlocks { .. } => Code::NotFound,
+        SchedulerRefusal::WrongOutcome { .. } | SchedulerRefusal::Invalid(_) => {
+            Code::InvalidArgument
+        }
+        SchedulerRefusal::NotNow { .. } => Code::FailedPrecondition,
+        SchedulerRefusal::UnderRedaction { .. } => Code::AlreadyExists,
     };
     Status::new(code, refused.to_string())
 }

@@ -44,7 +44,7 @@ pub(crate) enum Task {
     Compaction {
         inputs: Vec<Uuid>,
         outputs: Vec<Uuid>,
-        /// Only our workers can merge them; see [`crate::selection::Candidate::is_mixed`].
+        /// Only our workers can merge them; see [`crate::selection::CompactionCandidate::is_mixed`].
         is_mixed: bool,
     },
     Retention,

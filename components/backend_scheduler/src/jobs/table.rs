@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::{Job, Stage};
-use crate::selection::Taken;
+use crate::selection::SkipReason;
 
 /// Files, and entries of `work.json`.
 pub(crate) const SHARDS: usize = 256;
@@ -74,13 +74,13 @@ impl Jobs {
     }
 
     /// Blocks of a tenant that are not to be chosen.
-    pub(crate) fn taken(&self, tenant: &str) -> HashMap<Uuid, Taken> {
+    pub(crate) fn taken(&self, tenant: &str) -> HashMap<Uuid, SkipReason> {
         let held = self.holders.get(tenant).into_iter().flatten();
         // Other blocks do not wait for the output of a job that keeps failing.
         let keeps_failing = |job: &Job| job.failures >= crate::limits::FAILURES_WITHOUT_INPUT;
         let why = |id: &String| match self.get(id).is_some_and(keeps_failing) {
-            true => Taken::LeftAlone,
-            false => Taken::UnderWay,
+            true => SkipReason::LeftAlone,
+            false => SkipReason::UnderWay,
         };
         held.map(|(block, id)| (*block, why(id))).collect()
     }

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use super::member::{Member, Place};
-use super::{Candidate, Rules, Selection, wide};
+use super::{BlockSelection, CompactionCandidate, CompactionRules, wide};
 use crate::limits::{LARGEST_SHARE, NARROW_BLOCKS, WIDE_ROW_GROUP_BYTES};
 use crate::status::Backlog;
 
 /// The jobs found so far.
 pub(super) struct Jobs<'r> {
-    rules: &'r Rules,
+    rules: &'r CompactionRules,
     /// Nothing new is expected beside blocks that ended before this, in Unix nanoseconds.
     settled: i64,
-    found: Vec<(Urgency, Candidate)>,
+    found: Vec<(Urgency, CompactionCandidate)>,
     backlog: Backlog,
 }
 
@@ -29,7 +29,7 @@ struct Run<'a> {
 }
 
 impl<'r> Jobs<'r> {
-    pub(super) fn new(rules: &'r Rules) -> Self {
+    pub(super) fn new(rules: &'r CompactionRules) -> Self {
         let now = rules.now.timestamp_nanos_opt().unwrap_or(i64::MAX);
         let patience = i64::try_from(rules.patience.as_nanos()).unwrap_or(i64::MAX);
         Self {
@@ -163,7 +163,7 @@ impl<'r> Jobs<'r> {
         let is_old = age > Duration::from_secs(24 * 3600);
         let level = members.iter().map(|one| one.level).min();
         let first = members.first().map(|one| one.class);
-        let candidate = Candidate {
+        let candidate = CompactionCandidate {
             is_mixed: members.iter().any(|one| Some(one.class) != first),
             is_wide: self.rules.is_wide && members.len() > NARROW_BLOCKS,
             inputs: members.iter().map(|one| one.meta.block_id).collect(),
@@ -173,9 +173,9 @@ impl<'r> Jobs<'r> {
         rest
     }
 
-    pub(super) fn finish(mut self) -> Selection {
+    pub(super) fn finish(mut self) -> BlockSelection {
         self.found.sort_by_key(|(urgency, _)| *urgency);
-        Selection {
+        BlockSelection {
             jobs: self.found.into_iter().map(|(_, job)| job).collect(),
             backlog: self.backlog,
         }
@@ -183,7 +183,7 @@ impl<'r> Jobs<'r> {
 }
 
 impl<'a> Run<'a> {
-    fn has_room(&self, member: &Member<'_>, rules: &Rules) -> bool {
+    fn has_room(&self, member: &Member<'_>, rules: &CompactionRules) -> bool {
         let objects = self.objects.saturating_add(member.meta.total_objects);
         let bytes = self.bytes.saturating_add(member.meta.size);
         let row_groups = (self.row_group_bytes).saturating_add(member.row_group_bytes());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_block::BlockMeta;
 use vivace_block::dedicated::DedicatedColumn;
 
-use super::Rules;
+use super::CompactionRules;
 
 /// Blocks of one place may be merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ pub(super) struct Place {
 
 impl Place {
     /// None: the block is never merged.
-    pub(super) fn of(meta: &BlockMeta, rules: &Rules) -> Option<Self> {
+    pub(super) fn of(meta: &BlockMeta, rules: &CompactionRules) -> Option<Self> {
         let is_final = rules.max_level > 0 && meta.compaction_level >= rules.max_level;
         if is_final || meta.known_format().is_err() {
             return None;

@@ -32,7 +32,7 @@ use crate::status::Backlog;
 
 /// What is merged, and how much of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct CompactionRules {
     pub now: DateTime<Utc>,
     /// Blocks whose ends are in the same window are merged.
     pub window: Duration,
@@ -56,7 +56,7 @@ pub struct Rules {
 
 /// Why a block is not to be chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
+pub enum SkipReason {
     /// A block that takes its place is being made, or not listed yet.
     UnderWay,
     /// It is left alone for now.
@@ -65,7 +65,7 @@ pub enum Taken {
 
 /// Blocks that become one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct CompactionCandidate {
     pub inputs: Vec<Uuid>,
     /// Formats or dedicated columns differ; Tempo's workers can't merge such blocks.
     pub is_mixed: bool,
@@ -75,14 +75,18 @@ pub struct Candidate {
 
 /// What is to be done for a tenant, most urgent first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Selection {
-    pub jobs: Vec<Candidate>,
+pub struct BlockSelection {
+    pub jobs: Vec<CompactionCandidate>,
     /// The blocks of all jobs.
     pub backlog: Backlog,
 }
 
 /// Chooses among a tenant's live blocks. A hundred thousand take some hundredths of a second.
-pub fn select(blocks: &[Arc<BlockMeta>], taken: &HashMap<Uuid, Taken>, rules: &Rules) -> Selection {
+pub fn select(
+    blocks: &[Arc<BlockMeta>],
+    taken: &HashMap<Uuid, SkipReason>,
+    rules: &CompactionRules,
+) -> BlockSelection {
     let mut classes = Classes::default();
     let mut places: BTreeMap<Place, Vec<Member<'_>>> = BTreeMap::new();
     let mut under_way: Vec<Place> = Vec::new();
@@ -91,8 +95,8 @@ pub fn select(blocks: &[Arc<BlockMeta>], taken: &HashMap<Uuid, Taken>, rules: &R
             continue;
         };
         match taken.get(&meta.block_id) {
-            Some(Taken::UnderWay) => under_way.push(place),
-            Some(Taken::LeftAlone) => {}
+            Some(SkipReason::UnderWay) => under_way.push(place),
+            Some(SkipReason::LeftAlone) => {}
             None => {
                 let member = Member::new(meta, classes.of(meta));
                 places.entry(place).or_default().push(member);

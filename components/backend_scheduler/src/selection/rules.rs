@@ -5,11 +5,11 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use vivace_config::blocks::backend_work::BackendScheduler;
 
-use super::{Arrivals, Rules};
+use super::{Arrivals, CompactionRules};
 use crate::deps::CompactionOverrides;
 use crate::limits::{NARROW_BLOCKS, NEW_BLOCKS_IDLE, WIDE_BLOCKS};
 
-impl Rules {
+impl CompactionRules {
     pub fn new(
         settings: &BackendScheduler,
         limits: CompactionOverrides,

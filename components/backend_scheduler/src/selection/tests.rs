@@ -13,8 +13,8 @@ fn at(seconds: i64) -> DateTime<Utc> {
     DateTime::from_timestamp(1_767_225_600 + seconds, 0).unwrap()
 }
 
-fn rules(now: i64) -> Rules {
-    Rules {
+fn rules(now: i64) -> CompactionRules {
+    CompactionRules {
         now: at(now),
         window: Duration::from_secs(3600),
         blocks: (2, 4),
@@ -29,9 +29,9 @@ fn rules(now: i64) -> Rules {
 }
 
 /// The defaults.
-fn wide(now: i64) -> Rules {
+fn wide(now: i64) -> CompactionRules {
     let limits = crate::CompactionOverrides::default();
-    Rules::new(&BackendScheduler::default(), limits, PATIENCE, at(now))
+    CompactionRules::new(&BackendScheduler::default(), limits, PATIENCE, at(now))
 }
 
 fn block(id: u128, end: i64) -> BlockMeta {
@@ -50,10 +50,10 @@ fn with(id: u128, end: i64, change: impl FnOnce(&mut BlockMeta)) -> BlockMeta {
 }
 
 /// The jobs as numbers of blocks.
-fn jobs(blocks: Vec<BlockMeta>, rules: &Rules) -> Vec<Vec<u128>> {
+fn jobs(blocks: Vec<BlockMeta>, rules: &CompactionRules) -> Vec<Vec<u128>> {
     let blocks: Vec<_> = blocks.into_iter().map(Arc::new).collect();
     let selection = select(&blocks, &HashMap::new(), rules);
-    let numbers = |job: &Candidate| job.inputs.iter().map(Uuid::as_u128).collect();
+    let numbers = |job: &CompactionCandidate| job.inputs.iter().map(Uuid::as_u128).collect();
     selection.jobs.iter().map(numbers).collect()
 }
 
@@ -87,13 +87,13 @@ fn levels_and_windows_have_their_turn() {
         .chain(four(30, 30, 0))
         .chain(four(40, 47, 0))
         .collect();
-    let firsts = |rules: &Rules| -> Vec<u128> {
+    let firsts = |rules: &CompactionRules| -> Vec<u128> {
         let jobs = jobs(blocks.clone(), rules);
         assert!(jobs.iter().all(|job| job.len() == 4));
         jobs.iter().map(|job| job[0]).collect()
     };
     assert_eq!(firsts(&rules(48 * HOUR)), [40, 30, 20, 10, 0]);
-    let rules = Rules {
+    let rules = CompactionRules {
         max_level: 2,
         ..rules(48 * HOUR)
     };
@@ -104,14 +104,14 @@ fn levels_and_windows_have_their_turn() {
 fn leftovers_wait_until_nothing_comes_to_their_window() {
     let level = |id, level| with(id, id as i64, |meta| meta.compaction_level = level);
     let blocks = vec![level(0, 2), level(1, 1), level(2, 0)];
-    let patient = |now| Rules {
+    let patient = |now| CompactionRules {
         patience: Duration::from_secs(600),
         ..rules(now)
     };
     assert_eq!(jobs(blocks.clone(), &patient(601)), Vec::<Vec<u128>>::new());
     assert_eq!(jobs(blocks.clone(), &patient(602)), [[0, 1, 2]]);
     let blocks: Vec<_> = blocks.into_iter().map(Arc::new).collect();
-    for (why, expected) in [(Taken::UnderWay, 0), (Taken::LeftAlone, 1)] {
+    for (why, expected) in [(SkipReason::UnderWay, 0), (SkipReason::LeftAlone, 1)] {
         let taken = HashMap::from([(Uuid::from_u128(2), why)]);
         assert_eq!(select(&blocks, &taken, &rules(602)).jobs.len(), expected);
     }
@@ -163,7 +163,7 @@ fn equal_blocks_go_first_and_replicas_never_mix() {
     ];
     assert_eq!(jobs(blocks.clone(), &rules(60)), [[4, 6], [0, 2]]);
     let blocks: Vec<_> = blocks.into_iter().map(Arc::new).collect();
-    let taken = HashMap::from([(Uuid::from_u128(2), Taken::LeftAlone)]);
+    let taken = HashMap::from([(Uuid::from_u128(2), SkipReason::LeftAlone)]);
     let selection = select(&blocks, &taken, &rules(60));
     let mixed: Vec<_> = selection.jobs.iter().map(|job| job.is_mixed).collect();
     assert_eq!(mixed, [false, true]);
@@ -172,7 +172,7 @@ fn equal_blocks_go_first_and_replicas_never_mix() {
     assert_eq!(selection.backlog.oldest, Duration::from_secs(60));
 }
 
-fn sizes(blocks: impl Iterator<Item = BlockMeta>, rules: &Rules) -> Vec<usize> {
+fn sizes(blocks: impl Iterator<Item = BlockMeta>, rules: &CompactionRules) -> Vec<usize> {
     jobs(blocks.collect(), rules).iter().map(Vec::len).collect()
 }
 
@@ -277,7 +277,7 @@ fn large_row_groups_make_narrower_jobs() {
 fn a_configured_number_of_inputs_is_kept_for_all_workers() {
     let mut settings = BackendScheduler::default();
     settings.provider.compaction.max_input_blocks = Some(8);
-    let configured = Rules::new(
+    let configured = CompactionRules::new(
         &settings,
         crate::CompactionOverrides::default(),
         PATIENCE,
@@ -325,7 +325,7 @@ proptest! {
         patience in 0_u64..7_200,
         is_wide: bool,
     ) {
-        let rules = Rules {
+        let rules = CompactionRules {
             blocks: (least, least + more),
             is_wide,
             max_objects,
@@ -362,7 +362,11 @@ struct Simulated {
 }
 
 /// Days of a tenant with so many new blocks a minute, of 6 MB each. What is selected is done at once.
-fn simulate(days: i64, blocks_a_minute: usize, rules: impl Fn(i64) -> Rules) -> Simulated {
+fn simulate(
+    days: i64,
+    blocks_a_minute: usize,
+    rules: impl Fn(i64) -> CompactionRules,
+) -> Simulated {
     const BLOCK_BYTES: u64 = 6_000_000;
     const ROW_GROUP_BYTES: u64 = 15_000_000;
     let (mut id, mut by_day, mut most_uncompacted) = (0_u128, Vec::new(), 0);

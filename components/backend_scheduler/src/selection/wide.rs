@@ -1,11 +1,11 @@
 //! Wide merges: when the blocks of one level and window are due, and how they are divided into jobs.
 
-use super::Rules;
+use super::CompactionRules;
 use super::member::Member;
 use crate::limits::{LATE_BLOCKS_IDLE, NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES};
 
 /// Whether a block has just arrived among those of a window.
-pub(super) fn are_arriving(members: &[Member<'_>], rules: &Rules) -> bool {
+pub(super) fn are_arriving(members: &[Member<'_>], rules: &CompactionRules) -> bool {
     let idle = LATE_BLOCKS_IDLE.min(rules.patience);
     let since = |one: &Member<'_>| (rules.now - rules.arrivals.of(one.meta)).abs().to_std();
     (members.iter()).any(|one| since(one).is_ok_and(|since| since < idle))
@@ -13,7 +13,7 @@ pub(super) fn are_arriving(members: &[Member<'_>], rules: &Rules) -> bool {
 
 /// Blocks are due when they fill a job. New ones also when they have waited long, or when no more are coming.
 /// `is_backfill`: late blocks are arriving in their window, so they wait from their arrival.
-pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &Rules) -> bool {
+pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &CompactionRules) -> bool {
     let is_full = alike.len() >= rules.blocks.1
         || sum(alike, |one| one.meta.total_objects) > rules.max_objects
         || sum(alike, |one| one.meta.size) > rules.max_bytes;
@@ -31,7 +31,10 @@ pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &Rules) -> 
 
 /// Divides blocks that are sorted by partition. Those of one partition share traces: they stay together if they fit into a job, and are
 /// divided evenly otherwise.
-pub(super) fn batches<'m, 'a>(alike: &'m [Member<'a>], rules: &Rules) -> Vec<&'m [Member<'a>]> {
+pub(super) fn batches<'m, 'a>(
+    alike: &'m [Member<'a>],
+    rules: &CompactionRules,
+) -> Vec<&'m [Member<'a>]> {
     let most = width(alike, rules);
     let mut batches = Vec::new();
     let (mut start, mut end) = (0, 0);
@@ -53,7 +56,7 @@ pub(super) fn batches<'m, 'a>(alike: &'m [Member<'a>], rules: &Rules) -> Vec<&'m
 }
 
 /// How many of such blocks a job takes.
-pub(super) fn width(blocks: &[Member<'_>], rules: &Rules) -> usize {
+pub(super) fn width(blocks: &[Member<'_>], rules: &CompactionRules) -> usize {
     if !rules.is_wide {
         return rules.blocks.1;
     }
@@ -63,7 +66,7 @@ pub(super) fn width(blocks: &[Member<'_>], rules: &Rules) -> usize {
 }
 
 /// So many blocks fit into a job however large their row groups are.
-pub(super) fn least_width(rules: &Rules) -> usize {
+pub(super) fn least_width(rules: &CompactionRules) -> usize {
     rules.blocks.0.max(NARROW_BLOCKS)
 }
 

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use vivace_backend_scheduler::grpc::Client;
+use vivace_backend_scheduler::grpc::SchedulerGrpcClient;
 use vivace_backend_scheduler::limits::{COMPACTOR_LEASE, HEARTBEAT};
 use vivace_backend_scheduler::{
-    Assigned, Criteria, JobState, Outcome, Refused, Scheduler, Work, compactor_name,
+    Assigned, Criteria, JobState, Outcome, Scheduler, SchedulerRefusal, Work, compactor_name,
 };
 use vivace_shards::grpc::client::Client as Connection;
 use vivace_shards::grpc::{Call, Code, Server, Status};
@@ -99,7 +99,10 @@ fn a_job_is_held_by_heartbeats_and_reassigned_without_them() {
             "{waited:?}"
         );
         let late = scheduler.heartbeat(&name, &job.id);
-        assert!(matches!(late, Err(Refused::UnknownJob { .. })), "{late:?}");
+        assert!(
+            matches!(late, Err(SchedulerRefusal::UnknownJob { .. })),
+            "{late:?}"
+        );
         assert!(scheduler.hand_back(&name, &job.id).await.is_err());
         assert_eq!(scheduler.status().jobs[0].state, JobState::Running);
         Ok(())
@@ -173,7 +176,7 @@ fn a_scheduler_that_knows_no_compactors_is_never_asked_for_a_job() {
         );
         spawn(Class::Background, server).detach();
         let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
-        let client = Client::new(connection, MINUTE);
+        let client = SchedulerGrpcClient::new(connection, MINUTE);
         assert_eq!(
             client.next("worker").await.unwrap_err().code,
             Code::DataLoss

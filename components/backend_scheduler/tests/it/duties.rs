@@ -9,7 +9,9 @@ use std::time::Duration;
 use uuid::Uuid;
 use vivace_backend_scheduler::lease_guard::{LeaseError, LeaseGuard};
 use vivace_backend_scheduler::limits::MOST_FAILURES;
-use vivace_backend_scheduler::{Criteria, JobState, Outcome, Refused, Role, Scheduler, Work};
+use vivace_backend_scheduler::{
+    Criteria, JobState, Outcome, Role, Scheduler, SchedulerRefusal, Work,
+};
 use vivace_shards::mailbox::oneshot;
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::sleep;
@@ -75,7 +77,7 @@ fn a_worker_keeps_its_job_until_it_has_told_of_it() {
         };
         let wrong = scheduler.update(&first.id, Outcome::Done).await;
         assert!(
-            matches!(wrong, Err(Refused::WrongOutcome { .. })),
+            matches!(wrong, Err(SchedulerRefusal::WrongOutcome { .. })),
             "{wrong:?}"
         );
         scheduler.update(&first.id, done()).await?;
@@ -83,7 +85,7 @@ fn a_worker_keeps_its_job_until_it_has_told_of_it() {
         scheduler.update(&first.id, done()).await?;
         let unknown = scheduler.update("nothing", done()).await;
         assert!(
-            matches!(unknown, Err(Refused::UnknownJob { .. })),
+            matches!(unknown, Err(SchedulerRefusal::UnknownJob { .. })),
             "{unknown:?}"
         );
         // Its blocks are listed still.
@@ -220,7 +222,7 @@ fn traces_are_removed_from_all_blocks_of_a_tenant() {
         assert!(
             matches!(
                 none,
-                Err(Refused::NoBlocks {
+                Err(SchedulerRefusal::NoBlocks {
                     in_window: false,
                     ..
                 })
@@ -245,7 +247,7 @@ fn traces_are_removed_from_all_blocks_of_a_tenant() {
         assert!(
             matches!(
                 early,
-                Err(Refused::NoBlocks {
+                Err(SchedulerRefusal::NoBlocks {
                     in_window: true,
                     ..
                 })
@@ -253,7 +255,10 @@ fn traces_are_removed_from_all_blocks_of_a_tenant() {
             "{early:?}"
         );
         let wrong = scheduler.redact("t", query("{}", 3), false).await;
-        assert!(matches!(wrong, Err(Refused::Invalid(_))), "{wrong:?}");
+        assert!(
+            matches!(wrong, Err(SchedulerRefusal::Invalid(_))),
+            "{wrong:?}"
+        );
 
         let habits = Habits {
             failures: 50,
@@ -263,7 +268,7 @@ fn traces_are_removed_from_all_blocks_of_a_tenant() {
         assert_eq!(dry.jobs, 3);
         let second = scheduler.redact("t", ids(), false).await;
         assert!(
-            matches!(second, Err(Refused::UnderRedaction { .. })),
+            matches!(second, Err(SchedulerRefusal::UnderRedaction { .. })),
             "{second:?}"
         );
         let worker = work(
@@ -575,7 +580,10 @@ fn a_redaction_that_matches_nothing_starts_nothing() {
         assert_eq!((some.jobs, some.traces), (2, Some(5)));
         world.matching.set(Some(0));
         let second = scheduler.count_and_redact("t", query(), true).await;
-        assert!(matches!(second, Err(Refused::UnderRedaction { .. })));
+        assert!(matches!(
+            second,
+            Err(SchedulerRefusal::UnderRedaction { .. })
+        ));
         Ok(())
     });
 }

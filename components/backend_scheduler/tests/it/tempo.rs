@@ -9,7 +9,7 @@ use std::time::Duration;
 use prost::Message as _;
 use serde_json::{Value, json};
 use uuid::Uuid;
-use vivace_backend_scheduler::grpc::{Client, add};
+use vivace_backend_scheduler::grpc::{SchedulerGrpcClient, add};
 use vivace_backend_scheduler::limits::NARROW_WORKER_LASTS;
 use vivace_backend_scheduler::{Criteria, Outcome, Role, Work};
 use vivace_protocol::tempopb::backend_scheduler::{
@@ -239,7 +239,7 @@ fn workers_ask_over_grpc() {
             let server = serve(listener, Rc::new(router), options, shutdown::signal());
             spawn(Class::Background, server).detach();
             let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
-            let client = Client::new(connection.clone(), Duration::from_secs(60));
+            let client = SchedulerGrpcClient::new(connection.clone(), Duration::from_secs(60));
 
             let next = |worker: &str| NextJobRequest {
                 worker_id: worker.to_owned(),
@@ -346,7 +346,7 @@ fn wide_merges_are_planned_only_while_all_workers_can_do_them() {
             sleep(NARROW_WORKER_LASTS + Duration::from_secs(60)).await;
             // The first connection was closed while it was idle.
             let connection = Connection::new(HttpClient::connect(address, Version::Http2).await?);
-            let client = Client::new(connection, Duration::from_secs(60));
+            let client = SchedulerGrpcClient::new(connection, Duration::from_secs(60));
             let job = client.next("ours").await?.ok_or("a job")?;
             assert!(matches!(job.work, Work::Compaction { inputs } if inputs.len() == 20));
             Ok(())

@@ -11,7 +11,7 @@ use vivace_shards::grpc::Code;
 use vivace_shards::time::{Instant, sleep, sleep_until, timeout};
 use vivace_shards::{BoxError, tls};
 
-use super::{Jobs, RemoteScheduler};
+use super::{JobSource, RemoteScheduler};
 use crate::limits::FINISH_MOST;
 
 /// Asks the scheduler of a cluster for compactions only.
@@ -34,7 +34,7 @@ impl CompactorJobs {
     }
 }
 
-impl Jobs for CompactorJobs {
+impl JobSource for CompactorJobs {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         self.0.next()
     }

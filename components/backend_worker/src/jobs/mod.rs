@@ -13,7 +13,7 @@ pub use self::own::OwnScheduler;
 pub use self::remote::RemoteScheduler;
 
 /// A source of jobs.
-pub trait Jobs {
+pub trait JobSource {
     /// Waits for a job for some time; None: there was none.
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>>;
 

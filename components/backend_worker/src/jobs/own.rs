@@ -8,7 +8,7 @@ use vivace_backend_scheduler::SchedulerHandle;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::BoxError;
 
-use super::Jobs;
+use super::JobSource;
 
 /// The scheduler of this process.
 pub struct OwnScheduler {
@@ -18,7 +18,7 @@ pub struct OwnScheduler {
 
 const STOPPING: &str = "the scheduler is stopping";
 
-impl Jobs for OwnScheduler {
+impl JobSource for OwnScheduler {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
             let next = self.scheduler.next_job(self.worker.clone());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_backend_scheduler::grpc::Client;
+use vivace_backend_scheduler::grpc::SchedulerGrpcClient;
 use vivace_config::Config;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_querier_io::addresses_of;
@@ -16,7 +16,7 @@ use vivace_shards::grpc::client::Client as Connection;
 use vivace_shards::http::client::{Client as Http, ClientOptions, Version};
 use vivace_shards::{BoxError, Class, tls};
 
-use super::Jobs;
+use super::JobSource;
 
 /// A scheduler holds the question for a job for `job_timeout`; its answer may take a little longer.
 const ANSWER_MOST: Duration = Duration::from_secs(15);
@@ -43,7 +43,7 @@ impl RemoteScheduler {
         }
     }
 
-    pub(super) async fn client(&self) -> Result<Client, BoxError> {
+    pub(super) async fn client(&self) -> Result<SchedulerGrpcClient, BoxError> {
         let open = self.connection.borrow().clone();
         let open = open.filter(Connection::is_open);
         let connection = match open {
@@ -65,11 +65,11 @@ impl RemoteScheduler {
                 made
             }
         };
-        Ok(Client::new(connection, self.patience))
+        Ok(SchedulerGrpcClient::new(connection, self.patience))
     }
 }
 
-impl Jobs for RemoteScheduler {
+impl JobSource for RemoteScheduler {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move { Ok(self.client().await?.next(&self.worker).await?) }.boxed_local()
     }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use uuid::Uuid;
 use vivace_backend_scheduler::CompactionOverrides;
 use vivace_backend_scheduler::limits::PATIENCE;
-use vivace_backend_scheduler::selection::{Candidate, Rules, Taken, select};
+use vivace_backend_scheduler::selection::{
+    CompactionCandidate, CompactionRules, SkipReason, select,
+};
 use vivace_block::BlockMeta;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
 use vivace_shards::BoxError;
@@ -27,10 +29,10 @@ impl Runner {
         loop {
             let now = now();
             let settings = &self.worker.context.config().backend_scheduler;
-            let rules = Rules {
+            let rules = CompactionRules {
                 // There is no later round to wait for.
                 idle: Duration::ZERO,
-                ..Rules::new(settings, limits, PATIENCE, now)
+                ..CompactionRules::new(settings, limits, PATIENCE, now)
             };
             let live = self.worker.context.blocklist.for_queries(tenant).live;
             let jobs = select(&live, &taken, &rules).jobs;
@@ -52,7 +54,7 @@ impl Runner {
                             "{what}: failed, the input blocks are unchanged: {error}"
                         ));
                         let inputs = job.inputs.iter();
-                        taken.extend(inputs.map(|block| (*block, Taken::LeftAlone)));
+                        taken.extend(inputs.map(|block| (*block, SkipReason::LeftAlone)));
                     }
                 }
             }
@@ -86,14 +88,14 @@ impl Runner {
     }
 }
 
-fn size(live: &[Arc<BlockMeta>], job: &Candidate) -> u64 {
+fn size(live: &[Arc<BlockMeta>], job: &CompactionCandidate) -> u64 {
     let inputs = live
         .iter()
         .filter(|meta| job.inputs.contains(&meta.block_id));
     inputs.map(|meta| meta.size).sum()
 }
 
-fn plan(tenant: &str, live: &[Arc<BlockMeta>], jobs: &[Candidate]) -> String {
+fn plan(tenant: &str, live: &[Arc<BlockMeta>], jobs: &[CompactionCandidate]) -> String {
     let mut out = format!(
         "{tenant}: {}, {} planned in the first round\n",
         count(live.len() as u64, "block"),

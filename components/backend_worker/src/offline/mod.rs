@@ -7,7 +7,7 @@ mod retention;
 mod tests;
 mod text;
 
-use vivace_backend_scheduler::StateStore;
+use vivace_backend_scheduler::SchedulerStore;
 use vivace_backend_scheduler::lease_guard::{LeaseGuard, check_free};
 use vivace_boxed::boxed;
 use vivace_querier::Querier;
@@ -18,14 +18,14 @@ use crate::worker::{Config, Worker};
 
 /// What is to be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Work {
+pub enum OfflineWork {
     Compact,
     Retention,
 }
 
 #[derive(Clone, Debug)]
-pub struct Request {
-    pub work: Work,
+pub struct OfflineRequest {
+    pub work: OfflineWork,
     /// None: all tenants.
     pub tenant: Option<String>,
     /// Only says what would be done.
@@ -43,9 +43,9 @@ pub async fn run(
     context: WorkerContext,
     querier: Querier,
     host: &str,
-    request: &Request,
+    request: &OfflineRequest,
 ) -> Result<String, BoxError> {
-    let store = StateStore::new(context.storage.clone());
+    let store = SchedulerStore::new(context.storage.clone());
     // No server works on this bucket meanwhile: new blocks are published at once, and there is no live data.
     let worker = Worker::new(Config::default(), context, querier, None);
     let runner = Runner { worker };
@@ -57,7 +57,7 @@ pub async fn run(
     let tenants = runner.tenants(request.tenant.as_deref()).await?;
     let holder = format!("vivace backend on {host}, {:04x}", rand::u64() as u16);
     let mut lease = match LeaseGuard::acquire(&store, holder).await {
-        Err(error) if store.is_full() && request.work == Work::Retention => {
+        Err(error) if store.is_full() && request.work == OfflineWork::Retention => {
             text::say(&format!(
                 "{error}; continuing without the lease, deleting whole blocks only"
             ));
@@ -85,15 +85,15 @@ impl Runner {
     async fn all(
         &self,
         tenants: &[String],
-        request: &Request,
+        request: &OfflineRequest,
         has_lease: bool,
     ) -> Result<String, BoxError> {
         let (mut out, mut has_failed) = (String::new(), false);
         for tenant in tenants {
             let done = match (request.work, request.dry_run) {
-                (Work::Compact, dry_run) => self.compact(tenant, dry_run).await,
-                (Work::Retention, true) => self.survey(tenant).await,
-                (Work::Retention, false) => self.retain(tenant, has_lease).await,
+                (OfflineWork::Compact, dry_run) => self.compact(tenant, dry_run).await,
+                (OfflineWork::Retention, true) => self.survey(tenant).await,
+                (OfflineWork::Retention, false) => self.retain(tenant, has_lease).await,
             };
             match done {
                 Ok(done) => out.push_str(&done),

@@ -15,7 +15,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_sidecar::Directory;
 use vivace_storage::sim::SimStore;
 
-use super::{Request, Work, run};
+use super::{OfflineRequest, OfflineWork, run};
 use crate::testing::context_and_querier;
 
 const BLOCKS: usize = 8;
@@ -56,9 +56,9 @@ fn live(store: &SimStore) -> Vec<BlockMeta> {
 }
 
 /// Runs a command with these default overrides for compaction.
-async fn command(work: Work, dry_run: bool, compaction: &str) -> Result<String, BoxError> {
+async fn command(work: OfflineWork, dry_run: bool, compaction: &str) -> Result<String, BoxError> {
     let (context, querier) = context_and_querier(compaction)?;
-    let request = Request {
+    let request = OfflineRequest {
         work,
         tenant: None,
         dry_run,
@@ -75,11 +75,11 @@ fn compaction_leaves_each_trace_once() {
     simulate(|| async {
         let store = bucket(100)?;
         let before = store.objects();
-        command(Work::Compact, true, "").await?;
+        command(OfflineWork::Compact, true, "").await?;
         assert!(store.objects() == before, "a dry run has written");
-        command(Work::Compact, false, "compaction_disabled: true").await?;
+        command(OfflineWork::Compact, false, "compaction_disabled: true").await?;
         assert_eq!(live(&store).len(), BLOCKS);
-        command(Work::Compact, false, "").await?;
+        command(OfflineWork::Compact, false, "").await?;
         let traces: Vec<u64> = live(&store).iter().map(|meta| meta.total_objects).collect();
         assert_eq!(traces, [TRACES]);
         Ok(())
@@ -100,7 +100,7 @@ fn a_compacted_block_gets_a_sidecar_and_keeps_nothing_of_an_earlier_attempt() {
     simulate(|| async {
         let store = bucket(100)?;
         let before = store.objects();
-        command(Work::Compact, false, "").await?;
+        command(OfflineWork::Compact, false, "").await?;
         let meta = live(&store).remove(0);
         let first = sidecar(&store, &meta);
         let directory = Directory::parse(&first["sidecar-0"], &meta)?;
@@ -116,13 +116,13 @@ fn a_compacted_block_gets_a_sidecar_and_keeps_nothing_of_an_earlier_attempt() {
             let key = keys::block_object(SINGLE_TENANT, meta.block_id, object);
             store.insert(&key, Bytes::from_static(b"a redacted value"));
         }
-        command(Work::Compact, false, "").await?;
+        command(OfflineWork::Compact, false, "").await?;
         assert_eq!(live(&store)[0].block_id, meta.block_id);
         assert!(sidecar(&store, &meta) == first);
 
-        command(Work::Retention, false, "block_retention: 98h").await?;
+        command(OfflineWork::Retention, false, "block_retention: 98h").await?;
         vivace_shards::time::sleep(Duration::from_secs(2 * 3600)).await;
-        command(Work::Retention, false, "block_retention: 98h").await?;
+        command(OfflineWork::Retention, false, "block_retention: 98h").await?;
         assert!(sidecar(&store, &meta).is_empty());
         Ok(())
     });
@@ -132,12 +132,12 @@ fn a_compacted_block_gets_a_sidecar_and_keeps_nothing_of_an_earlier_attempt() {
 fn retention_removes_blocks_only_when_they_are_too_old() {
     simulate(|| async {
         let store = bucket(100)?;
-        command(Work::Retention, false, "block_retention: 101h").await?;
+        command(OfflineWork::Retention, false, "block_retention: 101h").await?;
         assert_eq!(live(&store).len(), BLOCKS);
-        let plan = command(Work::Retention, true, "block_retention: 98h").await?;
+        let plan = command(OfflineWork::Retention, true, "block_retention: 98h").await?;
         assert!(plan.contains("8 blocks"), "{plan}");
         assert_eq!(live(&store).len(), BLOCKS);
-        command(Work::Retention, false, "block_retention: 98h").await?;
+        command(OfflineWork::Retention, false, "block_retention: 98h").await?;
         assert!(live(&store).is_empty());
         Ok(())
     });
@@ -150,12 +150,12 @@ fn a_policy_keeps_the_same_traces_before_and_after_compaction() {
     simulate(|| async {
         let mut kept = Vec::new();
         for order in [
-            [Work::Retention, Work::Compact],
-            [Work::Compact, Work::Retention],
+            [OfflineWork::Retention, OfflineWork::Compact],
+            [OfflineWork::Compact, OfflineWork::Retention],
         ] {
             let store = bucket(100)?;
             for work in order {
-                let policies = if work == Work::Retention {
+                let policies = if work == OfflineWork::Retention {
                     POLICIES
                 } else {
                     ""

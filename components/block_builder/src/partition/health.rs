@@ -1,11 +1,11 @@
 //! Which failures make a block builder not ready.
 
-use vivace_follower::{Health, needs_operator};
+use vivace_follower::{HealthReporter, needs_operator};
 use vivace_shards::BoxError;
 use vivace_storage::Error;
 
 /// Tells `health` of a failure that stays until somebody changes Kafka, the bucket or the configuration. Outages are only waited out.
-pub fn report(health: &Health, error: &BoxError) {
+pub fn report(health: &HealthReporter, error: &BoxError) {
     let of_bucket = |error: &Error| {
         matches!(
             error,

@@ -6,5 +6,5 @@ pub(crate) mod health;
 mod read_failures;
 
 pub use assignment::assigned_partitions;
-pub use builder::{Builder, Deps, ReportedSkips};
+pub use builder::{Builder, PartitionBuilderDeps, ReportedSkips};
 pub use read_failures::{READ_TIMEOUT, ReadFailures};

@@ -9,7 +9,7 @@ use vivace_config::blocks::storage::TraceStorage;
 use vivace_shards::side;
 use vivace_storage::{Created, Error, Storage};
 
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::limits::CLOCK_SKEW;
 use crate::doctor::needs::Access;
 
@@ -24,13 +24,13 @@ pub fn scratch_key() -> String {
 pub fn silence(key: &str, timeout: Duration) -> Finding {
     let message =
         format!("no answer within {timeout:?}; if the object {key} is left, it can be deleted");
-    Finding::new(CHECK, Status::Failure, message).fix(NETWORK)
+    Finding::new(CHECK, Severity::Failure, message).fix(NETWORK)
 }
 
 pub fn check(config: &TraceStorage, access: Access, key: &str, timeout: Duration) -> Vec<Finding> {
     if config.backend == StoreKind::Local && !Path::new(&config.local.path).is_dir() {
         let message = format!("the directory {} does not exist yet", config.local.path);
-        return vec![Finding::new(CHECK, Status::Note, message)];
+        return vec![Finding::new(CHECK, Severity::Note, message)];
     }
     // Short enough that the store's own error comes before the deadline.
     let storage = Storage::open_with(config, |patience| {
@@ -41,22 +41,22 @@ pub fn check(config: &TraceStorage, access: Access, key: &str, timeout: Duration
     });
     match (storage, side::handle()) {
         (Ok(storage), Ok(side)) => side.block_on(use_store(&storage, access, key)),
-        (Err(error), _) => vec![failed(Status::Failure, "open", &error)],
-        (_, Err(error)) => vec![Finding::new(CHECK, Status::Failure, error.to_string())],
+        (Err(error), _) => vec![failed(Severity::Failure, "open", &error)],
+        (_, Err(error)) => vec![Finding::new(CHECK, Severity::Failure, error.to_string())],
     }
 }
 
 async fn use_store(storage: &Storage, access: Access, key: &str) -> Vec<Finding> {
     let name = storage.name();
-    let fine = |text: &str| Finding::new(CHECK, Status::Ok, format!("{name}: {text}"));
+    let fine = |text: &str| Finding::new(CHECK, Severity::Ok, format!("{name}: {text}"));
     let mut findings = match storage.tenants().await {
         Ok(tenants) => vec![fine(&format!("list works; tenants: {}", tenants.len()))],
-        Err(error) => return vec![failed(Status::Failure, "list", &error)],
+        Err(error) => return vec![failed(Severity::Failure, "list", &error)],
     };
     let status = match access {
         Access::Read => return findings,
-        Access::Admin => Status::Warning,
-        Access::Write => Status::Failure,
+        Access::Admin => Severity::Warning,
+        Access::Write => Severity::Failure,
     };
     let written = write(storage, key).await;
     // Also after an error: only the answer may have been lost.
@@ -66,7 +66,7 @@ async fn use_store(storage: &Storage, access: Access, key: &str) -> Vec<Finding>
             findings.push(fine("write and read work"));
             findings.push(match written.is_fenced {
                 true => fine("conditional writes work"),
-                false => Finding::new(CHECK, Status::Warning, format!("{name}: conditional writes are refused or ignored"))
+                false => Finding::new(CHECK, Severity::Warning, format!("{name}: conditional writes are refused or ignored"))
                     .fix("run only one backend-scheduler and one block builder for each partition, or use a store with If-Match and If-None-Match"),
             });
             findings.extend(written.skew.map(|skew| clock(&name, skew)));
@@ -121,15 +121,15 @@ fn clock(store: &str, skew: Duration) -> Finding {
     if skew <= CLOCK_SKEW {
         return Finding::new(
             "clock",
-            Status::Ok,
+            Severity::Ok,
             format!("within {CLOCK_SKEW:?} of {store}"),
         );
     }
     let message = format!("differs by {} s from the clock of {store}", skew.as_secs());
-    Finding::new("clock", Status::Warning, message).fix(crate::doctor::host::SYNCHRONIZE)
+    Finding::new("clock", Severity::Warning, message).fix(crate::doctor::host::SYNCHRONIZE)
 }
 
-fn failed(status: Status, step: &str, error: &Error) -> Finding {
+fn failed(status: Severity, step: &str, error: &Error) -> Finding {
     let fix = match error {
         Error::Permission { .. } => format!("check the credentials, and allow them to {step} objects in the bucket"),
         Error::Unavailable { .. } => NETWORK.to_owned(),

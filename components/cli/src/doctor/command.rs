@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use vivace_config::{Command, Config, Invocation, Loaded};
 use vivace_shards::runtime::{Cpus, Plan};
 
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::host::Host;
 use crate::doctor::limits::{TIMEOUT, TIMEOUTS};
 use crate::doctor::{bucket, disk, kafka, needs};
@@ -26,7 +26,7 @@ The exit code is 0 if no check failed, 1 otherwise, and 2 for an invalid command
 ";
 
 /// How the server would read its command line, and use its CPUs.
-pub struct Server<'a> {
+pub struct ServerSetup<'a> {
     pub load: &'a dyn Fn(Invocation) -> Result<Loaded, String>,
     pub shards: fn(&Config, Cpus) -> Plan,
 }
@@ -41,7 +41,7 @@ struct Arguments {
 /// Does what the arguments after `doctor` ask for, and gives the exit code.
 pub fn run(
     arguments: &[String],
-    server: &Server<'_>,
+    server: &ServerSetup<'_>,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> u8 {
@@ -76,8 +76,8 @@ pub fn run(
         false => print(&findings, out),
     };
     let bad = match arguments.is_strict {
-        true => Status::Warning,
-        false => Status::Failure,
+        true => Severity::Warning,
+        false => Severity::Failure,
     };
     u8::from(worst >= Some(bad))
 }
@@ -122,19 +122,19 @@ fn configuration(loaded: &Result<Loaded, String>) -> Finding {
     match loaded {
         Ok(loaded) if loaded.warnings.is_empty() => Finding::new(
             CHECK,
-            Status::Ok,
+            Severity::Ok,
             format!("target {}", loaded.config.target),
         ),
         Ok(loaded) => {
             let (target, count) = (&loaded.config.target, loaded.warnings.len());
             Finding::new(
                 CHECK,
-                Status::Note,
+                Severity::Note,
                 format!("target {target}; warnings: {count}"),
             )
             .fix("run vivace with the same flags and -config.verify=true to see them")
         }
-        Err(problem) => Finding::new(CHECK, Status::Failure, problem)
+        Err(problem) => Finding::new(CHECK, Severity::Failure, problem)
             .fix("correct the configuration; until then disks, bucket and Kafka are not checked"),
     }
 }
@@ -162,7 +162,7 @@ impl Running {
                 RecvTimeoutError::Timeout => vec![self.silence],
                 RecvTimeoutError::Disconnected => {
                     let message = "the check crashed, or no thread could be started for it";
-                    vec![Finding::new(self.silence.check, Status::Failure, message)]
+                    vec![Finding::new(self.silence.check, Severity::Failure, message)]
                 }
             })
     }
@@ -204,6 +204,6 @@ fn print(findings: &[Finding], out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{finding}")?;
     }
     let count = |status| findings.iter().filter(|one| one.status == status).count();
-    let (failures, warnings) = (count(Status::Failure), count(Status::Warning));
+    let (failures, warnings) = (count(Severity::Failure), count(Severity::Warning));
     writeln!(out, "\nfailures: {failures}, warnings: {warnings}")
 }

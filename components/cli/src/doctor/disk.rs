@@ -5,9 +5,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::doctor::finding::{Finding, Status, size};
+use crate::doctor::finding::{Finding, Severity, size};
 use crate::doctor::limits::{SLOW_SYNC, SLOW_SYNC_TAIL, SYNCING, SYNCS};
-use crate::doctor::needs::{Folder, Use};
+use crate::doctor::needs::{DirectoryUse, Folder};
 
 const CHECK: &str = "disk";
 
@@ -34,7 +34,7 @@ pub fn check(folder: &Folder, least_free: u64) -> Vec<Finding> {
 
 pub fn silence(folder: &Folder, timeout: Duration) -> Finding {
     let message = format!("{}: no answer within {timeout:?}", named(folder));
-    Finding::new(CHECK, Status::Failure, message)
+    Finding::new(CHECK, Severity::Failure, message)
         .fix("check the disk or mount, and the kernel's log")
 }
 
@@ -76,8 +76,8 @@ fn judge(folder: &Folder, measured: &io::Result<Measured>, least_free: u64) -> V
     let finding =
         |status, text: &str| Finding::new(CHECK, status, format!("{}: {text}", named(folder)));
     let unusable = match folder.used {
-        Use::Optional => Status::Warning,
-        Use::Durable | Use::Scratch => Status::Failure,
+        DirectoryUse::Optional => Severity::Warning,
+        DirectoryUse::Durable | DirectoryUse::Scratch => Severity::Failure,
     };
     let Measured {
         syncs,
@@ -103,30 +103,30 @@ fn judge(folder: &Folder, measured: &io::Result<Measured>, least_free: u64) -> V
         millis(tail),
         size(*free)
     );
-    let is_durable = folder.used == Use::Durable;
+    let is_durable = folder.used == DirectoryUse::Durable;
     let mut findings = vec![
         match is_durable && (median > SLOW_SYNC || tail > SLOW_SYNC_TAIL) {
             true => finding(
-                Status::Warning,
+                Severity::Warning,
                 &format!("{text}; writes wait for these syncs"),
             )
             .fix(format!(
                 "move {} to an SSD, or to a volume with more IOPS",
                 folder.key
             )),
-            false => finding(Status::Ok, &text),
+            false => finding(Severity::Ok, &text),
         },
     ];
-    if *free < least_free && folder.used != Use::Optional {
+    if *free < least_free && folder.used != DirectoryUse::Optional {
         let text = format!(
             "less than {} is free (ingest_log.embedded.min_free_bytes)",
             size(least_free)
         );
-        findings.push(finding(Status::Failure, &text).fix("free some space, or grow the volume"));
+        findings.push(finding(Severity::Failure, &text).fix("free some space, or grow the volume"));
     }
     let unfit = UNFIT.iter().find(|(magic, _)| magic == file_system);
     if let Some((_, what)) = unfit.filter(|_| is_durable) {
-        findings.push(finding(Status::Warning, &format!("is on {what}")).fixes([
+        findings.push(finding(Severity::Warning, &format!("is on {what}")).fixes([
             "use a directory on a disk; with PrivateTmp=yes not one below /tmp",
             "mount a volume there",
             "mount a PersistentVolumeClaim there (in the chart: persistence.enabled)",
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn what_is_wrong_depends_on_the_use() {
-        use Status::{Failure, Ok as Fine, Warning};
+        use Severity::{Failure, Ok as Fine, Warning};
         let (ext4, tmpfs) = (0xef53, UNFIT[0].0);
         let statuses = |used, measured: Option<(u64, u64, u32)>| {
             let measured = measured.map(|(millis, free, file_system)| Measured {
@@ -154,14 +154,23 @@ mod tests {
             let findings = judge(&Folder { key, path, used }, &measured, 100);
             findings.iter().map(|one| one.status).collect::<Vec<_>>()
         };
-        assert_eq!(statuses(Use::Durable, Some((1, 100, ext4))), [Fine]);
-        assert_eq!(statuses(Use::Durable, Some((30, 100, ext4))), [Warning]);
         assert_eq!(
-            statuses(Use::Durable, Some((1, 99, tmpfs))),
+            statuses(DirectoryUse::Durable, Some((1, 100, ext4))),
+            [Fine]
+        );
+        assert_eq!(
+            statuses(DirectoryUse::Durable, Some((30, 100, ext4))),
+            [Warning]
+        );
+        assert_eq!(
+            statuses(DirectoryUse::Durable, Some((1, 99, tmpfs))),
             [Fine, Failure, Warning]
         );
-        assert_eq!(statuses(Use::Scratch, Some((30, 100, tmpfs))), [Fine]);
-        assert_eq!(statuses(Use::Scratch, None), [Failure]);
-        assert_eq!(statuses(Use::Optional, None), [Warning]);
+        assert_eq!(
+            statuses(DirectoryUse::Scratch, Some((30, 100, tmpfs))),
+            [Fine]
+        );
+        assert_eq!(statuses(DirectoryUse::Scratch, None), [Failure]);
+        assert_eq!(statuses(DirectoryUse::Optional, None), [Warning]);
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 /// From good to bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Status {
+pub enum Severity {
     Ok,
     /// Fine, but it could be faster, or it could not be checked.
     Note,
@@ -31,13 +31,13 @@ enum Platform {
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
     pub check: &'static str,
-    pub status: Status,
+    pub status: Severity,
     pub message: String,
     fix: BTreeMap<Platform, String>,
 }
 
 impl Finding {
-    pub(crate) fn new(check: &'static str, status: Status, message: impl Into<String>) -> Self {
+    pub(crate) fn new(check: &'static str, status: Severity, message: impl Into<String>) -> Self {
         Self {
             check,
             status,
@@ -64,10 +64,10 @@ impl Finding {
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = match self.status {
-            Status::Ok => "ok",
-            Status::Note => "note",
-            Status::Warning => "WARN",
-            Status::Failure => "FAIL",
+            Severity::Ok => "ok",
+            Severity::Note => "note",
+            Severity::Warning => "WARN",
+            Severity::Failure => "FAIL",
         };
         // Messages quote what servers have said.
         let is_hidden = |letter: char| letter.is_control() && letter != '\n';

@@ -7,7 +7,7 @@ use vivace_kafka::limits::PRODUCER_ID_WAIT;
 use vivace_kafka::{Error, Inspection, Kafka, ProduceError};
 use vivace_shards::side;
 
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::limits::{KAFKA_REPLICAS, KAFKA_RETENTION};
 use crate::doctor::needs::Topic;
 
@@ -17,7 +17,7 @@ const NETWORK: &str = "check ingest.kafka.address, its TLS and SASL settings, th
 pub fn silence(config: &Config, topic: &Topic, timeout: Duration) -> Finding {
     let (name, address) = (&topic.name, &config.ingest.kafka.address);
     let message = format!("topic {name}: no answer from {address} within {timeout:?}");
-    Finding::new(CHECK, Status::Failure, message).fix(NETWORK)
+    Finding::new(CHECK, Severity::Failure, message).fix(NETWORK)
 }
 
 pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> Vec<Finding> {
@@ -31,7 +31,7 @@ pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> V
     let (kafka, side) = match (Kafka::new(&settings), side::handle()) {
         (Ok(kafka), Ok(side)) => (kafka, side),
         (Err(error), _) => return vec![failed(&error, "")],
-        (_, Err(error)) => return vec![Finding::new(CHECK, Status::Failure, error.to_string())],
+        (_, Err(error)) => return vec![Finding::new(CHECK, Severity::Failure, error.to_string())],
     };
     let found = match side.block_on(kafka.inspect()) {
         Ok(Some(found)) => found,
@@ -53,7 +53,7 @@ pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> V
     {
         let finding = Finding::new(
             CHECK,
-            Status::Failure,
+            Severity::Failure,
             format!("topic {}: {error}", topic.name),
         );
         findings.push(finding.fix(match error {
@@ -65,7 +65,7 @@ pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> V
         findings.push(match side.block_on(kafka.commits(group)) {
             Ok(_) => Finding::new(
                 CHECK,
-                Status::Ok,
+                Severity::Ok,
                 format!("group {group}: offsets can be fetched"),
             ),
             Err(error) => failed(&error, &format!("Read on the group {group}")),
@@ -75,7 +75,7 @@ pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> V
 }
 
 fn failed(error: &Error, right: &str) -> Finding {
-    Finding::new(CHECK, Status::Failure, error.to_string()).fix(match error {
+    Finding::new(CHECK, Severity::Failure, error.to_string()).fix(match error {
         Error::Refused { .. } => {
             format!("check the credentials in ingest.kafka, and grant them {right}")
         }
@@ -102,13 +102,13 @@ fn missing(config: &Config, topic: &Topic) -> Finding {
     let (name, (partitions, key)) = (&topic.name, configured(config, topic));
     let (status, then) = match config.ingest.kafka.auto_create_topic_enabled {
         true => (
-            Status::Warning,
+            Severity::Warning,
             format!(
                 "if ACLs allow it, it will be created with {partitions} partitions ({key}) and the brokers' default replication"
             ),
         ),
         false => (
-            Status::Failure,
+            Severity::Failure,
             "ingest.kafka.auto_create_topic_enabled is off".to_owned(),
         ),
     };
@@ -139,7 +139,7 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     let finding =
         |status, text: &str| Finding::new(CHECK, status, format!("topic {}: {text}", topic.name));
     let mut findings = vec![finding(
-        Status::Ok,
+        Severity::Ok,
         &format!("{partitions} partitions, replication factor {replicas}"),
     )];
     let mut add_if = |is_so: bool, status, text: &str, fix: &str| {
@@ -149,25 +149,25 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     let rights = found.rights.unwrap_or(needed);
     add_if(
         needed.read && !rights.read,
-        Status::Failure,
+        Severity::Failure,
         "ACLs deny Read",
         "grant Read on the topic",
     );
     add_if(
         needed.write && !rights.write,
-        Status::Failure,
+        Severity::Failure,
         "ACLs deny Write",
         "grant Write on the topic",
     );
     add_if(
         found.rights.is_none(),
-        Status::Note,
+        Severity::Note,
         "the brokers do not report this client's rights",
         "check its ACLs with kafka-acls.sh --list",
     );
     add_if(
         leaderless > 0,
-        Status::Failure,
+        Severity::Failure,
         &format!("partitions without a leader: {leaderless}"),
         "start the brokers that have their replicas",
     );
@@ -176,21 +176,21 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     let grow = "add partitions with kafka-topics.sh --alter";
     add_if(
         !topic.is_ingest && partitions < wanted,
-        Status::Failure,
+        Severity::Failure,
         &format!("{key} is {wanted}"),
         grow,
     );
     if let Some(own) = own_partition(config, host) {
         add_if(
             own >= partitions,
-            Status::Failure,
+            Severity::Failure,
             &format!("partition {own} of this live store does not exist"),
             grow,
         );
     }
     add_if(
         topic.is_ingest && config.ingest.kafka.auto_create_topic_enabled && wanted < partitions,
-        Status::Warning,
+        Severity::Warning,
         &format!("if it is lost, it is created again with only {wanted} partitions"),
         &format!("set {key} to {partitions}"),
     );
@@ -199,13 +199,13 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     let in_sync = number("min.insync.replicas");
     add_if(
         replicas < KAFKA_REPLICAS || in_sync.is_some_and(|least| least < 2),
-        Status::Warning,
+        Severity::Warning,
         "the loss of a broker can lose acknowledged spans, or stop writes",
         "use a replication factor of 3 with min.insync.replicas=2",
     );
     add_if(
         in_sync.is_some_and(|least| least > replicas.into()),
-        Status::Warning,
+        Severity::Warning,
         "min.insync.replicas is above the replication factor, so brokers can reject all writes",
         "lower min.insync.replicas, or add replicas",
     );
@@ -213,7 +213,7 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
         (found.config.get("cleanup.policy")).is_some_and(|policy| policy.contains("compact"));
     add_if(
         is_compacted,
-        Status::Failure,
+        Severity::Failure,
         "it is compacted, which would drop spans",
         "set cleanup.policy=delete",
     );
@@ -221,7 +221,7 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     if let Some(kept) = number("retention.ms").map(Duration::from_millis) {
         add_if(
             topic.is_ingest && kept < KAFKA_RETENTION,
-            Status::Warning,
+            Severity::Warning,
             &format!(
                 "a block builder outage of more than {} loses spans",
                 humantime::format_duration(kept)
@@ -231,7 +231,7 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
     }
     add_if(
         found.config.is_empty(),
-        Status::Note,
+        Severity::Note,
         "its configuration is hidden, and was not checked",
         "grant DescribeConfigs on the topic",
     );
@@ -240,7 +240,7 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
 
 #[cfg(test)]
 mod tests {
-    use vivace_kafka::Rights;
+    use vivace_kafka::TopicRights;
 
     use super::*;
     use crate::doctor::needs::topics;
@@ -262,7 +262,7 @@ mod tests {
             partitions: 12,
             leaderless: 0,
             replicas: 3,
-            rights: Some(Rights {
+            rights: Some(TopicRights {
                 read: true,
                 write: true,
             }),
@@ -272,7 +272,7 @@ mod tests {
         };
         change(&mut found);
         let findings = judge(&config, "live-store-zone-a-11", &topics(&config)[0], &found);
-        let bad = findings.iter().filter(|one| one.status > Status::Ok);
+        let bad = findings.iter().filter(|one| one.status > Severity::Ok);
         bad.map(ToString::to_string).collect()
     }
 
@@ -282,7 +282,7 @@ mod tests {
         let set = |key: &'static str, value: &'static str| {
             move |found: &mut Inspection| drop(found.config.insert(key.into(), value.into()))
         };
-        let no_rights = |found: &mut Inspection| found.rights = Some(Rights::default());
+        let no_rights = |found: &mut Inspection| found.rights = Some(TopicRights::default());
         assert_eq!(problems("querier", no_rights), "");
         for (text, words) in [
             (problems("distributor", no_rights), "deny Write"),

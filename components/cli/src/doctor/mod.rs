@@ -9,5 +9,5 @@ mod kafka;
 mod limits;
 mod needs;
 
-pub use command::{Server, run};
-pub use finding::{Finding, Status};
+pub use command::{ServerSetup, run};
+pub use finding::{Finding, Severity};

@@ -6,11 +6,11 @@ use vivace_config::Config;
 use vivace_config::blocks::gateway::StateBackend;
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_config::blocks::object_stores::StoreKind;
-use vivace_kafka::Rights;
+use vivace_kafka::TopicRights;
 
 /// What a directory is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Use {
+pub enum DirectoryUse {
     /// It has the only copy of something.
     Durable,
     /// What it has can be made again.
@@ -24,7 +24,7 @@ pub struct Folder {
     /// The key that moves it.
     pub key: &'static str,
     pub path: PathBuf,
-    pub used: Use,
+    pub used: DirectoryUse,
 }
 
 pub fn folders(config: &Config) -> Vec<Folder> {
@@ -46,35 +46,44 @@ pub fn folders(config: &Config) -> Vec<Folder> {
         is_all,
         "ingest_log.embedded.path",
         &config.ingest_log_path(),
-        Use::Durable,
+        DirectoryUse::Durable,
     );
     add(
         has_local_bucket,
         "storage.trace.local.path",
         &trace.local.path,
-        Use::Durable,
+        DirectoryUse::Durable,
     );
     add(
         is_all && !has_own_wal,
         "storage.trace.wal.path",
         &trace.wal.path,
-        Use::Scratch,
+        DirectoryUse::Scratch,
     );
     let has_wal = is(&["live-store"]) || (is_all && has_own_wal);
-    add(has_wal, "live_store.wal.path", &live.wal.path, Use::Scratch);
+    add(
+        has_wal,
+        "live_store.wal.path",
+        &live.wal.path,
+        DirectoryUse::Scratch,
+    );
     add(
         is(&["live-store"]),
         "live_store.shutdown_marker_dir",
         &live.shutdown_marker_dir,
-        Use::Optional,
+        DirectoryUse::Optional,
     );
     add(
         is(&["block-builder"]),
         "block_builder.wal.path",
         &config.block_builder.wal.path,
-        Use::Scratch,
+        DirectoryUse::Scratch,
     );
-    let adaptive = if is_all { Use::Durable } else { Use::Scratch };
+    let adaptive = if is_all {
+        DirectoryUse::Durable
+    } else {
+        DirectoryUse::Scratch
+    };
     let has_adaptive = is(&["sampler"]) || (is_all && !config.adaptive_traces.path.is_empty());
     add(
         has_adaptive,
@@ -87,21 +96,21 @@ pub fn folders(config: &Config) -> Vec<Folder> {
         has_generator,
         "metrics_generator.storage.path",
         samples,
-        Use::Durable,
+        DirectoryUse::Durable,
     );
     let work = &config.backend_scheduler.local_work_path;
     add(
         is(&["all", "backend-scheduler"]),
         "backend_scheduler.local_work_path",
         work,
-        Use::Optional,
+        DirectoryUse::Optional,
     );
     let has_copy = config.gateway.enabled && is(&["all", "gateway"]) && bucket(config).is_some();
     add(
         has_copy,
         "gateway.store.cache_path",
         &config.gateway_cache_path(),
-        Use::Optional,
+        DirectoryUse::Optional,
     );
     folders
 }
@@ -131,7 +140,7 @@ pub struct Topic {
     pub name: String,
     /// Else one of sampling.
     pub is_ingest: bool,
-    pub rights: Rights,
+    pub rights: TopicRights,
     /// A consumer group whose offsets it reads.
     pub group: Option<String>,
 }
@@ -140,7 +149,7 @@ pub fn topics(config: &Config) -> Vec<Topic> {
     let topic = |name: &str, is_ingest, rights: &str, group: Option<&str>| Topic {
         name: name.to_owned(),
         is_ingest,
-        rights: Rights {
+        rights: TopicRights {
             read: rights.contains('r'),
             write: rights.contains('w'),
         },

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{Read, stdin};
 
-use vivace_cli_files::traces::{InputError, Sink, SinkError};
+use vivace_cli_files::traces::{InputError, SinkError, TraceSink};
 use vivace_model::Partitions;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 
@@ -92,7 +92,7 @@ pub fn read(
     Ok(())
 }
 
-impl Sink for Reader<'_, '_> {
+impl TraceSink for Reader<'_, '_> {
     fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
         // Malformed bytes would make the server refuse the spans that are batched with them.
         let options = ScanOptions {

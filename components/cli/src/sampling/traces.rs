@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use foldhash::HashMap;
-use vivace_cli_files::traces::{InputError, Sink, SinkError};
+use vivace_cli_files::traces::{InputError, SinkError, TraceSink};
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanError, ScanOptions, Scanner};
@@ -132,7 +132,7 @@ struct Reader<'t> {
     contents: Contents,
 }
 
-impl Sink for Reader<'_> {
+impl TraceSink for Reader<'_> {
     fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
         let options = ScanOptions {
             max_attribute_bytes: self.traces.max_attribute_bytes,

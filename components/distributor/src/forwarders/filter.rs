@@ -9,12 +9,12 @@ use crate::forwarders::limits::SPANS_AT_ONCE;
 use vivace_protocol::otlp::walk::{self, Field, number};
 
 /// `filter.traces` of a forwarder.
-pub struct Filter {
+pub struct ForwarderFilter {
     spans: Vec<Condition>,
     events: Vec<Condition>,
 }
 
-impl Filter {
+impl ForwarderFilter {
     /// None without conditions. An error names the list and the index.
     pub fn new(spans: &[String], events: &[String]) -> Result<Option<Self>, String> {
         let compile = |key: &str, texts: &[String], context| {

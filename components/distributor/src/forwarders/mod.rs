@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::Observer;
+use crate::RequestObserver;
 use bytes::Bytes;
 use vivace_boxed::boxed;
 use vivace_limits::Throttle;
@@ -19,7 +19,7 @@ use vivace_shards::memory;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_tenants::ShardLimits;
 
-pub use self::filter::Filter;
+pub use self::filter::ForwarderFilter;
 use self::metrics::Metrics;
 use self::queue::ForwarderQueue;
 pub use self::settings::{ForwarderError, ForwarderSettings};
@@ -64,7 +64,7 @@ impl Forwarders {
     }
 }
 
-impl Observer for Forwarders {
+impl RequestObserver for Forwarders {
     fn wants(&self, tenant: &str) -> bool {
         !self.limits.of(tenant).limits.forwarders.is_empty()
     }

@@ -8,20 +8,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use vivace_limits::Throttle;
-use vivace_otlp_client::Client;
+use vivace_otlp_client::OtlpClient;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 use vivace_shards::{Class, breathe, spawn};
 
-use super::filter::Filter;
+use super::filter::ForwarderFilter;
 use super::metrics::{Metrics, QueueMetrics};
 use super::settings::ForwarderSettings;
 use crate::forwarders::limits::{LOG_LINES_PER_SECOND, QUEUE_REQUESTS, QUEUE_WORKERS, QUEUES};
 
 pub struct ForwarderQueue {
     pub name: String,
-    endpoints: Vec<Client>,
-    filter: Option<Arc<Filter>>,
+    endpoints: Vec<OtlpClient>,
+    filter: Option<Arc<ForwarderFilter>>,
     /// Most bytes of requests that wait or are being sent, and how many there are.
     room: u64,
     bytes: Cell<u64>,
@@ -47,7 +47,7 @@ impl ForwarderQueue {
                 .endpoints
                 .iter()
                 .cloned()
-                .map(Client::new)
+                .map(OtlpClient::new)
                 .collect(),
             filter: settings.filter.clone(),
             room,
@@ -140,7 +140,7 @@ impl ForwarderQueue {
         if request.is_empty() {
             return;
         }
-        let send = async |endpoint: &Client| {
+        let send = async |endpoint: &OtlpClient| {
             let sent = endpoint.send_for(&queue.tenant, request.clone()).await;
             queue.metrics.pushes.inc();
             if let Err(why) = sent {

@@ -6,9 +6,9 @@ use vivace_config::Config;
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardCompression, ForwardProtocol};
 use vivace_config::blocks::forwarders::{ForwarderConfig, ForwarderTls};
 use vivace_config::types::secs;
-use vivace_otlp_client::Settings;
+use vivace_otlp_client::ExporterSettings;
 
-use super::filter::Filter;
+use super::filter::ForwarderFilter;
 use crate::forwarders::limits::SEND_TIMEOUT_SECONDS;
 
 /// A forwarder that cannot be used.
@@ -25,8 +25,8 @@ pub struct ForwarderError {
 pub struct ForwarderSettings {
     pub(super) name: String,
     /// Empty if the forwarder is disabled.
-    pub(super) endpoints: Vec<Settings>,
-    pub(super) filter: Option<Arc<Filter>>,
+    pub(super) endpoints: Vec<ExporterSettings>,
+    pub(super) filter: Option<Arc<ForwarderFilter>>,
 }
 
 impl ForwarderSettings {
@@ -60,7 +60,7 @@ impl ForwarderSettings {
             is_missing_file,
         };
         let (otlp, traces) = (&forwarder.otlpgrpc, &forwarder.filter.traces);
-        let filter = Filter::new(&traces.span, &traces.spanevent);
+        let filter = ForwarderFilter::new(&traces.span, &traces.spanevent);
         let filter = filter.map_err(|why| error((format!("filter.traces.{why}"), false)))?;
         let endpoints = otlp.endpoints.iter().map(|one| endpoint(one, &otlp.tls));
         let endpoints: Result<Vec<_>, _> = endpoints.filter_map(Result::transpose).collect();
@@ -73,7 +73,7 @@ impl ForwarderSettings {
 }
 
 /// An error says whether a file is missing.
-fn endpoint(address: &str, tls: &ForwarderTls) -> Result<Option<Settings>, (String, bool)> {
+fn endpoint(address: &str, tls: &ForwarderTls) -> Result<Option<ExporterSettings>, (String, bool)> {
     let malformed = || {
         (
             format!("otlpgrpc.endpoints: {address:?} must be host:port"),
@@ -105,7 +105,7 @@ fn endpoint(address: &str, tls: &ForwarderTls) -> Result<Option<Settings>, (Stri
     if !tls.insecure {
         forward.tls.tls_ca_path = tls.cert_file.clone();
     }
-    Settings::new(&forward).map_err(|error| match error.key.starts_with("tls") {
+    ExporterSettings::new(&forward).map_err(|error| match error.key.starts_with("tls") {
         true => (
             format!("otlpgrpc.tls.cert_file: {}", error.why),
             error.is_missing_file,

@@ -1,9 +1,9 @@
 //! `jaeger.api_v2.CollectorService/PostSpans`.
 
 use crate::http::skips_metrics;
-use crate::intake::{Intake, Origin};
+use crate::intake::{Intake, RequestOrigin};
 use crate::metrics;
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::translate::{Failure, submit};
 use bytes::Bytes;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use vivace_shards::grpc::{Call, Code, Server, Status};
 
 /// The gRPC server of a Jaeger receiver.
 pub fn grpc_server(max_message_bytes: usize, intake: Rc<dyn Intake>) -> Server {
-    metrics::announce_sources(&[Source::JaegerGrpc]);
+    metrics::announce_sources(&[ReceiverLabels::JaegerGrpc]);
     let server = Server::new().max_recv_message_bytes(max_message_bytes);
     server.unary(table::JAEGER_GRPC, async move |call| {
         post_spans(&*intake, call).await
@@ -21,9 +21,9 @@ pub fn grpc_server(max_message_bytes: usize, intake: Rc<dyn Intake>) -> Server {
 }
 
 async fn post_spans(intake: &dyn Intake, call: Call) -> Result<Bytes, Status> {
-    let origin = Origin {
+    let origin = RequestOrigin {
         skip_metrics_generation: skips_metrics(&call.metadata),
-        ..Origin::new(Source::JaegerGrpc)
+        ..RequestOrigin::new(ReceiverLabels::JaegerGrpc)
     };
     let grant = call.grant::<Grant>()?;
     intake

@@ -4,7 +4,7 @@ use crate::intake::Intake;
 use crate::metrics;
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::translated_http::{Dialect, Handler, Recognized};
 use http::{Method, StatusCode};
 use std::rc::Rc;
@@ -35,7 +35,7 @@ pub fn router(
     intake: Rc<dyn Intake>,
     gate: Rc<dyn Gate>,
 ) -> Result<Router, TemplateError> {
-    metrics::announce_sources(&[Source::JaegerHttp]);
+    metrics::announce_sources(&[ReceiverLabels::JaegerHttp]);
     let handler = Rc::new(Handler {
         dialect: &JAEGER,
         receiver: receiver.clone(),
@@ -56,7 +56,7 @@ fn format(context: &RequestContext) -> Recognized {
         .iter()
         .any(|known| known.eq_ignore_ascii_case(media))
     {
-        return Ok((Format::JaegerThriftBatch, Source::JaegerHttp));
+        return Ok((Format::JaegerThriftBatch, ReceiverLabels::JaegerHttp));
     }
     let text = match media {
         "" => "Cannot parse content type: no media type; send application/x-thrift".to_owned(),

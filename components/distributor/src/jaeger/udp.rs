@@ -4,11 +4,11 @@
 //! does not depend on how long a write takes to become durable.
 
 use super::udp_metrics::{Loss, Packets};
-use crate::intake::{Intake, Origin};
+use crate::intake::{Intake, RequestOrigin};
 use crate::limits::{UDP_DRAIN, UDP_ERROR_PAUSE, UDP_MAX_PACKET_BYTES, UDP_WRITE_BYTES};
 use crate::metrics;
 use crate::refusal::Refusal;
-use crate::source::Source;
+use crate::source::ReceiverLabels;
 use crate::translate::translate;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -60,7 +60,7 @@ struct Packet {
 struct Running {
     settings: UdpReceiver,
     format: Format,
-    source: Source,
+    source: ReceiverLabels,
     intake: Rc<dyn Intake>,
     grants: Grants,
     packets: Packets,
@@ -83,8 +83,8 @@ impl UdpReceiver {
         stop: Signal,
     ) {
         let (format, source) = match self.encoding {
-            UdpEncoding::Compact => (Format::JaegerAgentCompact, Source::JaegerCompact),
-            UdpEncoding::Binary => (Format::JaegerAgentBinary, Source::JaegerBinary),
+            UdpEncoding::Compact => (Format::JaegerAgentCompact, ReceiverLabels::JaegerCompact),
+            UdpEncoding::Binary => (Format::JaegerAgentBinary, ReceiverLabels::JaegerBinary),
         };
         metrics::announce_sources(&[source]);
         let running = Rc::new(Running {
@@ -280,7 +280,9 @@ impl Running {
                 charged_bytes(parts.concat(), charge)
             }
         };
-        let stored = self.intake.ingest(grant, otlp, Origin::new(self.source));
+        let stored = self
+            .intake
+            .ingest(grant, otlp, RequestOrigin::new(self.source));
         stored
             .await
             .map(drop)

@@ -8,7 +8,7 @@ use std::time::Instant;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset, TopicPartitionList};
-use vivace_kafka::Connection;
+use vivace_kafka::KafkaConnection;
 use vivace_limits::Throttle;
 use vivace_shards::rand;
 
@@ -156,7 +156,8 @@ impl Assignment {
         // Transactions and compaction leave gaps too, but not at the start of the log.
         if let Some(from) = partition.progress.read_to().filter(|from| *from < offset)
             && !partition.progress.is_stopped()
-            && let Some(start) = Connection::log_start(client, &partition.topic, partition.number)
+            && let Some(start) =
+                KafkaConnection::log_start(client, &partition.topic, partition.number)
             && start > from
         {
             let to = start.min(offset);
@@ -317,7 +318,7 @@ impl Assignment {
         }
         let (receiver, outcome) = (
             &self.link.settings.name,
-            Connection::commit(client, &list, REQUEST_TIMEOUT),
+            KafkaConnection::commit(client, &list, REQUEST_TIMEOUT),
         );
         match &outcome {
             Ok(()) => {

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::{Intake, Origin, Refusal, Source, translate};
+use crate::{Intake, ReceiverLabels, Refusal, RequestOrigin, translate};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use vivace_config::blocks::kafka_receiver::KafkaEncoding;
@@ -124,7 +124,9 @@ impl Writer {
     }
 
     async fn ingest(&self, grant: &Grant, otlp: Bytes) -> Outcome {
-        let ingested = self.intake.ingest(grant, otlp, Origin::new(Source::Kafka));
+        let ingested = self
+            .intake
+            .ingest(grant, otlp, RequestOrigin::new(ReceiverLabels::Kafka));
         match ingested.await {
             Err(refusal) => Outcome::Failed(failure(refusal)),
             Ok(accepted) if !accepted.rejected_traces.is_empty() => {

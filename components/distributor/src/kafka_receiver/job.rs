@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rdkafka::Message as _;
 use rdkafka::message::BorrowedMessage;
-use vivace_kafka::Connection;
+use vivace_kafka::KafkaConnection;
 use vivace_model::TraceId;
 use vivace_protocol::otlp::WriteAttributes;
 
@@ -31,7 +31,7 @@ impl Record {
     /// `extracted`: names of headers, each with the key of its attribute.
     pub fn of(message: &BorrowedMessage<'_>, extracted: &[(String, String)]) -> Self {
         let (mut tenant, mut tenants, mut attributes) = (None, 0, BTreeMap::new());
-        Connection::headers(message, |name, value| {
+        KafkaConnection::headers(message, |name, value| {
             if name.eq_ignore_ascii_case(TENANT_HEADER) {
                 tenants += 1;
                 tenant = Some(String::from_utf8_lossy(value).into_owned());

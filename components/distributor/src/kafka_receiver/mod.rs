@@ -14,5 +14,5 @@ mod select;
 mod settings;
 mod topics;
 
-pub use receivers::Receivers;
+pub use receivers::KafkaReceivers;
 pub use settings::Error;

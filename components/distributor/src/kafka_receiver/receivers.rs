@@ -24,7 +24,7 @@ use crate::kafka_receiver::settings::{Error, Settings};
 
 /// All that `distributor.receivers` has for this process; there may be none.
 #[derive(Default)]
-pub struct Receivers(Vec<Running>);
+pub struct KafkaReceivers(Vec<Running>);
 
 struct Running {
     settings: Arc<Settings>,
@@ -32,7 +32,7 @@ struct Running {
     jobs: flume::Receiver<Job>,
 }
 
-impl Receivers {
+impl KafkaReceivers {
     /// Checks the settings and creates the clients, without waiting for Kafka. They join their groups when a shard calls
     /// [`Self::serve`]. Call it before there are shards: threads inherit the caller's CPUs.
     pub fn start(config: &Config) -> Result<Self, Error> {

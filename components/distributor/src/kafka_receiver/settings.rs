@@ -5,7 +5,7 @@ use std::time::Duration;
 use vivace_config::blocks::ingest::{Kafka, SaslMechanism};
 use vivace_config::blocks::kafka_receiver::{KafkaReceiver, RebalanceStrategy};
 use vivace_config::types::{MIB, secs};
-use vivace_kafka::Connection;
+use vivace_kafka::KafkaConnection;
 use vivace_protocol::otlp::WriteAttributes;
 
 use crate::kafka_receiver::limits::{MAX_FETCH_WAIT, PREFETCH_BYTES};
@@ -24,7 +24,7 @@ pub struct Settings {
     /// Its key below `distributor.receivers`.
     pub name: String,
     pub config: KafkaReceiver,
-    pub connection: Connection,
+    pub connection: KafkaConnection,
     pub topics: Topics,
     /// The headers to extract, each with the key of its attribute.
     pub headers: Vec<(String, String)>,
@@ -106,8 +106,8 @@ fn access(config: &KafkaReceiver) -> Kafka {
     kafka
 }
 
-fn connection(config: &KafkaReceiver) -> Result<Connection, vivace_kafka::Error> {
-    let mut connection = Connection::new(&access(config))?;
+fn connection(config: &KafkaReceiver) -> Result<KafkaConnection, vivace_kafka::Error> {
+    let mut connection = KafkaConnection::new(&access(config))?;
     let client = connection.config();
     if let Some((_, tls)) = config.effective_tls() {
         if !tls.ca_pem.is_empty() {

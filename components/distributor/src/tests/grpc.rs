@@ -2,7 +2,7 @@
 
 use super::support::{Rig, on_a_shard, request, span};
 use crate::grpc::EXPORT;
-use crate::{Config, PushError, TenantLimits};
+use crate::{Config, DistributorLimits, PushError};
 use http::HeaderMap;
 use std::time::Duration;
 use vivace_shards::grpc::Code;
@@ -26,9 +26,9 @@ fn export() {
             grpc_max_message_bytes: 10_000,
             ..Config::default()
         };
-        let rig = Rig::start_with(true, config, |tenant| TenantLimits {
+        let rig = Rig::start_with(true, config, |tenant| DistributorLimits {
             burst_size_bytes: if tenant == "limited" { 10 } else { 1_000_000 },
-            ..TenantLimits::default()
+            ..DistributorLimits::default()
         });
         let client = rig.grpc_client().await;
         let body = || request(vec![span(1, 1)]);
@@ -84,7 +84,7 @@ fn export() {
 #[test]
 fn every_name_is_there_from_the_first_scrape() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let text = render() + &rig.metrics();
         for line in [
             r#"tempo_distributor_spans_received_total{tenant="single-tenant"} 0"#,

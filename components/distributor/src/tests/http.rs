@@ -1,7 +1,7 @@
 //! Each row of http-api.md §14.1, over real sockets.
 
 use super::support::{Rig, on_a_shard, request, span};
-use crate::{Config, PushError, Pushed, TenantLimits};
+use crate::{Config, DistributorLimits, PushError, Pushed};
 use bytes::Bytes;
 use http::Request;
 use prost::Message;
@@ -76,7 +76,7 @@ const JSON_SPAN: &str = r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId"
 #[test]
 fn success_in_both_forms_and_all_encodings() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let client = rig.client().await;
         let body = request(vec![span(1, 1), span(2, 1)]);
         let stored = || vec![("single-tenant".to_owned(), vec![1, 2])];
@@ -150,7 +150,7 @@ fn what_is_no_export_is_said_so() {
             http_max_body_bytes: 100_000,
             ..Config::default()
         };
-        let rig = Rig::start(config, |_| TenantLimits::default());
+        let rig = Rig::start(config, |_| DistributorLimits::default());
         let client = rig.client().await;
         for method in ["GET", "PUT", "DELETE"] {
             let answer = send(
@@ -249,7 +249,7 @@ fn what_is_no_export_is_said_so() {
 #[test]
 fn bad_ids() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let client = rig.client().await;
         let trace = "trace ids must be 128 bit, received 0 bits";
         let span_id = "span ids must be 64 bit and not all zero, received 0 bits";
@@ -310,7 +310,7 @@ fn bad_ids() {
 #[test]
 fn tenants() {
     on_a_shard(|| async {
-        let rig = Rig::start_with(true, Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start_with(true, Config::default(), |_| DistributorLimits::default());
         let client = rig.client().await;
         let body = || request(vec![span(1, 1)]);
         let answer = post(&client, &[("content-type", JSON)], JSON_SPAN).await;
@@ -363,11 +363,11 @@ fn tenants() {
 #[test]
 fn rate_limit() {
     on_a_shard(|| async {
-        let rig = Rig::start_with(true, Config::default(), |tenant| TenantLimits {
+        let rig = Rig::start_with(true, Config::default(), |tenant| DistributorLimits {
             rate_limit_bytes: 100,
             burst_size_bytes: if tenant == "limited" { 100 } else { 1000 },
             retry_info_enabled: tenant != "permanent",
-            ..TenantLimits::default()
+            ..DistributorLimits::default()
         });
         let client = rig.client().await;
         let body = request((1..12).map(|n| span(n, 1)).collect());
@@ -457,7 +457,7 @@ fn rate_limit() {
 #[test]
 fn failures_behind_the_distributor() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let client = rig.client().await;
         let text = || "the disk is full".to_owned();
         for (error, status, code, retry_after) in [
@@ -504,7 +504,7 @@ fn failures_behind_the_distributor() {
 #[test]
 fn a_span_that_fits_into_no_record_is_a_partial_success() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         rig.sink.max_batch_bytes.set(Some(8000));
         rig.sink.max_record_bytes.set(Some(8000));
         let client = rig.client().await;
@@ -532,7 +532,7 @@ fn a_span_that_fits_into_no_record_is_a_partial_success() {
 #[test]
 fn a_request_is_split_into_records_that_fit() {
     on_a_shard(|| async {
-        let rig = Rig::start(Config::default(), |_| TenantLimits::default());
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         rig.sink.max_batch_bytes.set(Some(8000));
         let client = rig.client().await;
         let named = |number: u8| {
@@ -575,9 +575,9 @@ fn delay_truncation_and_the_flag_for_the_generator() {
                 max_attribute_bytes: 10,
                 ..Config::default()
             },
-            |_| TenantLimits {
+            |_| DistributorLimits {
                 artificial_delay: Some(Duration::from_millis(30)),
-                ..TenantLimits::default()
+                ..DistributorLimits::default()
             },
         );
         let client = rig.client().await;
@@ -609,7 +609,7 @@ fn a_client_cannot_claim_to_be_a_sampler_unless_that_is_configured() {
                 trust_sampler_header,
                 ..Config::default()
             };
-            let rig = Rig::start(config, |_| TenantLimits::default());
+            let rig = Rig::start(config, |_| DistributorLimits::default());
             let client = rig.client().await;
             let body = r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"01010101010101010101010101010109","spanId":"0202020202020202"}]}]}]}"#;
             let headers = [("content-type", JSON), ("x-vivace-sampled", "true")];

@@ -1,6 +1,9 @@
 //! A sink that remembers, requests, and a distributor on real loopback sockets.
 
-use crate::{Config, PartitionSink, Push, PushError, Pushed, Service, Shared, TenantLimits};
+use crate::{
+    Config, DistributorLimits, DistributorService, PartitionSink, Push, PushError, Pushed,
+    SharedDistributorState,
+};
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, ready};
 use prost::Message;
@@ -98,27 +101,28 @@ pub fn request(spans: Vec<Span>) -> Bytes {
 
 /// A distributor that listens, and what is behind it.
 pub struct Rig {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedDistributorState>,
     pub sink: Rc<Sink>,
     pub http: SocketAddr,
     pub grpc: SocketAddr,
 }
 
 impl Rig {
-    pub fn start(config: Config, limits: impl Fn(&str) -> TenantLimits + 'static) -> Self {
+    pub fn start(config: Config, limits: impl Fn(&str) -> DistributorLimits + 'static) -> Self {
         Self::start_with(false, config, limits)
     }
 
     pub fn start_with(
         multitenancy: bool,
         config: Config,
-        limits: impl Fn(&str) -> TenantLimits + 'static,
+        limits: impl Fn(&str) -> DistributorLimits + 'static,
     ) -> Self {
         let gate = vivace_tenants::TenantHeader::new(multitenancy, false).gate("");
-        let shared = Shared::new(3, "single-tenant");
+        let shared = SharedDistributorState::new(3, "single-tenant");
         let sink = Rc::new(Sink::default());
-        let route = crate::Route::Partitions(sink.clone());
-        let service = Service::new(config, shared.clone(), limits, move |_| route.clone());
+        let route = crate::PushRoute::Partitions(sink.clone());
+        let service =
+            DistributorService::new(config, shared.clone(), limits, move |_| route.clone());
         let listen = |router| {
             let listener =
                 TcpListener::bind(([127, 0, 0, 1], 0).into(), ListenOptions::default()).unwrap();

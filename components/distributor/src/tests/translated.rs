@@ -3,8 +3,8 @@
 use super::support::{Sink, on_a_shard};
 use super::vectors::*;
 use crate::{
-    Config, Cors, HttpReceiver, Observer, PushError, Route, Service, Shared, TenantLimits, jaeger,
-    zipkin,
+    Config, Cors, DistributorLimits, DistributorService, HttpReceiver, PushError, PushRoute,
+    RequestObserver, SharedDistributorState, jaeger, zipkin,
 };
 use bytes::Bytes;
 use http::{Request, Response};
@@ -28,7 +28,7 @@ const TENANT: (&str, &str) = ("x-scope-orgid", "a");
 
 /// Each client has one connection, so every test also shows that connections are kept alive.
 struct Rig {
-    service: Service,
+    service: DistributorService,
     sink: Rc<Sink>,
     jaeger: Client,
     zipkin: Client,
@@ -53,14 +53,17 @@ impl Rig {
     async fn start(receiver: HttpReceiver) -> Self {
         let gate = vivace_tenants::TenantHeader::new(true, false).gate("");
         let sink = Rc::new(Sink::default());
-        let route = Route::Partitions(sink.clone());
-        let limits = |tenant: &str| TenantLimits {
+        let route = PushRoute::Partitions(sink.clone());
+        let limits = |tenant: &str| DistributorLimits {
             burst_size_bytes: if tenant == "limited" { 1 } else { 1 << 30 },
-            ..TenantLimits::default()
+            ..DistributorLimits::default()
         };
-        let service = Service::new(Config::default(), Shared::new(3, "a"), limits, move |_| {
-            route.clone()
-        });
+        let service = DistributorService::new(
+            Config::default(),
+            SharedDistributorState::new(3, "a"),
+            limits,
+            move |_| route.clone(),
+        );
         let intake = Rc::new(service.clone());
         let jaeger = jaeger::router(&receiver, LIMIT, intake.clone(), gate.clone()).unwrap();
         let zipkin = zipkin::router(&receiver, LIMIT, false, intake.clone(), gate.clone()).unwrap();
@@ -459,7 +462,7 @@ fn pages_of_allowed_origins_may_send() {
 #[derive(Default)]
 struct Seen(RefCell<Vec<(String, u64)>>);
 
-impl Observer for Seen {
+impl RequestObserver for Seen {
     fn wants(&self, tenant: &str) -> bool {
         tenant != "b"
     }

@@ -3,7 +3,7 @@
 use super::support::on_a_shard;
 use super::vectors::{JAEGER_COMPACT, hex, jaeger_binary};
 use crate::jaeger::{Grants, UdpEncoding, UdpReceiver};
-use crate::{Accepted, Intake, Origin, Refusal};
+use crate::{Accepted, Intake, Refusal, RequestOrigin};
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use std::cell::RefCell;
@@ -33,7 +33,7 @@ impl Intake for Log {
         &'a self,
         grant: &'a Grant,
         otlp: Bytes,
-        _: Origin,
+        _: RequestOrigin,
     ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>> {
         Box::pin(async move {
             if grant.tenant() == "refused" {

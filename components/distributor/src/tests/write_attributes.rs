@@ -2,14 +2,14 @@
 
 use super::support::{Sink, on_a_shard, span};
 use crate::grpc::EXPORT;
-use crate::{Config, Route, Service, Shared, TenantLimits};
+use crate::{Config, DistributorLimits, DistributorService, PushRoute, SharedDistributorState};
 use bytes::Bytes;
 use prost::Message;
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use vivace_config::blocks::adaptive_traces::Forward;
-use vivace_otlp_client::{Exporter, Settings};
+use vivace_otlp_client::{Exporter, ExporterSettings};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
 use vivace_protocol::otlp::{WriteAttributes, write_request};
@@ -49,7 +49,7 @@ fn listen(router: Router) -> SocketAddr {
 }
 
 /// The route to an OTLP endpoint that collects its requests.
-fn upstream(arrived: Rc<RefCell<Vec<Bytes>>>) -> Route {
+fn upstream(arrived: Rc<RefCell<Vec<Bytes>>>) -> PushRoute {
     let export = async move |call: Call| {
         arrived.borrow_mut().push(call.message);
         Ok(Bytes::new())
@@ -59,8 +59,8 @@ fn upstream(arrived: Rc<RefCell<Vec<Bytes>>>) -> Route {
         endpoint: format!("http://{address}"),
         ..Forward::default()
     };
-    let settings = Settings::new(&forward).unwrap().unwrap();
-    Route::Proxy(Rc::new(Exporter::new(settings, true)))
+    let settings = ExporterSettings::new(&forward).unwrap().unwrap();
+    PushRoute::Proxy(Rc::new(Exporter::new(settings, true)))
 }
 
 fn resource(team: &str) -> Option<Resource> {
@@ -77,10 +77,11 @@ fn resource(team: &str) -> Option<Resource> {
 }
 
 /// Posts as the team `pay`, over HTTP and gRPC.
-async fn pose(route: Route, spans: usize) {
-    let limits = |_: &str| TenantLimits::default();
-    let shared = Shared::new(1, "a");
-    let service = Service::new(Config::default(), shared, limits, move |_| route.clone());
+async fn pose(route: PushRoute, spans: usize) {
+    let limits = |_: &str| DistributorLimits::default();
+    let shared = SharedDistributorState::new(1, "a");
+    let service =
+        DistributorService::new(Config::default(), shared, limits, move |_| route.clone());
     let router = crate::router(&service, Rc::new(Cart)).unwrap();
     let address = listen(router.mount_grpc(crate::grpc_server(&service)));
     let resource_spans = vec![ResourceSpans {
@@ -106,7 +107,7 @@ fn a_writer_cannot_pose_as_another_team() {
     on_a_shard(|| async {
         let (sink, proxied) = (Rc::new(Sink::default()), Rc::new(RefCell::default()));
         let proxy = upstream(Rc::clone(&proxied));
-        pose(Route::Partitions(sink.clone()), 1).await;
+        pose(PushRoute::Partitions(sink.clone()), 1).await;
         pose(proxy.clone(), 1).await;
         // Large enough to be rewritten beside the shard.
         pose(proxy, 6000).await;

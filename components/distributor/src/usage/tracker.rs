@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::Observer;
+use crate::RequestObserver;
 use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
@@ -110,7 +110,7 @@ impl Tracker {
     }
 }
 
-impl Observer for Tracker {
+impl RequestObserver for Tracker {
     fn wants(&self, tenant: &str) -> bool {
         !(self.limits.of(tenant).limits.cost_attribution.dimensions).is_empty()
     }

@@ -17,7 +17,7 @@ use crate::limits::{FIRST_RESOLVE_INTERVAL, RESOLVE_INTERVAL};
 /// A key of `gateway.upstreams` that can't be used.
 #[derive(Debug, thiserror::Error)]
 #[error("gateway.upstreams.{why}")]
-pub struct SettingsError {
+pub struct UpstreamConfigError {
     why: String,
     /// On the machine where the configuration is used it may be there.
     pub is_missing_file: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Addresses {
 
 impl Upstreams {
     /// Reads the certificates. Nothing is looked up yet.
-    pub fn new(config: &Config) -> Result<Self, SettingsError> {
+    pub fn new(config: &Config) -> Result<Self, UpstreamConfigError> {
         let to = &config.gateway.upstreams;
         let samplers = &to.sampler_gateway;
         // By configuration, not by health: an outage of the sampler gateways must not store everything.
@@ -76,7 +76,7 @@ impl Upstreams {
             .tls
             .tls_enabled
             .then(|| tls::Client::new(&client_keys!(keys)));
-        let tls = tls.transpose().map_err(|error| SettingsError {
+        let tls = tls.transpose().map_err(|error| UpstreamConfigError {
             why: error.to_string(),
             is_missing_file: error.source.is_missing_file(),
         })?;
@@ -107,7 +107,7 @@ impl Addresses {
         part: Part,
         is_grpc: bool,
         text: &str,
-    ) -> Result<Self, SettingsError> {
+    ) -> Result<Self, UpstreamConfigError> {
         let mut addresses = Self {
             component,
             part,
@@ -117,7 +117,7 @@ impl Addresses {
         };
         let mut found = Vec::new();
         for text in text.split(',').filter(|text| !text.trim().is_empty()) {
-            let name = Address::parse(text, None).map_err(|error| SettingsError {
+            let name = Address::parse(text, None).map_err(|error| UpstreamConfigError {
                 why: format!("{}: {error}", addresses.key()),
                 is_missing_file: false,
             })?;

@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use http::header::{CONTENT_TYPE, RETRY_AFTER, TE};
 use http::{HeaderMap, Request, StatusCode, Uri};
 use prost::Message;
-use vivace_distributor::{Accepted, Intake, Origin, Refusal, Source};
+use vivace_distributor::{Accepted, Intake, ReceiverLabels, Refusal, RequestOrigin};
 use vivace_protocol::access::{ENDPOINTS, Endpoint, Grant, Need, table};
 use vivace_protocol::otlp::{RefusalKind, reports_trace_limit};
 use vivace_protocol::tempopb::ExportTraceServiceResponse;
@@ -31,7 +31,7 @@ impl Intake for ReverseProxy {
         &'a self,
         grant: &'a Grant,
         otlp: Bytes,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> LocalBoxFuture<'a, Result<Accepted, Refusal>> {
         Box::pin(self.export_otlp(grant, otlp, origin))
     }
@@ -42,7 +42,7 @@ impl ReverseProxy {
         &self,
         grant: &Grant,
         otlp: Bytes,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<Accepted, Refusal> {
         if otlp.is_empty() {
             return Ok(Accepted::default());
@@ -57,7 +57,7 @@ impl ReverseProxy {
             .is_set();
         let mut request = Request::builder()
             .method("POST")
-            .header(Source::HEADER, origin.source.to_header());
+            .header(ReceiverLabels::HEADER, origin.source.to_header());
         if origin.skip_metrics_generation {
             request = request.header("no-generate-metrics", "true");
         }

@@ -11,7 +11,7 @@ use crate::limits::{KEY_BYTES, KEYS};
 /// A key file that can't be used. It never quotes the file.
 #[derive(Debug, thiserror::Error)]
 #[error("gateway.cluster_key_file: {}: {why}", path.display())]
-pub struct KeyError {
+pub struct ClusterKeyError {
     path: PathBuf,
     why: String,
     /// On the machine where the configuration is used it may be there.
@@ -24,7 +24,7 @@ pub struct ClusterKeys(Arc<Watched<Vec<Key>>>);
 
 impl ClusterKeys {
     /// Reads the file, and again whenever it changes.
-    pub fn open(path: &str) -> Result<Self, KeyError> {
+    pub fn open(path: &str) -> Result<Self, ClusterKeyError> {
         let path = PathBuf::from(path);
         Watched::new(vec![path.clone()], move || load(&path)).map(Self)
     }
@@ -40,13 +40,13 @@ impl ClusterKeys {
     }
 }
 
-fn load(path: &Path) -> Result<Vec<Key>, KeyError> {
-    let error = |why: String| KeyError {
+fn load(path: &Path) -> Result<Vec<Key>, ClusterKeyError> {
+    let error = |why: String| ClusterKeyError {
         path: path.to_owned(),
         why,
         is_missing_file: false,
     };
-    let text = std::fs::read_to_string(path).map_err(|source| KeyError {
+    let text = std::fs::read_to_string(path).map_err(|source| ClusterKeyError {
         is_missing_file: source.kind() == std::io::ErrorKind::NotFound,
         ..error(source.to_string())
     })?;

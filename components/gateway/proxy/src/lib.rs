@@ -12,8 +12,8 @@ mod signer;
 mod upstream;
 mod verifier;
 
-pub use addresses::{SettingsError, Upstreams};
+pub use addresses::{UpstreamConfigError, Upstreams};
 pub use forward::ReverseProxy;
-pub use keys::{ClusterKeys, KeyError};
+pub use keys::{ClusterKeyError, ClusterKeys};
 pub use signer::sign_calls;
-pub use verifier::Verifier;
+pub use verifier::AssertionVerifier;

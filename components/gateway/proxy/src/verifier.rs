@@ -19,7 +19,7 @@ use crate::keys::ClusterKeys;
 const UNSIGNED: &str = "this component accepts only requests that are signed with the cluster key; send the request to the gateway, or see `vivace gateway operator-header --help`";
 
 /// Verifies the assertions of the gateway and of other components.
-pub struct Verifier {
+pub struct AssertionVerifier {
     keys: ClusterKeys,
     /// For requests without an assertion, while `gateway.enforce` is off.
     lenient: Option<TenantHeader>,
@@ -27,7 +27,7 @@ pub struct Verifier {
     refused: IntCounterVec,
 }
 
-impl Verifier {
+impl AssertionVerifier {
     pub fn new(config: &Config, keys: ClusterKeys) -> Self {
         Self {
             keys,
@@ -46,7 +46,7 @@ impl Verifier {
     }
 }
 
-impl Authority for Verifier {
+impl Authority for AssertionVerifier {
     fn check<'a>(
         &'a self,
         endpoint: &'static Endpoint,

@@ -19,7 +19,7 @@ use vivace_config::blocks::object_stores::StoreKind;
 use vivace_shards::BoxError;
 use vivace_shards::mailbox::{Reply, oneshot};
 use vivace_shards::time::{sleep, timeout, unix_nanos};
-use vivace_storage::{DocumentPollError, Fetched, Storage, Version};
+use vivace_storage::{ConditionalGet, DocumentPollError, ObjectVersion, Storage};
 
 use self::copy::LocalCopy;
 pub use self::snapshot::Snapshot;
@@ -31,7 +31,7 @@ use crate::metrics::Metrics;
 const KEY: &str = "vivace_gateway.json";
 
 /// What the last read or write found in the store. None: nothing yet, or no object.
-type Seen = Option<(Version, Result<Arc<Snapshot>, String>)>;
+type Seen = Option<(ObjectVersion, Result<Arc<Snapshot>, String>)>;
 
 pub struct Store {
     storage: Storage,
@@ -153,9 +153,9 @@ impl Store {
             error => error.to_string(),
         })?;
         match fetched {
-            Fetched::Unchanged => {}
-            Fetched::Absent => *seen = None,
-            Fetched::Changed(parsed, version) => *seen = Some((version, parsed)),
+            ConditionalGet::Unchanged => {}
+            ConditionalGet::Absent => *seen = None,
+            ConditionalGet::Changed(parsed, version) => *seen = Some((version, parsed)),
         }
         Ok(())
     }

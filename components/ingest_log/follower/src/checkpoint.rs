@@ -1,7 +1,7 @@
 //! Fingerprints of records that were consumed. Kafka reuses offsets after a truncation, so an offset alone does not name a record.
 
 use serde::{Deserialize, Serialize};
-use vivace_kafka::Record;
+use vivace_kafka::KafkaRecord;
 use xxhash_rust::xxh64::Xxh64;
 
 /// So much of a record's value is hashed. It begins with the time of its arrival in nanoseconds, or with a trace id.
@@ -17,7 +17,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    pub fn of(record: &Record) -> Self {
+    pub fn of(record: &KafkaRecord) -> Self {
         let mut hash = Xxh64::new(0);
         hash.update(&record.timestamp_millis.to_le_bytes());
         hash.update(&(record.value.len() as u64).to_le_bytes());

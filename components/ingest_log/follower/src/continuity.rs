@@ -1,16 +1,16 @@
 //! Whether a partition still has the records that were consumed from it.
 
 use vivace_boxed::boxed;
-use vivace_kafka::{Error, Kafka, Topic};
+use vivace_kafka::{Error, Kafka, TopicMetadata};
 
 use crate::checkpoint::{Checkpoint, Checkpoints};
 use crate::metrics;
 
 /// A partition of one incarnation of a Kafka topic.
 #[derive(Clone)]
-pub struct Partition {
+pub struct TopicPartition {
     pub kafka: Kafka,
-    pub topic: Topic,
+    pub topic: TopicMetadata,
     pub number: u32,
 }
 
@@ -26,10 +26,10 @@ pub enum Divergence {
         end: u64,
     },
     /// The topic was deleted and created again.
-    Recreated(Topic),
+    Recreated(TopicMetadata),
 }
 
-impl Partition {
+impl TopicPartition {
     /// The offsets that Kafka has.
     #[boxed]
     pub async fn range(&self) -> Result<std::ops::Range<u64>, Error> {

@@ -6,14 +6,14 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_ingest_log::{Error, Handle, Reader};
-use vivace_kafka::{Record, Topic};
+use vivace_ingest_log::{Error, Handle, IngestLogReader};
+use vivace_kafka::{KafkaRecord, TopicMetadata};
 use vivace_protocol::record;
 use vivace_shards::{Class, Task, event, spawn};
 
 use crate::continuity::Divergence;
-use crate::decode::{DecodeError, decode};
-use crate::follower::{Event, Follower};
+use crate::decode::{RecordDecodeError, decode};
+use crate::follower::{Follower, FollowerEvent};
 use crate::retry::Retrier;
 
 /// Bytes of a partition's records that wait for the consumer; the last fetch may go beyond it.
@@ -23,7 +23,7 @@ const PREFETCHED_BYTES: usize = 1 << 20;
 pub struct Cursor(Kind);
 
 enum Kind {
-    Embedded(Reader),
+    Embedded(IngestLogReader),
     Kafka {
         queue: Rc<Queue>,
         next: u64,
@@ -51,7 +51,7 @@ impl Cursor {
     }
 
     /// Reads what a follower fetches. `topic` is updated when the topic is recreated.
-    pub fn kafka(follower: Follower, partition: u32, topic: Rc<Cell<Topic>>) -> Self {
+    pub fn kafka(follower: Follower, partition: u32, topic: Rc<Cell<TopicMetadata>>) -> Self {
         let (queue, next) = (Rc::<Queue>::default(), follower.next_offset());
         let prefetching = prefetch(follower, partition, topic, Rc::clone(&queue));
         Self(Kind::Kafka {
@@ -116,13 +116,18 @@ impl Queue {
     }
 }
 
-async fn prefetch(mut follower: Follower, partition: u32, topic: Rc<Cell<Topic>>, to: Rc<Queue>) {
+async fn prefetch(
+    mut follower: Follower,
+    partition: u32,
+    topic: Rc<Cell<TopicMetadata>>,
+    to: Rc<Queue>,
+) {
     loop {
         while to.bytes.get() > PREFETCHED_BYTES {
             to.room.wait().await;
         }
         match follower.next().await {
-            Event::Records(records) => {
+            FollowerEvent::Records(records) => {
                 for record in records {
                     let converted = Retrier::new(partition)
                         .retry("decode a Kafka record", async || {
@@ -131,27 +136,27 @@ async fn prefetch(mut follower: Follower, partition: u32, topic: Rc<Cell<Topic>>
                     to.push(Item::Record(record.offset, converted.await));
                 }
             }
-            Event::Gone => {}
-            Event::Diverged(divergence) => {
+            FollowerEvent::Gone => {}
+            FollowerEvent::Diverged(divergence) => {
                 if let Divergence::Recreated(new) = divergence {
                     topic.set(new);
                 }
                 follower.rewind(divergence);
             }
-            Event::Closed => return,
+            FollowerEvent::Closed => return,
         }
         to.push(Item::Position(follower.next_offset()));
     }
 }
 
 /// What no release can read stays as it is, for the consumer to count.
-async fn in_own_format(record: &Record) -> Result<Bytes, DecodeError> {
+async fn in_own_format(record: &KafkaRecord) -> Result<Bytes, RecordDecodeError> {
     if record::decode_header(&record.value).is_ok() {
         return Ok(record.value.clone());
     }
     match decode(record).await {
         Ok((header, batch)) => Ok(record::encode(&header, &batch).concat().into()),
-        Err(DecodeError::Invalid(_)) => Ok(record.value.clone()),
+        Err(RecordDecodeError::Invalid(_)) => Ok(record.value.clone()),
         Err(newer) => Err(newer),
     }
 }

@@ -2,7 +2,7 @@
 
 use vivace_boxed::boxed;
 use vivace_config::tenant;
-use vivace_kafka::Record;
+use vivace_kafka::KafkaRecord;
 use vivace_model::{Partitions, SpanBatch, SpanBatchBuilder};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_protocol::record::{self, ForeignRecord, Header, RecordError};
@@ -10,7 +10,7 @@ use vivace_shards::{BoxError, breathe};
 
 /// Why a record gives no spans.
 #[derive(Debug, thiserror::Error)]
-pub enum DecodeError {
+pub enum RecordDecodeError {
     /// A newer release has written it. It has to wait in Kafka until this process is replaced: skipping it would lose its spans.
     #[error(transparent)]
     Newer(RecordError),
@@ -21,20 +21,20 @@ pub enum DecodeError {
 
 /// The spans of a record of Vivace or of Tempo.
 #[boxed]
-pub async fn decode(record: &Record) -> Result<(Header, SpanBatch), DecodeError> {
+pub async fn decode(record: &KafkaRecord) -> Result<(Header, SpanBatch), RecordDecodeError> {
     match record::decode_any(record.value.clone()) {
         Ok(record::Record::Vivace(header, batch)) => Ok((header, batch)),
         Ok(record::Record::Foreign(foreign)) => {
             let decoded = of_tempo(record, &foreign).await;
-            decoded.map_err(DecodeError::Invalid)
+            decoded.map_err(RecordDecodeError::Invalid)
         }
-        Err(error) if error.is_newer() => Err(DecodeError::Newer(error)),
-        Err(error) => Err(DecodeError::Invalid(error.into())),
+        Err(error) if error.is_newer() => Err(RecordDecodeError::Newer(error)),
+        Err(error) => Err(RecordDecodeError::Invalid(error.into())),
     }
 }
 
 async fn of_tempo(
-    record: &Record,
+    record: &KafkaRecord,
     foreign: &ForeignRecord,
 ) -> Result<(Header, SpanBatch), BoxError> {
     let tenant = std::str::from_utf8(&record.key)?;

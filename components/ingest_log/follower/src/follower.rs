@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
-use vivace_kafka::{End, Error, Fetched, ReadError, Reader, Record};
+use vivace_kafka::{ConsumeError, Error, FetchedRecords, KafkaRecord, PartitionEnd, TopicReader};
 use vivace_shards::time::Instant;
 
 use crate::checkpoint::{Checkpoint, Checkpoints};
-use crate::continuity::{Divergence, Partition};
+use crate::continuity::{Divergence, TopicPartition};
 use crate::metrics;
 use crate::retry::Retrier;
 use crate::verification::Verification;
@@ -20,7 +20,7 @@ const VERIFY_PERIOD: Duration = Duration::from_secs(10);
 const CONSUME: &str = "consume from Kafka partition";
 
 /// Hears of a failure that only an operator can remove, and None when it is gone.
-pub type Health = Rc<dyn Fn(Option<&str>)>;
+pub type HealthReporter = Rc<dyn Fn(Option<&str>)>;
 
 /// Whether a failure stays until somebody changes Kafka or the configuration.
 pub fn needs_operator(error: &Error) -> bool {
@@ -29,9 +29,9 @@ pub fn needs_operator(error: &Error) -> bool {
 
 /// What a follower has to tell.
 #[derive(Debug)]
-pub enum Event {
+pub enum FollowerEvent {
     /// The next records. There may be none: offsets can be gaps, such as transaction markers. See [`Follower::next_offset`].
-    Records(Vec<Record>),
+    Records(Vec<KafkaRecord>),
     /// Retention has deleted the records before [`Follower::next_offset`]. Logged and counted.
     Gone,
     /// The log is not the one that was consumed so far. Logged and counted. Call [`Follower::rewind`], or begin anew.
@@ -51,21 +51,21 @@ struct Newest {
 /// Follows one partition. Every failure of Kafka is retried with backoff.
 pub struct Follower {
     consumer: &'static str,
-    partition: Partition,
-    health: Health,
+    partition: TopicPartition,
+    health: HealthReporter,
     next: u64,
     consumed: Checkpoints,
     newest: Option<Newest>,
     /// After a rewind: records up to this one were handed over before.
     repeated: Option<Newest>,
-    reader: Option<Reader>,
+    reader: Option<TopicReader>,
     /// Waits for the log to be verified.
-    fetched: Option<Result<Fetched, ReadError>>,
+    fetched: Option<Result<FetchedRecords, ConsumeError>>,
     /// None: it has to be, before anything is handed over.
     verified: Option<Instant>,
     verification: Verification,
     /// The answer of the leader that the reader was restarted for.
-    mismatch: Option<End>,
+    mismatch: Option<PartitionEnd>,
     backoff: Retrier,
 }
 
@@ -73,10 +73,10 @@ impl Follower {
     /// Begins at `next`. `consumed`: what is known of the records before it. `consumer` names the caller in logs and metrics.
     pub fn new(
         consumer: &'static str,
-        partition: Partition,
+        partition: TopicPartition,
         next: u64,
         consumed: Checkpoints,
-        health: Health,
+        health: HealthReporter,
     ) -> Self {
         metrics::records_lost(consumer, partition.number);
         metrics::log_resets(consumer, partition.number);
@@ -109,7 +109,7 @@ impl Follower {
 
     /// Waits for the next event. The future may be dropped: nothing is lost.
     #[boxed]
-    pub async fn next(&mut self) -> Event {
+    pub async fn next(&mut self) -> FollowerEvent {
         loop {
             match self.step().await {
                 Ok(Some(event)) => {
@@ -117,7 +117,7 @@ impl Follower {
                     return event;
                 }
                 Ok(None) => {}
-                Err(Error::Closed) => return Event::Closed,
+                Err(Error::Closed) => return FollowerEvent::Closed,
                 Err(error) => {
                     if needs_operator(&error) {
                         (self.health)(Some(&error.to_string()));
@@ -163,7 +163,7 @@ impl Follower {
         (self.verification).set_consumed(self.partition.topic.key, self.next, epoch);
     }
 
-    async fn step(&mut self) -> Result<Option<Event>, Error> {
+    async fn step(&mut self) -> Result<Option<FollowerEvent>, Error> {
         if self.reader.is_none() {
             // Creates a topic that was deleted, if the configuration allows it.
             self.partition.kafka.open().await?;
@@ -182,7 +182,7 @@ impl Follower {
             if let Some(divergence) = divergence {
                 (self.reader, self.fetched) = (None, None);
                 divergence.report(self.consumer, self.partition.number, self.next);
-                return Ok(Some(Event::Diverged(divergence)));
+                return Ok(Some(FollowerEvent::Diverged(divergence)));
             }
             self.verified = Some(Instant::now());
             if let Some(mismatch) = self.mismatch.take() {
@@ -215,8 +215,8 @@ impl Follower {
         };
         let is_suspect = match &fetched {
             Ok(fetched) => self.is_suspect(fetched),
-            Err(ReadError::Closed) => return Err(Error::Closed),
-            Err(ReadError::Gone { .. }) => true,
+            Err(ConsumeError::Closed) => return Err(Error::Closed),
+            Err(ConsumeError::Gone { .. }) => true,
             // The log is verified when the next reader begins.
             Err(_) => false,
         };
@@ -230,7 +230,7 @@ impl Follower {
     }
 
     /// Whether these records may be of another log than those before them.
-    fn is_suspect(&self, fetched: &Fetched) -> bool {
+    fn is_suspect(&self, fetched: &FetchedRecords) -> bool {
         let has_new_leader = |newest: Newest| {
             let last = fetched.records.last();
             last.is_some_and(|last| last.leader_epoch != newest.leader_epoch)
@@ -243,15 +243,15 @@ impl Follower {
 
     async fn hand_over(
         &mut self,
-        fetched: Result<Fetched, ReadError>,
-    ) -> Result<Option<Event>, Error> {
+        fetched: Result<FetchedRecords, ConsumeError>,
+    ) -> Result<Option<FollowerEvent>, Error> {
         let mut fetched = match fetched {
             Ok(fetched) => fetched,
-            Err(ReadError::Gone { start, .. }) => {
+            Err(ConsumeError::Gone { start, .. }) => {
                 self.reader = None;
                 self.report_gone(start);
                 self.next = start;
-                return Ok(Some(Event::Gone));
+                return Ok(Some(FollowerEvent::Gone));
             }
             Err(error) => {
                 self.reader = None;
@@ -272,7 +272,7 @@ impl Follower {
             });
         }
         if let Some(repeated) = self.repeated {
-            let is_new = |one: &Record| {
+            let is_new = |one: &KafkaRecord| {
                 one.offset > repeated.offset
                     || one.leader_epoch > repeated.leader_epoch
                     || one.timestamp_millis > repeated.timestamp_millis
@@ -282,7 +282,7 @@ impl Follower {
             let old = first.unwrap_or(fetched.records.len());
             fetched.records.drain(..old);
         }
-        Ok(Some(Event::Records(fetched.records)))
+        Ok(Some(FollowerEvent::Records(fetched.records)))
     }
 
     fn report_gone(&self, start: u64) {

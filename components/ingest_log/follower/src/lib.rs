@@ -10,10 +10,10 @@ mod retry;
 mod verification;
 
 pub use checkpoint::{Checkpoint, Checkpoints};
-pub use continuity::{Divergence, Partition};
+pub use continuity::{Divergence, TopicPartition};
 pub use cursor::Cursor;
-pub use decode::{DecodeError, decode};
-pub use follower::{Event, Follower, Health, needs_operator};
+pub use decode::{RecordDecodeError, decode};
+pub use follower::{Follower, FollowerEvent, HealthReporter, needs_operator};
 pub use metrics::records_lost;
 pub use retry::Retrier;
 pub use verification::Verification;

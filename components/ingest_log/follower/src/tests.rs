@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use vivace_kafka::sim::SimTopic;
-use vivace_kafka::{Kafka, Topic};
+use vivace_kafka::{Kafka, TopicMetadata};
 use vivace_shards::BoxError;
 use vivace_shards::sim::Sim;
 use vivace_shards::time::{Instant, sleep, timeout};
@@ -30,7 +30,7 @@ impl World {
     }
 
     async fn follower(&self, next: u64, consumed: Checkpoints) -> Follower {
-        let partition = Partition {
+        let partition = TopicPartition {
             kafka: self.kafka.clone(),
             topic: self.kafka.open().await.unwrap(),
             number: 0,
@@ -44,13 +44,15 @@ async fn drain(follower: &mut Follower) -> String {
     let mut seen = String::new();
     while let Ok(event) = timeout(QUIET, follower.next()).await {
         match event {
-            Event::Records(records) => seen.extend(records.iter().map(|one| one.value[0] as char)),
-            Event::Gone => seen.push('_'),
-            Event::Diverged(divergence) => {
+            FollowerEvent::Records(records) => {
+                seen.extend(records.iter().map(|one| one.value[0] as char))
+            }
+            FollowerEvent::Gone => seen.push('_'),
+            FollowerEvent::Diverged(divergence) => {
                 seen.push('!');
                 follower.rewind(divergence);
             }
-            Event::Closed => break,
+            FollowerEvent::Closed => break,
         }
     }
     seen
@@ -132,7 +134,7 @@ fn checkpoints_of_an_earlier_process_tell_another_log() {
         world.topic.truncate(0, 2);
         world.write("xy").await;
         let mut follower = world.follower(3, consumed.into()).await;
-        let Event::Diverged(divergence) = follower.next().await else {
+        let FollowerEvent::Diverged(divergence) = follower.next().await else {
             panic!("the truncation went unnoticed");
         };
         assert_eq!(divergence, Divergence::Truncated { resume: 0, end: 4 });
@@ -161,9 +163,9 @@ fn a_topic_that_gets_an_id_is_read_again_only_if_its_records_differ() {
     worlds(async |world: World| {
         world.write("abc").await;
         let consumed: Checkpoints = Some(Checkpoint::of(&world.topic.records(0)[2])).into();
-        let without_id = Partition {
+        let without_id = TopicPartition {
             kafka: world.kafka.clone(),
-            topic: Topic {
+            topic: TopicMetadata {
                 id: 0,
                 key: 0,
                 partitions: 1,
@@ -225,7 +227,7 @@ async fn is_current(follower: &mut Follower) -> bool {
             sleep(Duration::from_millis(2)).await;
         }
     };
-    let follow = async { while !matches!(follower.next().await, Event::Diverged(_)) {} };
+    let follow = async { while !matches!(follower.next().await, FollowerEvent::Diverged(_)) {} };
     let both = select(Box::pin(query), Box::pin(follow));
     let first = timeout(Duration::from_secs(2), both).await;
     matches!(first, Ok(Either::Left(_)))

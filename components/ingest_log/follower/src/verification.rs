@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures_util::future::join;
 use tokio::sync::{Mutex, Notify};
 use vivace_boxed::boxed;
-use vivace_kafka::{End, Kafka};
+use vivace_kafka::{Kafka, PartitionEnd};
 use vivace_shards::time::{Instant, sleep, timeout};
 
-use crate::continuity::Partition;
+use crate::continuity::TopicPartition;
 
 /// The leader's answer holds for queries that arrive within this time. It is less than a new leader needs to be elected, be found by a
 /// producer and acknowledge a write.
@@ -33,7 +33,7 @@ struct Shared {
     /// From the first sign that the log may have changed until the follower has verified it.
     in_doubt: Cell<bool>,
     /// The leader's answer that the follower has to restart for.
-    mismatch: Cell<Option<End>>,
+    mismatch: Cell<Option<PartitionEnd>>,
     has_mismatch: Notify,
     /// The leader epoch that the follower has last restarted for, without finding a divergence.
     verified_epoch: Cell<Option<i32>>,
@@ -54,7 +54,7 @@ struct Consumed {
 }
 
 impl Verification {
-    pub(crate) fn new(partition: &Partition, next: u64) -> Self {
+    pub(crate) fn new(partition: &TopicPartition, next: u64) -> Self {
         Self(Rc::new(Shared {
             kafka: partition.kafka.clone(),
             partition: partition.number,
@@ -137,7 +137,7 @@ impl Verification {
     }
 
     /// Resolves when the follower has to drop what it has fetched, and verify the log. It is in doubt until then.
-    pub(crate) async fn mismatch(&self) -> End {
+    pub(crate) async fn mismatch(&self) -> PartitionEnd {
         loop {
             if let Some(end) = self.0.mismatch.take() {
                 self.set_in_doubt(true);
@@ -148,7 +148,7 @@ impl Verification {
     }
 
     /// The log was found unchanged after the leader had given this answer.
-    pub(crate) fn verified_after(&self, mismatch: End) {
+    pub(crate) fn verified_after(&self, mismatch: PartitionEnd) {
         self.0.verified_epoch.set(mismatch.leader_epoch);
     }
 }

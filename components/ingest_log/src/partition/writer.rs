@@ -14,7 +14,7 @@ use vivace_shards::{Class, breathe_short, lull};
 
 use super::Partition;
 use super::append::Pending;
-use crate::Position;
+use crate::RecordPosition;
 use crate::dir;
 use crate::error::Error;
 use crate::frame::{ALIGN, FrameKey, HEADER_BYTES, Header, payload_crc};
@@ -176,7 +176,7 @@ impl Partition {
         let offsets = group.first_offset..end_offset;
         for ((offset, member), byte) in offsets.zip(group.members).zip(group.positions) {
             if let Some(tail) = &tail {
-                let position = Position {
+                let position = RecordPosition {
                     segment: base,
                     byte,
                     frame_bytes: member.frame_bytes(),

@@ -7,7 +7,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use vivace_ingest_log::{Config, Error, Handle, Shared};
+use vivace_ingest_log::{Config, Error, Handle, SharedLogState};
 use vivace_shards::disk::sim::{Effect, Fault, Operation, SimDisk};
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::{Class, rand, spawn, time};
@@ -148,7 +148,7 @@ async fn consume(handle: Handle, model: Model, partition: u32, times: u64) {
     }
 }
 
-async fn work(plan: Rc<Plan>, shared: Shared, model: Model, round: u64, busy: bool) {
+async fn work(plan: Rc<Plan>, shared: SharedLogState, model: Model, round: u64, busy: bool) {
     let handle = match start_shared(&plan.config, &shared).await {
         Ok(handle) => handle,
         Err(error) => {
@@ -217,7 +217,7 @@ fn run(seed: u64) {
             _ => power_loss_at = 1 + sim.below(300),
         }
         sim.crash_at_io(Sim::MAIN, power_loss_at);
-        let shared = Shared::new();
+        let shared = SharedLogState::new();
         let (plan, model) = (Rc::clone(&plan), Rc::clone(&model));
         let main = move || {
             let work = work(

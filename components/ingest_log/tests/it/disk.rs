@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use vivace_ingest_log::{Config, Error, Shared};
+use vivace_ingest_log::{Config, Error, SharedLogState};
 use vivace_shards::{shard_count, shard_id};
 use vivace_testkit::child;
 
@@ -43,7 +43,7 @@ fn records_come_back_after_a_restart() {
         partitions: 3,
         ..config(dir.path())
     };
-    let shared = Shared::new();
+    let shared = SharedLogState::new();
     on_shards(2, move || {
         let (config, shared) = (three.clone(), shared.clone());
         async move {
@@ -395,7 +395,7 @@ fn append_until_killed(dir: &str) {
         partitions: 2,
         ..config(PathBuf::from(dir))
     };
-    let shared = Shared::new();
+    let shared = SharedLogState::new();
     on_shards(2, move || {
         let (config, shared) = (config.clone(), shared.clone());
         async move {
@@ -458,7 +458,7 @@ fn kill_9_loses_nothing() {
         rest.into_iter().take(whole).for_each(&mut note);
         child.wait().expect("ended");
 
-        let shared = Shared::new();
+        let shared = SharedLogState::new();
         let path = dir.path().to_path_buf();
         let least = acknowledged;
         on_shards(2, move || {

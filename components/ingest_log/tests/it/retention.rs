@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use vivace_ingest_log::{Config, CorruptionReport, Shared};
+use vivace_ingest_log::{Config, CorruptionReport, SharedLogState};
 
 use crate::common::{
     append_some, config, identify, on_shards, read_all, record, segments, start, start_shared, temp,
@@ -97,7 +97,7 @@ fn a_segment_that_is_not_needed_becomes_the_next_one() {
             ..config(&path)
         };
         async move {
-            let shared = Shared::new();
+            let shared = SharedLogState::new();
             let handle = start_shared(&config, &shared).await.expect("start");
             let inode = |file: &PathBuf| fs::metadata(file).expect("a file").ino();
             // Three segments and a little more, of 16 KiB.

@@ -19,7 +19,7 @@ use super::failure::Failure;
 use super::native::{admin, offsets};
 use crate::inspection::Inspection;
 use crate::limits::{FIRST_PAUSE, FIRST_TIMEOUT, LONGEST_PAUSE, OPEN_TIMEOUT, REQUEST_TIMEOUT};
-use crate::record::{End, Topic};
+use crate::record::{PartitionEnd, TopicMetadata};
 
 pub struct Asker {
     client: Arc<BaseConsumer<Context>>,
@@ -56,7 +56,7 @@ impl Asker {
     }
 
     /// Waits for a broker. None: there is no such topic.
-    pub fn wait_for_broker(&self) -> Result<Option<Topic>, Failure> {
+    pub fn wait_for_broker(&self) -> Result<Option<TopicMetadata>, Failure> {
         retry(OPEN_TIMEOUT, |timeout| {
             // A wrong password is not waited for.
             self.describe(timeout)
@@ -66,7 +66,11 @@ impl Asker {
 
     /// Creates the topic, unless another process does, and waits until the brokers know it. If they reject `max_message_bytes`, the topic
     /// gets their default.
-    pub fn create(&self, partitions: u32, max_message_bytes: u64) -> Result<Topic, Failure> {
+    pub fn create(
+        &self,
+        partitions: u32,
+        max_message_bytes: u64,
+    ) -> Result<TopicMetadata, Failure> {
         let settings = [
             ("max.message.bytes", max_message_bytes.to_string()),
             ("cleanup.policy", "delete".to_owned()),
@@ -103,7 +107,7 @@ impl Asker {
         })
     }
 
-    fn describe(&self, timeout: Duration) -> Result<Option<Topic>, Failure> {
+    fn describe(&self, timeout: Duration) -> Result<Option<TopicMetadata>, Failure> {
         let found = admin::describe(self.client(), &self.topic, timeout)?;
         self.was_missing.fetch_or(found.is_none(), Relaxed);
         Ok(found)
@@ -133,7 +137,7 @@ impl Asker {
     }
 
     /// None: there is no such topic.
-    pub fn topic(&self) -> Result<Option<Topic>, Failure> {
+    pub fn topic(&self) -> Result<Option<TopicMetadata>, Failure> {
         self.ask(|_, timeout| self.describe(timeout))
     }
 
@@ -145,7 +149,10 @@ impl Asker {
     }
 
     /// The ends of those partitions that exist and have a leader that answers.
-    pub fn available_ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, End>, Failure> {
+    pub fn available_ends(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, PartitionEnd>, Failure> {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -227,7 +234,7 @@ impl Asker {
         }
         self.ask(|client, timeout| {
             let found = self.find_offsets(partitions, place, timeout);
-            found.map(End::offsets).map_err(|failure| {
+            found.map(PartitionEnd::offsets).map_err(|failure| {
                 // The client may remember a leader that is gone, or too few partitions: it looks again before the next attempt.
                 let looked = client.fetch_metadata(Some(&self.topic), timeout);
                 let count = looked.map_or(0, |found| {
@@ -250,7 +257,7 @@ impl Asker {
         partitions: &[u32],
         place: OffsetSpec,
         timeout: Duration,
-    ) -> Result<BTreeMap<u32, End>, Failure> {
+    ) -> Result<BTreeMap<u32, PartitionEnd>, Failure> {
         let place = match place {
             OffsetSpec::Start => Offset::Beginning,
             OffsetSpec::End => Offset::End,

@@ -17,12 +17,12 @@ use super::settings::{common, refused};
 use crate::error::Error;
 
 /// How to reach a Kafka cluster.
-pub struct Connection {
+pub struct KafkaConnection {
     config: ClientConfig,
     certificates: Option<Certificates>,
 }
 
-impl Connection {
+impl KafkaConnection {
     /// Uses the addresses, names, TLS and SASL settings of `kafka`. It does not supply OAUTHBEARER tokens.
     pub fn new(kafka: &Kafka) -> Result<Self, Error> {
         let (config, None) = common(kafka)? else {

@@ -14,12 +14,12 @@ use rdkafka::{Offset, TopicPartitionList};
 use super::context::Context;
 use super::native::queue::{FetchQueue, Polled};
 use crate::limits::{CONSUMERS, READ_BYTES};
-use crate::reader::Fetched;
+use crate::reader::FetchedRecords;
 
 /// What a reader gets.
 pub enum Delivery {
     /// Records, or none at the end of the partition.
-    Fetched(Fetched),
+    Fetched(FetchedRecords),
     /// The last one: why there is no more.
     Stopped(String),
 }
@@ -215,7 +215,7 @@ impl Feed {
         // the new tail may be as long as the old one.
         let interrupted = std::mem::replace(&mut self.disconnects, disconnects) != disconnects;
         let delivery = match position.or(interrupted.then_some(0)) {
-            Some(next_offset) => Delivery::Fetched(Fetched {
+            Some(next_offset) => Delivery::Fetched(FetchedRecords {
                 records,
                 next_offset,
                 interrupted,

@@ -16,10 +16,10 @@ use super::native::offsets;
 use super::{Cluster, discard};
 use crate::error::Error;
 use crate::limits::{FIRST_TIMEOUT, GROUPS};
-use crate::member::Commit;
+use crate::member::CommittedOffset;
 
 type Client = BaseConsumer<Context>;
-type Commits = BTreeMap<u32, Commit>;
+type Commits = BTreeMap<u32, CommittedOffset>;
 
 /// The clients, by group.
 pub type Groups = tokio::sync::Mutex<BTreeMap<String, Arc<Client>>>;
@@ -53,7 +53,7 @@ impl Cluster {
             })
         };
         // Also if the commit is refused: that is when the lag grows.
-        let offsets = Commit::offsets(commits);
+        let offsets = CommittedOffset::offsets(commits);
         self.watch_lag(group, &offsets);
         self.ask_group("commit offsets to", group, commit).await?;
         self.lag.committed(group, &offsets);

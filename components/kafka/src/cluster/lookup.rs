@@ -14,7 +14,7 @@ use super::failure::Failure;
 use super::native::queue::{FetchQueue, Polled};
 use crate::error::Error;
 use crate::limits::REQUEST_TIMEOUT;
-use crate::record::Record;
+use crate::record::KafkaRecord;
 
 type Client = Arc<BaseConsumer<Context>>;
 
@@ -22,7 +22,11 @@ type Client = Arc<BaseConsumer<Context>>;
 pub type Lookup = Arc<tokio::sync::Mutex<Option<Client>>>;
 
 impl Cluster {
-    pub async fn record_at(&self, partition: u32, offset: u64) -> Result<Option<Record>, Error> {
+    pub async fn record_at(
+        &self,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Option<KafkaRecord>, Error> {
         const OPERATION: &str = "read a record of";
         // Not under the lock: a partition without a leader holds up no other.
         let range = move |asker: &Asker| asker.range(partition);
@@ -63,7 +67,7 @@ fn first_record(
     partition: u32,
     offset: u64,
     timeout: Duration,
-) -> Result<Option<Record>, Failure> {
+) -> Result<Option<KafkaRecord>, Failure> {
     let queue = FetchQueue::new(client, topic, partition)?;
     // What the previous lookup has left.
     while !matches!(queue.poll(Duration::ZERO), Ok(None)) {}

@@ -22,7 +22,7 @@ use super::failure::Failure;
 use super::native::offsets;
 use crate::error::Error;
 use crate::limits::{LEAVE_WAIT, REQUEST_TIMEOUT, REVOKE_WAIT, SOCKET_TIMEOUT, TICK};
-use crate::member::{Commit, Membership};
+use crate::member::{CommittedOffset, Membership};
 
 type Client = BaseConsumer<GroupContext>;
 
@@ -245,7 +245,10 @@ impl ClusterMember {
             .map_err(|failure| cluster.error(operation, failure))
     }
 
-    pub async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, Error> {
+    pub async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CommittedOffset>, Error> {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -256,7 +259,7 @@ impl ClusterMember {
         self.ask("fetch committed offsets of", find).await
     }
 
-    pub async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), Error> {
+    pub async fn commit(&self, commits: &BTreeMap<u32, CommittedOffset>) -> Result<(), Error> {
         if commits.is_empty() {
             return Ok(());
         }

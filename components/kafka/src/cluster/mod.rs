@@ -41,7 +41,7 @@ use vivace_shards::mailbox::oneshot;
 use vivace_shards::{side, time};
 
 use asker::{Asker, OffsetSpec};
-pub use connection::{Connection, ErrorLog};
+pub use connection::{ErrorLog, KafkaConnection};
 use consumers::Consumers;
 use context::Context;
 use ends::Ends;
@@ -59,8 +59,8 @@ use topic::TopicInfo;
 
 use crate::error::Error;
 use crate::limits::{LOG_PAUSE, LOGS, REQUESTS};
-use crate::member::Commit;
-use crate::record::{End, Topic};
+use crate::member::CommittedOffset;
+use crate::record::{PartitionEnd, TopicMetadata};
 
 type Offsets = BTreeMap<u32, u64>;
 
@@ -79,13 +79,13 @@ pub struct Cluster {
     places: Arc<Semaphore>,
     ends: Arc<Ends<u64>>,
     /// Apart from `ends`, whose requests wait for leaders.
-    available_ends: Arc<Ends<End>>,
+    available_ends: Arc<Ends<PartitionEnd>>,
     groups: Groups,
     lookup: Lookup,
     known: Mutex<TopicInfo>,
     naming: Naming,
     /// The topic when it was looked at last, for readers.
-    seen: tokio::sync::Mutex<Option<(Instant, Option<Topic>)>>,
+    seen: tokio::sync::Mutex<Option<(Instant, Option<TopicMetadata>)>>,
     lag: Lag,
     lag_is_shown: AtomicBool,
     closed: AtomicBool,
@@ -208,7 +208,10 @@ impl Cluster {
         self.shared_ends(&self.ends, partitions, find).await
     }
 
-    pub async fn leader_ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, End>, Error> {
+    pub async fn leader_ends(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, PartitionEnd>, Error> {
         self.shared_ends(&self.available_ends, partitions, Asker::available_ends)
             .await
     }
@@ -274,7 +277,7 @@ impl Cluster {
     /// Looks at all groups once.
     async fn update_lag(&self) -> Result<(), Error> {
         for (group, partitions) in self.lag.groups() {
-            let committed = Commit::offsets(&self.commits(&group).await?);
+            let committed = CommittedOffset::offsets(&self.commits(&group).await?);
             let ends = self.ends(&partitions).await?;
             let now = i64::try_from(time::unix_nanos() / 1_000_000).unwrap_or(i64::MAX);
             self.lag.show(&group, &committed, &ends, now);

@@ -10,7 +10,7 @@ use super::Cluster;
 use super::asker::Asker;
 use crate::error::Error;
 use crate::limits::NAMING_CHECK;
-use crate::record::{KeyInCommits, Topic};
+use crate::record::{KeyInCommits, TopicMetadata};
 
 #[derive(Default)]
 pub struct Naming {
@@ -48,7 +48,7 @@ impl Naming {
 
 impl Cluster {
     /// The topic as callers know it.
-    pub(super) async fn named(&self, topic: Topic) -> Result<Topic, Error> {
+    pub(super) async fn named(&self, topic: TopicMetadata) -> Result<TopicMetadata, Error> {
         let Some(&source) = self.naming.source.get().filter(|_| topic.has_id()) else {
             return Ok(topic);
         };
@@ -58,7 +58,7 @@ impl Cluster {
             None => self.find_name(source, topic.id).await?,
         };
         Ok(match found.old_key {
-            Some(key) => Topic {
+            Some(key) => TopicMetadata {
                 id: 0,
                 key,
                 ..topic
@@ -105,7 +105,7 @@ mod tests {
     use vivace_shards::BoxError;
 
     use super::*;
-    use crate::member::Commit;
+    use crate::member::CommittedOffset;
     use crate::testing;
 
     const SOURCE: KeyInCommits = KeyInCommits {
@@ -122,7 +122,7 @@ mod tests {
         config.last_produced_offset_retry_timeout = vivace_config::types::secs(60);
         let writer = Arc::new(Cluster::new(&config)?);
         let commit = async |partition: u32, key: u64| {
-            let commit = Commit {
+            let commit = CommittedOffset {
                 offset: 0,
                 metadata: key.to_string(),
             };
@@ -150,7 +150,7 @@ mod tests {
             commit(0, key).await?;
             assert_eq!(
                 started().await?,
-                Topic {
+                TopicMetadata {
                     id: 0,
                     key,
                     ..topic

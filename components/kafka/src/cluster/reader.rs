@@ -11,9 +11,9 @@ use vivace_shards::time;
 use super::asker::Asker;
 use super::consumers::Delivery;
 use super::{Cluster, Error};
-use crate::error::ReadError;
+use crate::error::ConsumeError;
 use crate::limits::{FIRST_PAUSE, LOG_PAUSE, LOGS, LONGEST_PAUSE, TOPIC_CHECK, TOPIC_MISSING};
-use crate::reader::Fetched;
+use crate::reader::FetchedRecords;
 
 /// Reads one partition. Its state is whole at every await, so that [`ClusterReader::fetch`] may be dropped.
 pub struct ClusterReader {
@@ -24,7 +24,7 @@ pub struct ClusterReader {
     /// Where records come from. None: they have to be asked for.
     feed: Option<flume::Receiver<Delivery>>,
     /// What came while the topic was looked at.
-    held: Option<Fetched>,
+    held: Option<FetchedRecords>,
     /// For the next result.
     interrupted: bool,
     /// The key of the topic that the offsets belong to.
@@ -60,10 +60,10 @@ impl ClusterReader {
         Ok(reader)
     }
 
-    pub async fn fetch(&mut self) -> Result<Fetched, ReadError> {
+    pub async fn fetch(&mut self) -> Result<FetchedRecords, ConsumeError> {
         loop {
             if self.cluster.is_closed() {
-                return Err(ReadError::Closed);
+                return Err(ConsumeError::Closed);
             }
             // librdkafka goes on in a topic that was made anew, as if nothing had happened.
             if self.topic.is_none() || Instant::now() >= self.next_look {
@@ -85,7 +85,7 @@ impl ClusterReader {
     }
 
     /// What is held, if any of it is new to the caller.
-    fn take(&mut self) -> Option<Fetched> {
+    fn take(&mut self) -> Option<FetchedRecords> {
         let mut fetched = self.held.take()?;
         self.backoff.reset();
         // After a reader has begun anew there may be some that it had.
@@ -133,13 +133,13 @@ impl ClusterReader {
     }
 
     /// Looks whether the topic is still the same, or was so long ago.
-    async fn look(&mut self, age: Duration) -> Result<(), ReadError> {
+    async fn look(&mut self, age: Duration) -> Result<(), ConsumeError> {
         let age = self.missing_since.map_or(age, |_| Duration::ZERO);
         let mut again = TOPIC_CHECK;
         match self.cluster.seen(age).await {
             Ok(Some(seen)) => {
                 if *self.topic.get_or_insert(seen.key) != seen.key {
-                    return Err(ReadError::Replaced { id: seen.key });
+                    return Err(ConsumeError::Replaced { id: seen.key });
                 }
                 // Without topic ids it may be another topic all the same.
                 self.interrupted |= self.missing_since.take().is_some();
@@ -147,7 +147,7 @@ impl ClusterReader {
             Ok(None) => {
                 let since = self.missing_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= TOPIC_MISSING {
-                    return Err(ReadError::Deleted);
+                    return Err(ConsumeError::Deleted);
                 }
                 again = TOPIC_MISSING;
             }
@@ -155,7 +155,9 @@ impl ClusterReader {
             Err(error) => {
                 // The caller finds the refusal when it verifies the log.
                 if !error.is_retryable() {
-                    self.held.get_or_insert_with(Fetched::default).interrupted = true;
+                    self.held
+                        .get_or_insert_with(FetchedRecords::default)
+                        .interrupted = true;
                 }
                 self.wait(&error.to_string()).await;
             }
@@ -165,7 +167,7 @@ impl ClusterReader {
     }
 
     /// Why the consumer has stopped: for good, or until another attempt.
-    async fn find_out(&mut self, why: &str) -> Result<(), ReadError> {
+    async fn find_out(&mut self, why: &str) -> Result<(), ConsumeError> {
         self.look(Duration::ZERO).await?;
         let (partition, wanted) = (self.partition, self.next);
         if self.missing_since.is_some() {
@@ -174,12 +176,12 @@ impl ClusterReader {
         }
         let find = move |asker: &Asker| asker.range(partition);
         match self.cluster.ask("fetch offsets of", find).await {
-            Ok(Range { start, .. }) if start > wanted => Err(ReadError::Gone {
+            Ok(Range { start, .. }) if start > wanted => Err(ConsumeError::Gone {
                 partition,
                 wanted,
                 start,
             }),
-            Ok(Range { end, .. }) if end < wanted => Err(ReadError::Beyond {
+            Ok(Range { end, .. }) if end < wanted => Err(ConsumeError::Beyond {
                 partition,
                 wanted,
                 end,

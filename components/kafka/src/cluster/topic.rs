@@ -13,12 +13,12 @@ use crate::inspection::Inspection;
 use crate::limits::{
     BATCH_BYTES, CONFIG_CHECK, DEFAULT_MAX_MESSAGE_BYTES, FRAMING_BYTES, LEAST_MAX_MESSAGE_BYTES,
 };
-use crate::record::Topic;
+use crate::record::TopicMetadata;
 
 /// What callers have been told about the topic.
 #[derive(Default)]
 pub struct TopicInfo {
-    topic: Option<Topic>,
+    topic: Option<TopicMetadata>,
     /// When its configuration was last found good.
     checked: Option<Instant>,
     max_message_bytes: Option<u64>,
@@ -30,7 +30,7 @@ impl Cluster {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub async fn open(&self) -> Result<Topic, Error> {
+    pub async fn open(&self) -> Result<TopicMetadata, Error> {
         let found = match (
             self.ask("open", Asker::wait_for_broker).await?,
             self.settings.create,
@@ -46,7 +46,7 @@ impl Cluster {
         self.named(topic).await
     }
 
-    async fn create(&self, partitions: u32) -> Result<Topic, Error> {
+    async fn create(&self, partitions: u32) -> Result<TopicMetadata, Error> {
         // Kafka's own limit is a sixteenth of Tempo's.
         let bytes = self.settings.request_bytes();
         let created = self.ask("create", move |asker| asker.create(partitions, bytes));
@@ -113,7 +113,7 @@ impl Cluster {
         configured.min(of_topic).saturating_sub(FRAMING_BYTES)
     }
 
-    pub async fn topic(&self) -> Result<Topic, Error> {
+    pub async fn topic(&self) -> Result<TopicMetadata, Error> {
         let topic = self.remember(self.ask("describe", Asker::topic).await?)?;
         self.named(topic).await
     }
@@ -122,7 +122,7 @@ impl Cluster {
         self.ask("describe", Asker::inspect).await
     }
 
-    fn remember(&self, found: Option<Topic>) -> Result<Topic, Error> {
+    fn remember(&self, found: Option<TopicMetadata>) -> Result<TopicMetadata, Error> {
         let topic = found.ok_or_else(|| match self.settings.create {
             Some(_) => self.error("find", Failure::no_topic()),
             None => Error::NoTopic {
@@ -154,12 +154,12 @@ impl Cluster {
     }
 
     /// The topic that the caller knows, if it has asked.
-    pub(super) fn known(&self) -> Option<Topic> {
+    pub(super) fn known(&self) -> Option<TopicMetadata> {
         self.lock_known().topic
     }
 
     /// The topic as it was so long ago at most. Readers that ask at the same time share a request.
-    pub(super) async fn seen(&self, age: Duration) -> Result<Option<Topic>, Error> {
+    pub(super) async fn seen(&self, age: Duration) -> Result<Option<TopicMetadata>, Error> {
         let mut seen = self.seen.lock().await;
         if let Some((at, topic)) = *seen
             && at.elapsed() < age

@@ -13,8 +13,8 @@ use super::state::State;
 use super::{SimReader, SimTopic};
 use crate::error::{Error, ProduceError};
 use crate::limits::{KEY_BYTES, RECORD_BYTES, WRITE_GRACE};
-use crate::member::Commit;
-use crate::record::{End, Record, Topic};
+use crate::member::CommittedOffset;
+use crate::record::{KafkaRecord, PartitionEnd, TopicMetadata};
 
 type Offsets = BTreeMap<u32, u64>;
 
@@ -87,7 +87,7 @@ impl SimClient {
             let cause = "not enough in-sync replicas".to_owned();
             return Err(ProduceError::Other { cause });
         }
-        let record = Record {
+        let record = KafkaRecord {
             offset: 0,
             leader_epoch: None,
             key: Bytes::copy_from_slice(key.as_bytes()),
@@ -172,7 +172,7 @@ impl SimClient {
         answer
     }
 
-    pub async fn open(&self) -> Result<Topic, Error> {
+    pub async fn open(&self) -> Result<TopicMetadata, Error> {
         let open = |state: &mut State| {
             state.create();
             Ok(state.topic())
@@ -180,7 +180,7 @@ impl SimClient {
         self.ask("open", &[], open).await
     }
 
-    pub async fn topic(&self) -> Result<Topic, Error> {
+    pub async fn topic(&self) -> Result<TopicMetadata, Error> {
         let describe = |state: &mut State| exists(state, "describe").map(|()| state.topic());
         self.ask("describe", &[], describe).await
     }
@@ -194,7 +194,10 @@ impl SimClient {
         self.ask("fetch offsets of", partitions, find).await
     }
 
-    pub async fn leader_ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, End>, Error> {
+    pub async fn leader_ends(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, PartitionEnd>, Error> {
         let find = |state: &mut State| {
             let has_leader =
                 |partition: &&u32| state.back_at(&[**partition], Instant::now()).is_none();
@@ -208,7 +211,11 @@ impl SimClient {
         self.ask("fetch offsets of", &[], find).await
     }
 
-    pub async fn record_at(&self, partition: u32, offset: u64) -> Result<Option<Record>, Error> {
+    pub async fn record_at(
+        &self,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Option<KafkaRecord>, Error> {
         let operation = "read a record of";
         let find = |state: &mut State| {
             let (start, _) = state
@@ -248,7 +255,7 @@ impl SimClient {
         self.ask(operation, &[partition], find).await
     }
 
-    pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, Commit>, Error> {
+    pub async fn commits(&self, group: &str) -> Result<BTreeMap<u32, CommittedOffset>, Error> {
         let operation = "fetch committed offsets of";
         let find =
             |state: &mut State| may_use(state, operation, group).map(|()| state.committed(group));
@@ -258,7 +265,7 @@ impl SimClient {
     pub async fn commit_all(
         &self,
         group: &str,
-        commits: &BTreeMap<u32, Commit>,
+        commits: &BTreeMap<u32, CommittedOffset>,
     ) -> Result<(), Error> {
         let operation = "commit offsets to";
         let commit = |state: &mut State| {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::client::SimClient;
 use super::state::State;
 use crate::error::Error;
-use crate::member::Commit;
+use crate::member::CommittedOffset;
 
 /// Clones are the same member. A process that crashes has left.
 #[derive(Clone)]
@@ -116,13 +116,16 @@ impl SimMember {
         self.0.leave();
     }
 
-    pub async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, Error> {
+    pub async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CommittedOffset>, Error> {
         let mut commits = self.0.client.commits(&self.0.group).await?;
         commits.retain(|partition, _| partitions.contains(partition));
         Ok(commits)
     }
 
-    pub async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), Error> {
+    pub async fn commit(&self, commits: &BTreeMap<u32, CommittedOffset>) -> Result<(), Error> {
         self.0.client.commit_all(&self.0.group, commits).await
     }
 }

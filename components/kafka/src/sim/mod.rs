@@ -19,8 +19,8 @@ pub(crate) use member::SimMember;
 pub(crate) use reader::SimReader;
 use state::State;
 
-use crate::member::Commit;
-use crate::record::Record;
+use crate::member::CommittedOffset;
+use crate::record::KafkaRecord;
 
 /// A topic that outlives the processes which use it. Clones are the same topic.
 #[derive(Clone)]
@@ -150,17 +150,17 @@ impl SimTopic {
     }
 
     /// What a partition holds, with all records that are still under way.
-    pub fn records(&self, partition: u32) -> Vec<Record> {
+    pub fn records(&self, partition: u32) -> Vec<KafkaRecord> {
         self.change(|state| state.records(partition))
     }
 
     /// What a group has committed.
     pub fn committed(&self, group: &str) -> BTreeMap<u32, u64> {
-        Commit::offsets(&self.commits(group))
+        CommittedOffset::offsets(&self.commits(group))
     }
 
     /// The same with the metadata.
-    pub fn commits(&self, group: &str) -> BTreeMap<u32, Commit> {
+    pub fn commits(&self, group: &str) -> BTreeMap<u32, CommittedOffset> {
         self.state().committed(group)
     }
 }

@@ -6,8 +6,8 @@ use vivace_shards::rand;
 use vivace_shards::time::{Instant, timeout};
 
 use super::client::{SimClient, step};
-use crate::error::ReadError;
-use crate::reader::Fetched;
+use crate::error::ConsumeError;
+use crate::reader::FetchedRecords;
 
 pub(crate) struct SimReader {
     client: SimClient,
@@ -39,12 +39,12 @@ impl SimReader {
         }
     }
 
-    pub async fn fetch(&mut self) -> Result<Fetched, ReadError> {
+    pub async fn fetch(&mut self) -> Result<FetchedRecords, ConsumeError> {
         let topic = self.client.topic.clone();
         loop {
             let changed = topic.changed.notified();
             if self.client.is_closed() {
-                return Err(ReadError::Closed);
+                return Err(ConsumeError::Closed);
             }
             if let Some(left) = self.stalled_for() {
                 let _ = timeout(left, changed).await;
@@ -73,7 +73,7 @@ impl SimReader {
         Some(until - Instant::now()).filter(|left| !left.is_zero())
     }
 
-    fn has_result(&mut self) -> Result<bool, ReadError> {
+    fn has_result(&mut self) -> Result<bool, ConsumeError> {
         let (partition, wanted) = (self.partition, self.next);
         let now = Instant::now();
         let mut state = self.client.topic.state();
@@ -83,23 +83,23 @@ impl SimReader {
             return Ok(false);
         }
         if state.is_deleted {
-            return Err(ReadError::Deleted);
+            return Err(ConsumeError::Deleted);
         }
         let key = state.topic().key;
         if key != self.key {
-            return Err(ReadError::Replaced { id: key });
+            return Err(ConsumeError::Replaced { id: key });
         }
         let mut unchecked = state.truncations.iter().skip(self.truncations);
         self.interrupted |= unchecked.any(|(of, at)| *of == partition && *at < wanted);
         self.truncations = state.truncations.len();
         match state.range(partition) {
             None => Ok(false),
-            Some((start, _)) if wanted < start => Err(ReadError::Gone {
+            Some((start, _)) if wanted < start => Err(ConsumeError::Gone {
                 partition,
                 wanted,
                 start,
             }),
-            Some((_, end)) if wanted > end => Err(ReadError::Beyond {
+            Some((_, end)) if wanted > end => Err(ConsumeError::Beyond {
                 partition,
                 wanted,
                 end,
@@ -109,7 +109,7 @@ impl SimReader {
     }
 
     /// Some of what is there.
-    fn take(&mut self) -> Fetched {
+    fn take(&mut self) -> FetchedRecords {
         let state = self.client.topic.state();
         let end = state.range(self.partition).map_or(0, |(_, end)| end);
         let some = 1 + rand::below(end.saturating_sub(self.next).max(1));
@@ -118,7 +118,7 @@ impl SimReader {
             Some(last) if records.len() as u64 == some => last.offset + 1,
             _ => end,
         };
-        Fetched {
+        FetchedRecords {
             records,
             next_offset: self.next,
             interrupted: std::mem::take(&mut self.interrupted) || state.fails(),

@@ -6,8 +6,8 @@ use vivace_shards::rand;
 use vivace_shards::time::Instant;
 
 use super::member::Members;
-use crate::member::Commit;
-use crate::record::{End, Record, Topic};
+use crate::member::CommittedOffset;
+use crate::record::{KafkaRecord, PartitionEnd, TopicMetadata};
 
 pub(super) struct State {
     key: u64,
@@ -20,7 +20,7 @@ pub(super) struct State {
     pub fail_one_in: u64,
     pub denied_groups: BTreeSet<String>,
     partitions: Vec<Partition>,
-    groups: BTreeMap<String, BTreeMap<u32, Commit>>,
+    groups: BTreeMap<String, BTreeMap<u32, CommittedOffset>>,
     members: BTreeMap<String, Members>,
     /// No broker answers before that.
     pub away_until: Option<Instant>,
@@ -42,7 +42,7 @@ struct Partition {
     leader_epoch: i32,
     leaderless_until: Option<Instant>,
     /// By offset. There may be gaps.
-    records: VecDeque<Record>,
+    records: VecDeque<KafkaRecord>,
     /// Under way, in order.
     coming: VecDeque<Coming>,
 }
@@ -50,7 +50,7 @@ struct Partition {
 struct Coming {
     ticket: u64,
     at: Instant,
-    record: Record,
+    record: KafkaRecord,
 }
 
 impl Partition {
@@ -65,7 +65,7 @@ impl Partition {
             let offset = self.end;
             self.end += 1;
             arrived.insert(coming.ticket, offset);
-            self.records.push_back(Record {
+            self.records.push_back(KafkaRecord {
                 offset,
                 leader_epoch: Some(self.leader_epoch),
                 ..coming.record
@@ -97,8 +97,8 @@ impl State {
         state
     }
 
-    pub fn topic(&self) -> Topic {
-        Topic {
+    pub fn topic(&self) -> TopicMetadata {
+        TopicMetadata {
             id: if self.has_id { self.key } else { 0 },
             key: self.key,
             partitions: u32::try_from(self.partitions.len()).unwrap_or(u32::MAX),
@@ -139,9 +139,9 @@ impl State {
         Some((partition.start, partition.end))
     }
 
-    pub fn end(&self, partition: u32) -> Option<End> {
+    pub fn end(&self, partition: u32) -> Option<PartitionEnd> {
         let partition = self.partition(partition)?;
-        Some(End {
+        Some(PartitionEnd {
             offset: partition.end,
             leader_epoch: Some(partition.leader_epoch),
         })
@@ -194,7 +194,7 @@ impl State {
     }
 
     /// Sends a record, behind those that were sent before. None: there is no such partition.
-    pub fn send(&mut self, partition: u32, record: Record, at: Instant) -> Option<u64> {
+    pub fn send(&mut self, partition: u32, record: KafkaRecord, at: Instant) -> Option<u64> {
         let ticket = self.next_ticket;
         let coming = &mut self.partition_mut(partition)?.coming;
         let at = coming.back().map_or(at, |last| last.at.max(at));
@@ -242,7 +242,7 @@ impl State {
         }
     }
 
-    pub fn records(&mut self, partition: u32) -> Vec<Record> {
+    pub fn records(&mut self, partition: u32) -> Vec<KafkaRecord> {
         let Some(partition) = self.partitions.get_mut(partition as usize) else {
             return Vec::new();
         };
@@ -251,7 +251,7 @@ impl State {
     }
 
     /// Up to `most` records from an offset on.
-    pub fn read(&self, partition: u32, from: u64, most: u64) -> Vec<Record> {
+    pub fn read(&self, partition: u32, from: u64, most: u64) -> Vec<KafkaRecord> {
         let Some(partition) = self.partition(partition) else {
             return Vec::new();
         };
@@ -272,7 +272,7 @@ impl State {
         self.members.entry(group.to_owned()).or_default()
     }
 
-    pub fn committed(&self, group: &str) -> BTreeMap<u32, Commit> {
+    pub fn committed(&self, group: &str) -> BTreeMap<u32, CommittedOffset> {
         self.groups.get(group).cloned().unwrap_or_default()
     }
 
@@ -280,7 +280,7 @@ impl State {
         self.groups.remove(group);
     }
 
-    pub fn commit(&mut self, group: &str, commits: BTreeMap<u32, Commit>) {
+    pub fn commit(&mut self, group: &str, commits: BTreeMap<u32, CommittedOffset>) {
         self.groups
             .entry(group.to_owned())
             .or_default()

@@ -6,7 +6,7 @@ use std::ptr::null;
 
 use rdkafka::consumer::BaseConsumer;
 use vivace_config::blocks::ingest::Kafka;
-use vivace_kafka::Connection;
+use vivace_kafka::KafkaConnection;
 
 unsafe extern "C" {
     fn atexit(handler: extern "C" fn()) -> c_int;
@@ -23,7 +23,7 @@ fn openssl_stays_usable_until_the_process_is_gone() {
     // Handlers run in reverse order, so this one follows any that OpenSSL registers below.
     // SAFETY: the handler is a function of this program, and a panic in it aborts.
     assert_eq!(unsafe { atexit(assert_openssl_is_usable) }, 0);
-    let mut connection = Connection::new(&Kafka::default()).unwrap();
+    let mut connection = KafkaConnection::new(&Kafka::default()).unwrap();
     let config = connection.config().remove("bootstrap.servers");
     config.create::<BaseConsumer>().unwrap();
 }

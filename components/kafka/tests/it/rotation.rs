@@ -9,7 +9,7 @@ use futures_util::future::try_join;
 use vivace_config::blocks::ingest::Kafka as Config;
 use vivace_config::types::secs;
 use vivace_kafka::testing::{Cluster, Setup};
-use vivace_kafka::{Commit, Kafka, Membership};
+use vivace_kafka::{CommittedOffset, Kafka, Membership};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::side;
 use vivace_shards::time::{sleep, timeout};
@@ -158,7 +158,7 @@ async fn rotate(rotation: Arc<Rotation>) -> Result {
         kafka.commit("group", &offsets([(0, 2)])).await.is_ok()
     })
     .await?;
-    let commits = BTreeMap::from([(0, Commit::default())]);
+    let commits = BTreeMap::from([(0, CommittedOffset::default())]);
     let commits = async || has_all().await && member.commit(&commits).await.is_ok();
     until("a member's commit", commits).await?;
     let last = write(&kafka, 0, "last").await?;

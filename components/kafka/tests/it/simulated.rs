@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_kafka::sim::SimTopic;
-use vivace_kafka::{Kafka, ProduceError, ReadError, Reader};
+use vivace_kafka::{ConsumeError, Kafka, ProduceError, TopicReader};
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, rand, spawn};
@@ -63,7 +63,7 @@ impl Control for SimTopic {
 }
 
 /// Runs a test on a topic of two partitions, the first of which has three records that the reader has read.
-fn with_reader<F: Future<Output = Result> + 'static>(test: fn(SimTopic, Kafka, Reader) -> F) {
+fn with_reader<F: Future<Output = Result> + 'static>(test: fn(SimTopic, Kafka, TopicReader) -> F) {
     let run = move || async move {
         let topic = SimTopic::new(2);
         let kafka = Kafka::simulated(topic.clone());
@@ -88,7 +88,10 @@ fn a_truncated_log_reuses_offsets_in_a_new_epoch() {
         assert_eq!(record.leader_epoch, Some(1));
         topic.truncate(0, 1);
         let error = reader.fetch().await.unwrap_err();
-        assert!(matches!(error, ReadError::Beyond { end: 1, .. }), "{error}");
+        assert!(
+            matches!(error, ConsumeError::Beyond { end: 1, .. }),
+            "{error}"
+        );
         Ok(())
     });
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join;
-use vivace_kafka::{Commit, Kafka, Member, Membership, ProduceError, ReadError, Record};
+use vivace_kafka::{
+    CommittedOffset, ConsumeError, GroupMember, Kafka, KafkaRecord, Membership, ProduceError,
+};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 
 use crate::support::{NextRecords as _, Result, noise, offsets, take, texts, write};
@@ -59,7 +61,7 @@ async fn deleted(place: &impl TopicProvider) -> Result {
     take(&mut reader, 1).await?;
     assert!(kafka.record_at(0, 0).await?.is_some());
     control.delete().await?;
-    assert_eq!(reader.next().await.unwrap_err(), ReadError::Deleted);
+    assert_eq!(reader.next().await.unwrap_err(), ConsumeError::Deleted);
     drop(reader);
     let missing = kafka.topic().await.unwrap_err();
     assert!(
@@ -147,7 +149,7 @@ async fn records(place: &impl TopicProvider) -> Result {
     assert!(all.iter().map(|record| record.offset).eq(0..10));
     assert!(all.iter().all(|record| record.key == "tenant"));
     let now = i64::try_from(unix_nanos() / 1_000_000)?;
-    let is_young = |record: &Record| (0..60_000).contains(&(now - record.timestamp_millis));
+    let is_young = |record: &KafkaRecord| (0..60_000).contains(&(now - record.timestamp_millis));
     assert!(all.iter().all(is_young));
     // Others read the same partition, from elsewhere on, and another one.
     let mut late = kafka.read(1, 7)?;
@@ -262,7 +264,7 @@ async fn commits(place: &impl TopicProvider) -> Result {
     let metadata = "generation 2".to_owned();
     let commits = BTreeMap::from([(
         0,
-        Commit {
+        CommittedOffset {
             offset: 1,
             metadata,
         },
@@ -299,7 +301,7 @@ async fn retention(place: &impl TopicProvider) -> Result {
     control.delete_before(0, 6).await?;
     assert_eq!(kafka.starts(&[0]).await?, offsets([(0, 6)]));
     assert_eq!(kafka.ends(&[0]).await?, offsets([(0, 10)]));
-    let gone = |wanted| ReadError::Gone {
+    let gone = |wanted| ConsumeError::Gone {
         partition: 0,
         wanted,
         start: 6,
@@ -316,7 +318,7 @@ async fn retention(place: &impl TopicProvider) -> Result {
     );
     let beyond = kafka.read(0, 11)?.next().await.unwrap_err();
     assert!(
-        matches!(beyond, ReadError::Beyond { end: 10, .. }),
+        matches!(beyond, ConsumeError::Beyond { end: 10, .. }),
         "{beyond}"
     );
     Ok(())
@@ -332,7 +334,7 @@ async fn replaced(place: &impl TopicProvider) -> Result {
     let told = reader.next().await.unwrap_err();
     let after = kafka.topic().await?;
     assert_ne!(after.id, before.id);
-    assert_eq!(told, ReadError::Replaced { id: after.id });
+    assert_eq!(told, ConsumeError::Replaced { id: after.id });
     assert_eq!(write(&kafka, 0, "new").await?, 0);
     assert_eq!(texts(&take(&mut kafka.read(0, 0)?, 1).await?), ["new"]);
     Ok(())
@@ -344,7 +346,7 @@ async fn closed(place: &impl TopicProvider) -> Result {
     let mut reader = kafka.read(0, 0)?;
     take(&mut reader, 1).await?;
     kafka.close().await;
-    assert_eq!(reader.next().await.unwrap_err(), ReadError::Closed);
+    assert_eq!(reader.next().await.unwrap_err(), ConsumeError::Closed);
     let error = kafka.produce(0, "t", vec![]).await.unwrap_err();
     assert_eq!(error, ProduceError::Canceled);
     assert!(!kafka.topic().await.unwrap_err().is_retryable());
@@ -352,7 +354,7 @@ async fn closed(place: &impl TopicProvider) -> Result {
 }
 
 /// Waits until a member has so many partitions.
-async fn holding(member: &Member, count: usize) -> Result<BTreeSet<u32>> {
+async fn holding(member: &GroupMember, count: usize) -> Result<BTreeSet<u32>> {
     loop {
         let held = member.partitions().await?;
         if held.len() == count {
@@ -373,7 +375,7 @@ async fn members(place: &impl TopicProvider) -> Result {
     let first = kafka.join(membership("first", false)).await?;
     assert_eq!(holding(&first, 4).await?.last(), Some(&3));
     assert_eq!(first.committed(&[0, 3]).await?, BTreeMap::new());
-    let commit = |offset, metadata: &str| Commit {
+    let commit = |offset, metadata: &str| CommittedOffset {
         offset,
         metadata: metadata.to_owned(),
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vivace_kafka::testing::Cluster;
-use vivace_kafka::{Kafka, ReadError, Reader, Record};
+use vivace_kafka::{ConsumeError, Kafka, KafkaRecord, TopicReader};
 use vivace_shards::BoxError;
 pub use vivace_shards::testing::on_shard;
 
@@ -13,11 +13,11 @@ pub type Result<T = ()> = std::result::Result<T, BoxError>;
 
 pub trait NextRecords {
     /// The records of the next fetch that has any.
-    async fn next(&mut self) -> std::result::Result<Vec<Record>, ReadError>;
+    async fn next(&mut self) -> std::result::Result<Vec<KafkaRecord>, ConsumeError>;
 }
 
-impl NextRecords for Reader {
-    async fn next(&mut self) -> std::result::Result<Vec<Record>, ReadError> {
+impl NextRecords for TopicReader {
+    async fn next(&mut self) -> std::result::Result<Vec<KafkaRecord>, ConsumeError> {
         loop {
             let records = self.fetch().await?.records;
             if !records.is_empty() {
@@ -64,7 +64,7 @@ pub async fn write(kafka: &Kafka, partition: u32, text: impl ToString) -> Result
 }
 
 /// The next `count` records.
-pub async fn take(reader: &mut Reader, count: usize) -> Result<Vec<Record>> {
+pub async fn take(reader: &mut TopicReader, count: usize) -> Result<Vec<KafkaRecord>> {
     let mut records = Vec::new();
     while records.len() < count {
         let more = reader.next().await?;
@@ -76,8 +76,8 @@ pub async fn take(reader: &mut Reader, count: usize) -> Result<Vec<Record>> {
 }
 
 /// The records as texts.
-pub fn texts(records: &[Record]) -> Vec<String> {
-    let text = |record: &Record| String::from_utf8_lossy(&record.value).into_owned();
+pub fn texts(records: &[KafkaRecord]) -> Vec<String> {
+    let text = |record: &KafkaRecord| String::from_utf8_lossy(&record.value).into_owned();
     records.iter().map(text).collect()
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use vivace_config::types::secs;
 use vivace_kafka::testing::{Cluster, Setup};
-use vivace_kafka::{Error, Kafka, ProduceError, ReadError};
+use vivace_kafka::{ConsumeError, Error, Kafka, ProduceError};
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{Class, side, spawn};
 use vivace_testkit::free_address;
@@ -154,7 +154,7 @@ fn clients_outlive_their_broker() -> Result {
             cluster.lock().unwrap().kill(0);
             cluster.lock().unwrap().wipe(0)?;
             start().await??;
-            assert_eq!(reader.next().await.unwrap_err(), ReadError::Deleted);
+            assert_eq!(reader.next().await.unwrap_err(), ConsumeError::Deleted);
             assert_ne!(retried(|| kafka.open()).await?.key, before.key);
             assert_eq!(write(&kafka, 0, "new").await?, 0);
             let new = take(&mut kafka.read(0, 0)?, 1).await?;

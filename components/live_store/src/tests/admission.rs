@@ -1,7 +1,7 @@
 //! What may come in, and what is said about the rest.
 
 use super::support::{batch, find, simulate, store, store_with, text_of};
-use crate::{Admission, Config, Discarded, Reason, Shared, TraceLimits};
+use crate::{Admission, Config, DiscardReason, Discarded, SharedLiveState, TraceLimits};
 use std::time::Duration;
 use vivace_shards::metrics::render;
 use vivace_shards::time::Instant;
@@ -40,7 +40,7 @@ fn a_trace_that_grows_too_large_is_cut_out_of_its_batch() {
         assert_eq!(
             discarded,
             [Discarded {
-                reason: Reason::TraceTooLarge,
+                reason: DiscardReason::TraceTooLarge,
                 spans: 3
             }]
         );
@@ -80,7 +80,7 @@ fn live_traces_are_counted_over_all_shards_and_end_by_themselves() {
             max_bytes_per_trace: 0,
             max_live_traces: 2,
         };
-        let shared = Shared::new(1, "single-tenant");
+        let shared = SharedLiveState::new(1, "single-tenant");
         let (one, _) = store_with(Config::default(), limits, shared.clone());
         let (two, _) = store_with(Config::default(), limits, shared);
         let now = Instant::now();
@@ -105,7 +105,7 @@ fn live_traces_are_counted_over_all_shards_and_end_by_themselves() {
             assert_eq!(
                 discarded,
                 [Discarded {
-                    reason: Reason::LiveTracesExceeded,
+                    reason: DiscardReason::LiveTracesExceeded,
                     spans: 2
                 }]
             );
@@ -172,7 +172,7 @@ fn a_full_index_refuses_with_its_name_and_an_open_ticket_holds_its_place() {
 
 #[test]
 fn every_name_is_there_from_the_first_scrape() {
-    let shared = Shared::new(1, "single-tenant");
+    let shared = SharedLiveState::new(1, "single-tenant");
     let text = render() + &text_of(&shared);
     for line in [
         r#"tempo_live_store_traces_created_total{tenant="single-tenant"} 0"#,

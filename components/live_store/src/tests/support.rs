@@ -1,6 +1,6 @@
 //! Batches, a log in memory, and a store over it.
 
-use crate::{BoxError, Config, RecordReader, Shared, Store, TraceLimits};
+use crate::{BoxError, Config, RecordReader, SharedLiveState, Store, TraceLimits};
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, ready};
 use std::cell::RefCell;
@@ -77,7 +77,11 @@ impl RecordReader for Log {
     }
 }
 
-pub fn store_with(config: Config, limits: TraceLimits, shared: Arc<Shared>) -> (Store, Rc<Log>) {
+pub fn store_with(
+    config: Config,
+    limits: TraceLimits,
+    shared: Arc<SharedLiveState>,
+) -> (Store, Rc<Log>) {
     let log = Rc::new(Log::default());
     (
         Store::new(config, shared, move |_| limits, log.clone()),
@@ -86,11 +90,11 @@ pub fn store_with(config: Config, limits: TraceLimits, shared: Arc<Shared>) -> (
 }
 
 pub fn store(config: Config, limits: TraceLimits) -> (Store, Rc<Log>) {
-    store_with(config, limits, Shared::new(1, "single-tenant"))
+    store_with(config, limits, SharedLiveState::new(1, "single-tenant"))
 }
 
-/// The metrics of one `Shared`: other tests of the process have theirs.
-pub fn text_of(shared: &Shared) -> String {
+/// The metrics of one `SharedLiveState`: other tests of the process have theirs.
+pub fn text_of(shared: &SharedLiveState) -> String {
     prometheus::TextEncoder::new()
         .encode_to_string(&shared.collect())
         .unwrap()

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
+use vivace_metrics_generator_io::{
+    Endpoints, RemoteMetricKind, RemoteValue, RemoteWriter, Samples, TenantSettings,
+};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -71,8 +73,8 @@ fn collection(round: usize) -> Samples {
             ("span_name", &operation),
             ("status_code", "STATUS_CODE_UNSET"),
         ];
-        let value = Value::Number((round * series) as f64);
-        samples.push(&labels, Kind::Histogram, now_ms, value, &[]);
+        let value = RemoteValue::Number((round * series) as f64);
+        samples.push(&labels, RemoteMetricKind::Histogram, now_ms, value, &[]);
     }
     samples
 }
@@ -99,10 +101,16 @@ fn idle(endpoints: &Arc<Endpoints>, runtime: &tokio::runtime::Runtime) -> Result
     for tenant in 0..TENANTS {
         let folder = folder.path().join(tenant.to_string());
         let settings = TenantSettings::default();
-        let (mut writer, _) = Writer::open(&folder, endpoints, settings, runtime.handle())?;
+        let (mut writer, _) = RemoteWriter::open(&folder, endpoints, settings, runtime.handle())?;
         let mut samples = Samples::new();
         let labels = [("__name__", "m")];
-        samples.push(&labels, Kind::Gauge, 1, Value::Number(1.0), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            1,
+            RemoteValue::Number(1.0),
+            &[],
+        );
         writer.append(b"", &samples)?;
         writers.push(writer);
     }
@@ -129,7 +137,8 @@ fn main() -> Result {
     for round in 0..RUNS {
         let folder = tempfile::tempdir()?;
         let settings = TenantSettings::default();
-        let (mut writer, _) = Writer::open(folder.path(), &endpoints, settings, runtime.handle())?;
+        let (mut writer, _) =
+            RemoteWriter::open(folder.path(), &endpoints, settings, runtime.handle())?;
         let began = Instant::now();
         let samples = collection(round);
         encoded.push(began.elapsed());

@@ -15,11 +15,11 @@ mod writer;
 
 pub use endpoint::Endpoints;
 pub use error::Error;
-pub use native::NativeHistogram;
-pub use samples::{Exemplar, Kind, Samples, Value};
+pub use native::RemoteHistogram;
+pub use samples::{Exemplar, RemoteMetricKind, RemoteValue, Samples};
 pub use service::{
     EmbeddedLog, GeneratorContext, GroupAssignment, InputTopic, RunningGenerator,
     configured_endpoints,
 };
 pub use tenant::TenantSettings;
-pub use writer::Writer;
+pub use writer::RemoteWriter;

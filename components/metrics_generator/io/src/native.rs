@@ -4,7 +4,7 @@ use crate::wire::{BucketSpan, Count, Histogram, ResetHint, ZeroCount};
 
 /// An exponential histogram. Counts are whole unless observations count as fractions.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct NativeHistogram {
+pub struct RemoteHistogram {
     pub schema: i8,
     pub zero_threshold: f64,
     pub zero_count: f64,
@@ -23,7 +23,7 @@ fn whole(count: f64) -> bool {
     (0.0..=MOST_WHOLE).contains(&count) && count.fract() == 0.0
 }
 
-impl NativeHistogram {
+impl RemoteHistogram {
     pub(crate) fn to_wire(&self, at_ms: i64) -> Histogram {
         let counts = || self.buckets.iter().map(|(_, count)| *count);
         let mut out = Histogram {
@@ -76,11 +76,11 @@ impl NativeHistogram {
 mod tests {
     use super::*;
 
-    fn histogram(buckets: &[(i32, f64)]) -> NativeHistogram {
-        NativeHistogram {
+    fn histogram(buckets: &[(i32, f64)]) -> RemoteHistogram {
+        RemoteHistogram {
             count: buckets.iter().map(|(_, count)| count).sum(),
             buckets: buckets.to_vec(),
-            ..NativeHistogram::default()
+            ..RemoteHistogram::default()
         }
     }
 

@@ -6,13 +6,13 @@ use foldhash::fast::RandomState;
 use prost::Message;
 
 use crate::limits::{CHUNK_BYTES, CHUNK_SAMPLES, COMPRESSION_LEVEL};
-use crate::native::NativeHistogram;
+use crate::native::RemoteHistogram;
 use crate::wire::v2::{Exemplar as WireExemplar, Metadata, Request, TimeSeries};
 use crate::wire::{MetricType, STALE_BITS, Sample};
 
 /// What a metric is, for receivers that keep it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum RemoteMetricKind {
     Counter,
     Gauge,
     /// Classic or native. Names of classic ones end in `_bucket`, `_sum` and `_count`.
@@ -21,9 +21,9 @@ pub enum Kind {
 
 /// What a series is worth at one time.
 #[derive(Clone, Copy, Debug)]
-pub enum Value<'a> {
+pub enum RemoteValue<'a> {
     Number(f64),
-    Native(&'a NativeHistogram),
+    Native(&'a RemoteHistogram),
     /// The series has ended.
     Stale,
 }
@@ -68,9 +68,9 @@ impl Samples {
     pub fn push(
         &mut self,
         labels: &[(&str, &str)],
-        kind: Kind,
+        kind: RemoteMetricKind,
         at_ms: i64,
-        value: Value<'_>,
+        value: RemoteValue<'_>,
         exemplars: &[Exemplar<'_>],
     ) {
         debug_assert!(
@@ -151,9 +151,9 @@ impl Chunk {
     fn push(
         &mut self,
         labels: &[(&str, &str)],
-        kind: Kind,
+        kind: RemoteMetricKind,
         at_ms: i64,
-        value: Value<'_>,
+        value: RemoteValue<'_>,
         exemplars: &[Exemplar<'_>],
     ) {
         let mut series = TimeSeries {
@@ -169,9 +169,9 @@ impl Chunk {
             timestamp: at_ms,
         };
         match value {
-            Value::Number(value) => series.samples.push(number(value)),
-            Value::Stale => series.samples.push(number(f64::from_bits(STALE_BITS))),
-            Value::Native(native) => series.histograms.push(native.to_wire(at_ms)),
+            RemoteValue::Number(value) => series.samples.push(number(value)),
+            RemoteValue::Stale => series.samples.push(number(f64::from_bits(STALE_BITS))),
+            RemoteValue::Native(native) => series.histograms.push(native.to_wire(at_ms)),
         }
         for exemplar in exemplars {
             series.exemplars.push(WireExemplar {
@@ -184,9 +184,9 @@ impl Chunk {
             });
         }
         let kind = match kind {
-            Kind::Counter => MetricType::Counter,
-            Kind::Gauge => MetricType::Gauge,
-            Kind::Histogram => MetricType::Histogram,
+            RemoteMetricKind::Counter => MetricType::Counter,
+            RemoteMetricKind::Gauge => MetricType::Gauge,
+            RemoteMetricKind::Histogram => MetricType::Histogram,
         };
         series.metadata = Some(Metadata { kind: kind as i32 });
         self.bytes += series.encoded_len();

@@ -21,7 +21,7 @@ use crate::tenant::{Tenant, TenantSettings};
 
 /// Takes the samples of one tenant and sends them to all endpoints. Dropped, it sends no more; the queue stays.
 #[derive(Debug)]
-pub struct Writer {
+pub struct RemoteWriter {
     /// The folder's name, for logs and metrics.
     name: String,
     // Before the queue, so that its metrics are gone when another writer may open it.
@@ -41,7 +41,7 @@ struct Running {
     durable: watch::Receiver<u64>,
 }
 
-impl Writer {
+impl RemoteWriter {
     /// Opens or makes the queue in a folder, which is called like the tenant. Gives the newest checkpoint that is durable.
     ///
     /// Blocks. Each sender begins where it stopped; one for a new endpoint begins at the newest entry.
@@ -165,7 +165,7 @@ impl Writer {
     }
 }
 
-impl Drop for Writer {
+impl Drop for RemoteWriter {
     fn drop(&mut self) {
         // Fails if nothing was ever appended.
         let _ = newest().remove_label_values(&[&self.name]);

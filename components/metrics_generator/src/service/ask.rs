@@ -6,10 +6,10 @@ use std::sync::Arc;
 use vivace_shards::mailbox::Reply;
 
 use super::checkpoint::{Checkpoint, Position};
-use crate::generator::{Generator, Taken};
-use crate::settings::Settings;
+use crate::generator::{Generator, ShardCounts};
+use crate::settings::GeneratorSettings;
 
-pub enum Ask {
+pub enum ShardRequest {
     /// Read and count.
     Begin(Arc<Begin>),
     /// Hand over what was counted.
@@ -54,7 +54,7 @@ pub struct Order {
     /// Hand over what was counted.
     pub due: bool,
     /// How to go on after that; None: not at all.
-    pub settings: Option<Arc<Settings>>,
+    pub settings: Option<Arc<GeneratorSettings>>,
     /// Nothing came for long: forget the tenant, unless something has come by now.
     pub is_idle: bool,
 }
@@ -74,8 +74,8 @@ pub struct Counted {
 pub struct CountedTenant {
     pub name: Arc<str>,
     /// It was counted with these.
-    pub settings: Arc<Settings>,
-    pub taken: Taken,
+    pub settings: Arc<GeneratorSettings>,
+    pub taken: ShardCounts,
     /// Its spans can still matter to records that are not read yet, however long ago they came by the wall clock.
     pub is_waiting: bool,
     /// What the shard needs no more. To drop it there would hold others up.

@@ -12,21 +12,21 @@ use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, side};
 
-use super::ask::{Ask, Begin, Counted, CountedTenant, Order, Orders};
+use super::ask::{Begin, Counted, CountedTenant, Order, Orders, ShardRequest};
 use super::checkpoint::Checkpoint;
-use super::log::{Overrides, Sinks};
+use super::log::{OverridesSource, SampleSinks};
 use super::metrics::CollectorMetrics;
-use super::outputs::{Due, Outputs, Round};
-use super::tenants::Common;
+use super::outputs::{DueTenant, Outputs, Round};
+use super::tenants::GeneratorEnvironment;
 use super::unix_ms;
 use crate::limits::{DELIVERY_CHECK, IDLE_LOOK, INTERVALS, READ_AGAIN, STOP_PATIENCE};
-use crate::settings::Settings;
+use crate::settings::GeneratorSettings;
 
 /// What makes samples for the whole process.
-pub struct Collector<S: Sinks> {
-    common: Common,
-    overrides: Rc<dyn Overrides>,
-    shards: Arc<[Sender<Ask>]>,
+pub struct Collector<S: SampleSinks> {
+    common: GeneratorEnvironment,
+    overrides: Rc<dyn OverridesSource>,
+    shards: Arc<[Sender<ShardRequest>]>,
     /// None while it works.
     outputs: Option<Outputs<S>>,
     known: HashMap<Arc<str>, Known>,
@@ -39,20 +39,20 @@ pub struct Collector<S: Sinks> {
 struct Known {
     limits: Arc<TenantLimits>,
     /// Those that spans are counted with.
-    settings: Arc<Settings>,
+    settings: Arc<GeneratorSettings>,
     /// Those that follow; None: the tenant ends.
-    next: Option<Arc<Settings>>,
+    next: Option<Arc<GeneratorSettings>>,
     /// When its samples were made. Not by a clock that somebody may set.
     last: Instant,
     /// Nothing came for long.
     is_idle: bool,
 }
 
-impl<S: Sinks> Collector<S> {
+impl<S: SampleSinks> Collector<S> {
     pub fn new(
-        common: Common,
-        overrides: Rc<dyn Overrides>,
-        shards: Arc<[Sender<Ask>]>,
+        common: GeneratorEnvironment,
+        overrides: Rc<dyn OverridesSource>,
+        shards: Arc<[Sender<ShardRequest>]>,
         (sinks, log): (Arc<S>, u64),
     ) -> Self {
         Self {
@@ -86,11 +86,11 @@ impl<S: Sinks> Collector<S> {
                     at_end: checkpoints.is_none(),
                     checkpoints: checkpoints.take().unwrap_or_default(),
                 });
-                self.tell(|| Ask::Begin(Arc::clone(&begin))).await;
+                self.tell(|| ShardRequest::Begin(Arc::clone(&begin))).await;
                 self.collect_until(&stop).await;
             } else if checkpoints.take().is_some() {
                 // The log keeps nothing for them.
-                self.tell(|| Ask::End).await;
+                self.tell(|| ShardRequest::End).await;
             }
             let _ = timeout(IDLE_LOOK, stop.wait()).await;
         }
@@ -107,7 +107,7 @@ impl<S: Sinks> Collector<S> {
         }
     }
 
-    async fn tell(&self, ask: impl Fn() -> Ask) {
+    async fn tell(&self, ask: impl Fn() -> ShardRequest) {
         for shard in &*self.shards {
             // It is gone only if the process stops.
             let _ = shard.send(ask()).await;
@@ -168,7 +168,7 @@ impl<S: Sinks> Collector<S> {
             }
             // Tenants stay known until their last samples are durable.
             if self.known.is_empty() && !self.overrides.any() {
-                return self.tell(|| Ask::End).await;
+                return self.tell(|| ShardRequest::End).await;
             }
         }
     }
@@ -192,7 +192,7 @@ impl<S: Sinks> Collector<S> {
         let orders = Arc::new(self.orders(ends));
         let answers = self.shards.iter().map(|shard| {
             let (reply, counted) = oneshot();
-            let take = Ask::Take {
+            let take = ShardRequest::Take {
                 now_ms,
                 orders: Arc::clone(&orders),
                 reply,
@@ -250,7 +250,11 @@ impl<S: Sinks> Collector<S> {
             let offsets = Arc::clone(&committed);
             async move {
                 // A shard that is gone commits nothing: it counts again after the next start.
-                if shard.send(Ask::Commit { offsets, reply }).await.is_ok() {
+                if shard
+                    .send(ShardRequest::Commit { offsets, reply })
+                    .await
+                    .is_ok()
+                {
                     let _ = done.await;
                 }
             }
@@ -284,7 +288,7 @@ impl<S: Sinks> Collector<S> {
     }
 
     /// The settings of a tenant whose limits are new; says what can't be used.
-    fn resolve(&self, limits: &TenantLimits, tenant: &str) -> Option<Arc<Settings>> {
+    fn resolve(&self, limits: &TenantLimits, tenant: &str) -> Option<Arc<GeneratorSettings>> {
         let (settings, problems) = self.common.resolve(limits, tenant);
         for problem in &problems {
             tracing::warn!(msg = "updating the processors failed: some of the tenant's settings are invalid", tenant, error = %problem);
@@ -295,7 +299,7 @@ impl<S: Sinks> Collector<S> {
     }
 
     /// Remembers how tenants go on.
-    fn know<'a>(&mut self, tenants: impl Iterator<Item = &'a Due>) {
+    fn know<'a>(&mut self, tenants: impl Iterator<Item = &'a DueTenant>) {
         for due in tenants {
             let Some(settings) = &due.next else {
                 continue;
@@ -322,10 +326,10 @@ impl<S: Sinks> Collector<S> {
         orders: &Orders,
     ) -> Round {
         let (mut log, mut positions, mut rewound) = (None, BTreeMap::new(), BTreeMap::new());
-        let mut tenants: HashMap<Arc<str>, Due> = HashMap::new();
+        let mut tenants: HashMap<Arc<str>, DueTenant> = HashMap::new();
         for (name, order) in orders.iter().filter(|(_, order)| order.due) {
             let known = &self.known[name];
-            let due = Due {
+            let due = DueTenant {
                 name: Arc::clone(name),
                 counted: Vec::new(),
                 settings: Arc::clone(&known.settings),
@@ -341,7 +345,7 @@ impl<S: Sinks> Collector<S> {
             for counted in answer.tenants {
                 let due = tenants.entry(Arc::clone(&counted.name)).or_insert_with(|| {
                     let limits = self.overrides.of(&counted.name);
-                    Due {
+                    DueTenant {
                         name: Arc::clone(&counted.name),
                         counted: Vec::new(),
                         next: Some(Arc::clone(&counted.settings)),

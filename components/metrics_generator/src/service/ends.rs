@@ -9,19 +9,19 @@ use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{Class, Task, spawn};
 
 use super::backoff::RetryTimer;
-use super::log::Log;
+use super::log::InputLog;
 use super::unix_ms;
 use crate::limits::{ENDS_INTERVAL, ENDS_TIMEOUT};
 
 /// The result of one poll.
 pub struct Ends {
     pub offsets: BTreeMap<u32, u64>,
-    pub asked: Asked,
+    pub asked: PollStart,
 }
 
 /// When a poll began.
 #[derive(Clone, Copy)]
-pub struct Asked {
+pub struct PollStart {
     /// By the clock of this process.
     pub wall_ms: i64,
     /// By the clocks of distributors, where those are ahead.
@@ -40,7 +40,7 @@ pub struct EndPoller {
 }
 
 impl EndPoller {
-    pub fn start<L: Log>(log: Rc<L>, partitions: Vec<u32>) -> Self {
+    pub fn start<L: InputLog>(log: Rc<L>, partitions: Vec<u32>) -> Self {
         let state = Rc::new(State::default());
         let own = Rc::clone(&state);
         Self {
@@ -64,11 +64,11 @@ impl EndPoller {
     }
 }
 
-async fn poll(log: &impl Log, partitions: &[u32], state: &State) {
+async fn poll(log: &impl InputLog, partitions: &[u32], state: &State) {
     let mut backoff = RetryTimer::default();
     loop {
         let wall_ms = unix_ms();
-        let asked = Asked {
+        let asked = PollStart {
             wall_ms,
             arrival_ms: wall_ms.max(state.seen_ms.get()),
         };

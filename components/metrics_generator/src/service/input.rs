@@ -7,8 +7,8 @@ use vivace_shards::time::Instant;
 
 use super::backoff::RetryTimer;
 use super::checkpoint::{Position, Seen, StaleCommit};
-use super::ends::Asked;
-use super::log::{Commit, Log, Reader};
+use super::ends::PollStart;
+use super::log::{CountedOffset, InputLog, InputReader};
 use super::marks::Marks;
 use super::metrics::ReadingMetrics;
 use super::unix_ms;
@@ -38,9 +38,9 @@ pub struct Input<R> {
     /// It was opened without knowing the end, and has delivered nothing since.
     unchecked: Option<Start>,
     /// The last end offset that was polled.
-    end: Option<(u64, Asked)>,
+    end: Option<(u64, PollStart)>,
     /// The last poll whose end offset was reached.
-    caught_up: Option<Asked>,
+    caught_up: Option<PollStart>,
     /// Arrival of the last record.
     arrived_ms: Option<i64>,
     /// Since when records of other partitions wait for this one.
@@ -81,16 +81,16 @@ impl ReplayCheck {
 /// What is known of a partition at the start.
 #[derive(Clone, Copy)]
 pub struct Start {
-    pub commit: Commit,
+    pub commit: CountedOffset,
     /// None: the log did not tell.
     pub end: Option<u64>,
     /// Of the checkpoints, the one that has seen the newest record.
     pub newest: Option<Position>,
 }
 
-impl<R: Reader> Input<R> {
+impl<R: InputReader> Input<R> {
     pub fn open(
-        log: &impl Log<Reader = R>,
+        log: &impl InputLog<Reader = R>,
         partition: u32,
         start: &Start,
     ) -> Result<Self, BoxError> {
@@ -148,7 +148,7 @@ impl<R: Reader> Input<R> {
     }
 
     /// Looks at the next record, if there is one. Errors are retried with backoff by later calls.
-    pub async fn look(&mut self, log: &impl Log<Reader = R>, metrics: &ReadingMetrics) {
+    pub async fn look(&mut self, log: &impl InputLog<Reader = R>, metrics: &ReadingMetrics) {
         while self.next.is_none() && self.backoff.remaining().is_zero() {
             let next = match self.fetch(log).await {
                 Ok(next) => next,
@@ -189,7 +189,7 @@ impl<R: Reader> Input<R> {
 
     async fn fetch(
         &mut self,
-        log: &impl Log<Reader = R>,
+        log: &impl InputLog<Reader = R>,
     ) -> Result<Option<(u64, Bytes)>, BoxError> {
         if self.must_reopen {
             self.reader = log.read(self.partition, self.expected)?;
@@ -278,7 +278,7 @@ impl<R: Reader> Input<R> {
         }
     }
 
-    pub fn set_end(&mut self, log: &impl Log<Reader = R>, end: u64, asked: Asked) {
+    pub fn set_end(&mut self, log: &impl InputLog<Reader = R>, end: u64, asked: PollStart) {
         if let Some(mut start) = self.unchecked.filter(|start| end < start.commit.offset) {
             // The reader may be waiting beyond the end.
             start.end = Some(end);
@@ -298,7 +298,7 @@ impl<R: Reader> Input<R> {
     }
 
     /// The last poll before which nothing was written that is not read.
-    pub fn caught_up(&mut self) -> Option<Asked> {
+    pub fn caught_up(&mut self) -> Option<PollStart> {
         if let Some((_, asked)) = self.end.filter(|(end, _)| self.offset() >= *end) {
             if self
                 .caught_up

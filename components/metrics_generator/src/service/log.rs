@@ -13,7 +13,7 @@ use crate::totals::Sample;
 
 /// How far a partition is counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Commit {
+pub struct CountedOffset {
     /// What was counted of the records below is durable.
     pub offset: u64,
     /// Records from here on can matter to those that come: whoever goes on reads them again, and they are to be kept.
@@ -21,8 +21,8 @@ pub struct Commit {
 }
 
 /// The ingest log, as one shard sees it.
-pub trait Log: 'static {
-    type Reader: Reader;
+pub trait InputLog: 'static {
+    type Reader: InputReader;
 
     /// Offsets mean something together with it only. It may change while the process runs.
     fn id(&self) -> u64;
@@ -30,7 +30,7 @@ pub trait Log: 'static {
     /// Those of this shard.
     fn partitions(&self) -> Vec<u32>;
 
-    /// Those that were added to this shard without a new start of the collector: [`Log::partitions`] has them too. None is ever removed.
+    /// Those that were added to this shard without a new start of the collector: [`InputLog::partitions`] has them too. None is ever removed.
     fn added_partitions(&self) -> Vec<u32> {
         Vec::new()
     }
@@ -48,11 +48,13 @@ pub trait Log: 'static {
     fn committed(
         &self,
         partitions: &[u32],
-    ) -> impl Future<Output = Result<BTreeMap<u32, Commit>, BoxError>>;
+    ) -> impl Future<Output = Result<BTreeMap<u32, CountedOffset>, BoxError>>;
 
     /// Remembers how far partitions are counted. After a truncation a commit is lower than the one before.
-    fn commit(&self, commits: &BTreeMap<u32, Commit>)
-    -> impl Future<Output = Result<(), BoxError>>;
+    fn commit(
+        &self,
+        commits: &BTreeMap<u32, CountedOffset>,
+    ) -> impl Future<Output = Result<(), BoxError>>;
 
     /// Nobody counts any more: no record is needed.
     fn let_go(&self, partitions: &[u32]);
@@ -60,7 +62,7 @@ pub trait Log: 'static {
 
 /// Reads a partition in order. Offsets may have gaps, and go back when the log is truncated or recreated: whatever is
 /// delivered after that is counted.
-pub trait Reader: 'static {
+pub trait InputReader: 'static {
     /// The next record and its offset; None if there is none at the moment. It is asked again later, also after an error.
     fn next(&mut self) -> impl Future<Output = Result<Option<(u64, Bytes)>, BoxError>>;
 
@@ -69,7 +71,7 @@ pub trait Reader: 'static {
 }
 
 /// The limits of tenants at this moment.
-pub trait Overrides: 'static {
+pub trait OverridesSource: 'static {
     fn of(&self, tenant: &str) -> Arc<TenantLimits>;
 
     /// Whether any tenant may have a processor.
@@ -77,8 +79,8 @@ pub trait Overrides: 'static {
 }
 
 /// Where samples go: a durable queue for each tenant. Called on threads that may block.
-pub trait Sinks: Send + Sync + 'static {
-    type Sink: Sink;
+pub trait SampleSinks: Send + Sync + 'static {
+    type Sink: SampleSink;
 
     /// Tenants that have a queue already.
     fn tenants(&self) -> Result<Vec<String>, BoxError>;
@@ -91,7 +93,7 @@ pub trait Sinks: Send + Sync + 'static {
 pub type Opened<S> = (S, Option<Vec<u8>>);
 
 /// The queue of a tenant.
-pub trait Sink: Send + 'static {
+pub trait SampleSink: Send + 'static {
     /// Takes new limits of the tenant.
     fn configure(&mut self, limits: &GeneratorLimits);
 

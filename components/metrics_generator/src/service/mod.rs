@@ -24,13 +24,15 @@ use vivace_shards::mailbox::{self, Receiver, Sender};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::unix_nanos;
 
-use self::ask::Ask;
+use self::ask::ShardRequest;
 use self::collector::Collector;
-pub use self::log::{Commit, Log, Opened, Overrides, Reader, Sink, Sinks};
+pub use self::log::{
+    CountedOffset, InputLog, InputReader, Opened, OverridesSource, SampleSink, SampleSinks,
+};
 pub use self::metrics::GROUP;
 use self::peers::Peers;
 use self::reading::Reading;
-pub use self::tenants::Common;
+pub use self::tenants::GeneratorEnvironment;
 use crate::limits::QUESTIONS_MOST;
 
 fn unix_ms() -> i64 {
@@ -38,14 +40,14 @@ fn unix_ms() -> i64 {
 }
 
 /// What the shards of a process share, made before they start.
-pub struct Shared {
-    senders: Arc<[Sender<Ask>]>,
+pub struct SharedGeneratorState {
+    senders: Arc<[Sender<ShardRequest>]>,
     /// Each shard takes its own.
-    receivers: Mutex<Vec<Option<Receiver<Ask>>>>,
+    receivers: Mutex<Vec<Option<Receiver<ShardRequest>>>>,
     peers: Arc<Peers>,
 }
 
-impl Shared {
+impl SharedGeneratorState {
     pub fn new(shards: usize) -> Self {
         let boxes = (0..shards).map(|_| mailbox::named("metrics-generator", QUESTIONS_MOST));
         let (senders, receivers): (Vec<_>, _) = boxes
@@ -58,7 +60,7 @@ impl Shared {
         }
     }
 
-    fn take(&self, shard: usize) -> Option<Receiver<Ask>> {
+    fn take(&self, shard: usize) -> Option<Receiver<ShardRequest>> {
         // Nothing in here can panic half-way.
         let mut receivers = self
             .receivers
@@ -69,12 +71,12 @@ impl Shared {
 }
 
 /// Reads and counts the partitions of a shard, until the future is dropped. `most_bytes`: memory for all series of this shard.
-pub async fn read<L: Log>(
-    shared: &Shared,
+pub async fn read<L: InputLog>(
+    shared: &SharedGeneratorState,
     shard: usize,
     log: L,
-    common: Common,
-    overrides: Rc<dyn Overrides>,
+    common: GeneratorEnvironment,
+    overrides: Rc<dyn OverridesSource>,
     most_bytes: u64,
 ) {
     if let Some(inbox) = shared.take(shard) {
@@ -92,11 +94,11 @@ pub async fn read<L: Log>(
 
 /// Makes samples of what all shards count, until the process stops. Runs on one shard. `log` is the log's id until a shard tells
 /// the current one.
-pub async fn collect<S: Sinks>(
-    shared: &Shared,
+pub async fn collect<S: SampleSinks>(
+    shared: &SharedGeneratorState,
     (sinks, log): (Arc<S>, u64),
-    common: Common,
-    overrides: Rc<dyn Overrides>,
+    common: GeneratorEnvironment,
+    overrides: Rc<dyn OverridesSource>,
     stop: Signal,
 ) {
     let shards = Arc::clone(&shared.senders);

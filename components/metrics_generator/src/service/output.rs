@@ -8,12 +8,12 @@ use vivace_config::blocks::tenant_limits::GeneratorLimits;
 
 use super::ask::CountedTenant;
 use super::checkpoint::Checkpoint;
-use super::log::{Sink, Sinks};
+use super::log::{SampleSink, SampleSinks};
 use super::metrics::CollectorMetrics;
-use super::outputs::Due;
+use super::outputs::DueTenant;
 use crate::limits::MAX_KEPT_SAMPLES;
-use crate::settings::Settings;
-use crate::totals::{Estimates, Sample, Stats, Totals};
+use crate::settings::GeneratorSettings;
+use crate::totals::{DemandEstimates, Sample, SeriesStats, Totals};
 
 /// One tenant.
 pub struct Output<S> {
@@ -26,8 +26,8 @@ pub struct Output<S> {
     pub durable: BTreeMap<u32, u64>,
     /// None: the tenant has no series.
     pub totals: Option<Totals>,
-    told: Stats,
-    estimates: Estimates,
+    told: SeriesStats,
+    estimates: DemandEstimates,
     /// Time of the last samples.
     pub sampled_ms: i64,
     /// Time of the samples when spans came last.
@@ -36,7 +36,7 @@ pub struct Output<S> {
     kept: Vec<Sample>,
 }
 
-impl<S: Sink> Output<S> {
+impl<S: SampleSink> Output<S> {
     /// `began_ms`: when this process began. Samples that nobody knows of were made before it.
     pub fn new(began_ms: i64) -> Self {
         Self {
@@ -44,15 +44,20 @@ impl<S: Sink> Output<S> {
             checkpoint: None,
             durable: BTreeMap::new(),
             totals: None,
-            told: Stats::default(),
-            estimates: Estimates::default(),
+            told: SeriesStats::default(),
+            estimates: DemandEstimates::default(),
             sampled_ms: began_ms,
             came_ms: 0,
             kept: Vec::new(),
         }
     }
 
-    pub fn open(&mut self, sinks: &impl Sinks<Sink = S>, tenant: &str, limits: &GeneratorLimits) {
+    pub fn open(
+        &mut self,
+        sinks: &impl SampleSinks<Sink = S>,
+        tenant: &str,
+        limits: &GeneratorLimits,
+    ) {
         let (sink, checkpoint) = match sinks.open(tenant, limits) {
             Ok(opened) => opened,
             Err(error) => {
@@ -76,7 +81,12 @@ impl<S: Sink> Output<S> {
     }
 
     /// Makes the samples of a collection.
-    pub fn collect(&mut self, due: Due, mut checkpoint: Checkpoint, metrics: &CollectorMetrics) {
+    pub fn collect(
+        &mut self,
+        due: DueTenant,
+        mut checkpoint: Checkpoint,
+        metrics: &CollectorMetrics,
+    ) {
         let positions = checkpoint.partitions.iter();
         let offsets = positions
             .map(|(partition, own)| (*partition, own.offset))
@@ -119,7 +129,7 @@ impl<S: Sink> Output<S> {
 
         // If something is not in samples yet, the next collection ends the tenant.
         let ends = due.next.is_none() && is_durable;
-        let mut estimates = Estimates::default();
+        let mut estimates = DemandEstimates::default();
         if ends {
             self.sampled_ms += 2;
             {
@@ -138,7 +148,7 @@ impl<S: Sink> Output<S> {
         metrics.registry(&due.name, &settings, &self.told, totals.stats());
         self.told = totals.stats().clone();
         if ends {
-            self.told = Stats::default();
+            self.told = SeriesStats::default();
             return;
         }
         if let Some(next) = due.next.as_ref().filter(|next| **next != settings) {
@@ -156,8 +166,8 @@ impl<S: Sink> Output<S> {
         &mut self,
         tenant: &str,
         totals: &mut Totals,
-        old: &mut Arc<Settings>,
-        new: &Arc<Settings>,
+        old: &mut Arc<GeneratorSettings>,
+        new: &Arc<GeneratorSettings>,
     ) {
         if **old == **new {
             return;
@@ -225,7 +235,10 @@ impl<S: Sink> Output<S> {
 }
 
 /// Gives samples to a queue, unless the settings are against it.
-fn push_to<S: Sink>(sink: &mut Option<S>, settings: &Settings) -> impl FnMut(&Sample) {
+fn push_to<S: SampleSink>(
+    sink: &mut Option<S>,
+    settings: &GeneratorSettings,
+) -> impl FnMut(&Sample) {
     let mut sink = sink.as_mut().filter(|_| !settings.disable_collection);
     let label = &*settings.trace_id_label;
     move |sample| {

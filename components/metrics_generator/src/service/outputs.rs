@@ -9,14 +9,14 @@ use vivace_shards::BoxError;
 
 use super::ask::CountedTenant;
 use super::checkpoint::{Checkpoint, Position};
-use super::log::{Sink, Sinks};
+use super::log::{SampleSink, SampleSinks};
 use super::metrics::CollectorMetrics;
 use super::output::Output;
 use crate::limits::CLOCK_BACK_MS;
-use crate::settings::Settings;
+use crate::settings::GeneratorSettings;
 
 /// All tenants that have series, or samples that are not sent.
-pub struct Outputs<S: Sinks> {
+pub struct Outputs<S: SampleSinks> {
     log: u64,
     sinks: Arc<S>,
     tenants: HashMap<Arc<str>, Output<S::Sink>>,
@@ -36,17 +36,17 @@ pub struct Round {
     pub log: Option<u64>,
     /// By partition: no earlier checkpoint holds beyond this offset.
     pub rewound: BTreeMap<u32, u64>,
-    pub tenants: Vec<Due>,
+    pub tenants: Vec<DueTenant>,
 }
 
 /// A tenant whose samples are made.
-pub struct Due {
+pub struct DueTenant {
     pub name: Arc<str>,
     pub counted: Vec<CountedTenant>,
     /// The settings until this moment.
-    pub settings: Arc<Settings>,
+    pub settings: Arc<GeneratorSettings>,
     /// How it goes on; None: all series end.
-    pub next: Option<Arc<Settings>>,
+    pub next: Option<Arc<GeneratorSettings>>,
     pub limits: Arc<TenantLimits>,
 }
 
@@ -71,7 +71,7 @@ fn sample_time(now_ms: i64, last_ms: i64, passed_ms: i64) -> i64 {
     last_ms.saturating_add(passed_ms.max(2))
 }
 
-impl<S: Sinks> Outputs<S> {
+impl<S: SampleSinks> Outputs<S> {
     pub fn new(sinks: Arc<S>, log: u64, began_ms: i64) -> Self {
         Self {
             log,
@@ -153,7 +153,7 @@ impl<S: Sinks> Outputs<S> {
     /// count those twice.
     pub fn are_at_risk(&self) -> bool {
         let sinks = || self.tenants.values().filter_map(|one| one.sink.as_ref());
-        sinks().next().is_some() && sinks().all(Sink::is_at_risk)
+        sinks().next().is_some() && sinks().all(SampleSink::is_at_risk)
     }
 
     /// Sends what is left, as long as there is time.

@@ -9,27 +9,27 @@ use vivace_shards::BoxError;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::time::timeout;
 
-use super::ask::{Ask, Begin, Counted};
+use super::ask::{Begin, Counted, ShardRequest};
 use super::backoff::RetryTimer;
 use super::input::{Input, Start};
-use super::log::{Commit, Log, Overrides};
+use super::log::{CountedOffset, InputLog, OverridesSource};
 use super::peers::{Pace, Peers};
 use super::running::Running;
-use super::tenants::{Common, Tenants};
+use super::tenants::{GeneratorEnvironment, Tenants};
 use crate::limits::ENDS_TIMEOUT;
 
 /// The generators of a shard, and where they have read to.
-pub struct Reading<L: Log> {
+pub struct Reading<L: InputLog> {
     pub log: Rc<L>,
-    pub common: Rc<Common>,
-    pub overrides: Rc<dyn Overrides>,
+    pub common: Rc<GeneratorEnvironment>,
+    pub overrides: Rc<dyn OverridesSource>,
     pub peers: Arc<Peers>,
     pub shard: usize,
     /// Memory that all series of this shard may take.
     pub most_bytes: u64,
 }
 
-enum State<L: Log> {
+enum State<L: InputLog> {
     /// No tenant has a processor.
     Off,
     /// The log has not told where to begin yet.
@@ -37,9 +37,9 @@ enum State<L: Log> {
     Running(Box<Running<L>>),
 }
 
-impl<L: Log> Reading<L> {
+impl<L: InputLog> Reading<L> {
     /// Reads and counts as long as somebody asks for it.
-    pub async fn run(self, inbox: Receiver<Ask>) {
+    pub async fn run(self, inbox: Receiver<ShardRequest>) {
         let mut state = State::Off;
         loop {
             let ask = match self.work(&mut state).await {
@@ -77,10 +77,10 @@ impl<L: Log> Reading<L> {
         Some(backoff.remaining())
     }
 
-    async fn answer(&self, state: &mut State<L>, ask: Ask) {
+    async fn answer(&self, state: &mut State<L>, ask: ShardRequest) {
         match ask {
-            Ask::Begin(begin) => *state = State::Starting(begin, RetryTimer::default()),
-            Ask::Take {
+            ShardRequest::Begin(begin) => *state = State::Starting(begin, RetryTimer::default()),
+            ShardRequest::Take {
                 now_ms,
                 orders,
                 reply,
@@ -97,14 +97,14 @@ impl<L: Log> Reading<L> {
                 // If nobody waits, the process stops: it is counted again after the next start.
                 let _ = reply.send(counted);
             }
-            Ask::Commit { offsets, reply } => {
+            ShardRequest::Commit { offsets, reply } => {
                 if let State::Running(running) = state {
                     running.commit(&offsets).await;
                 }
                 // Nobody waits if the process stops.
                 let _ = reply.send(());
             }
-            Ask::End => {
+            ShardRequest::End => {
                 *state = State::Off;
                 self.log.let_go(&self.log.partitions());
             }
@@ -124,7 +124,7 @@ impl<L: Log> Reading<L> {
             let ends = self.log.ends(&others).await?.into_iter();
             let at_end = ends.map(|(partition, offset)| {
                 let needed = offset;
-                (partition, Commit { offset, needed })
+                (partition, CountedOffset { offset, needed })
             });
             let at_end = at_end.collect();
             self.log.commit(&at_end).await?;

@@ -14,16 +14,16 @@ use super::ask::{Counted, Orders};
 use super::backoff::RetryTimer;
 use super::ends::EndPoller;
 use super::input::{Input, Record, Start};
-use super::log::{Commit, Log};
+use super::log::{CountedOffset, InputLog};
 use super::metrics::ReadingMetrics;
 use super::peers::{Pace, is_ahead};
-use super::tenants::{Tenants, Use};
+use super::tenants::{RecordAction, Tenants};
 use super::unix_ms;
 use crate::limits::{ARRIVALS_LATE_MS, ENDS_TIMEOUT, EXPIRY_INTERVAL_MS, READ_PAUSE, WAIT_PAUSE};
 use crate::service_graphs::Watermark;
 
 /// What there is while some tenant has a processor.
-pub struct Running<L: Log> {
+pub struct Running<L: InputLog> {
     log: Rc<L>,
     inputs: Vec<Input<L::Reader>>,
     ends: EndPoller,
@@ -41,7 +41,7 @@ pub struct Running<L: Log> {
     charge: Option<Charge>,
 }
 
-impl<L: Log> Running<L> {
+impl<L: InputLog> Running<L> {
     pub fn new(log: Rc<L>, inputs: Vec<Input<L::Reader>>, tenants: Tenants, pace: Pace) -> Self {
         let metrics = ReadingMetrics::new();
         metrics.assigned(inputs.len());
@@ -197,11 +197,11 @@ impl<L: Log> Running<L> {
         };
         let counted_below = (input.committed, input.valid_below);
         let to_do = tenant.use_of(partition, counted_below, offset, arrived_ms);
-        if to_do == Use::Nothing {
+        if to_do == RecordAction::Nothing {
             return;
         }
         if record.header.skip_metrics_generation {
-            if to_do == Use::Count {
+            if to_do == RecordAction::Count {
                 self.metrics.skipped(&tenant.name);
             }
             return;
@@ -212,7 +212,7 @@ impl<L: Log> Running<L> {
             Err(error) => return self.metrics.unreadable(partition, offset, &error),
         };
         tenant.newest_ms = self.clock_ms;
-        if to_do == Use::Remember {
+        if to_do == RecordAction::Remember {
             return tenant.remember(partition, &batch, arrived_ms).await;
         }
         self.metrics.received(&tenant.name, bytes);
@@ -258,9 +258,9 @@ impl<L: Log> Running<L> {
             let offset = offset.max(input.committed);
             // A replay that has not begun yet is needed after the next restart too.
             let needed = input.marks.needed(offset, window_ms).min(input.offset());
-            Some((input.partition, Commit { offset, needed }))
+            Some((input.partition, CountedOffset { offset, needed }))
         });
-        let commits: BTreeMap<u32, Commit> = commits.collect();
+        let commits: BTreeMap<u32, CountedOffset> = commits.collect();
         if let Err(error) = self.log.commit(&commits).await {
             if self.commit_backoff.fail() {
                 tracing::warn!(msg = "the metrics generator failed to commit its offsets; retrying with each collection", %error);
@@ -276,7 +276,7 @@ impl<L: Log> Running<L> {
     }
 }
 
-impl<L: Log> Drop for Running<L> {
+impl<L: InputLog> Drop for Running<L> {
     fn drop(&mut self) {
         for input in &self.inputs {
             self.metrics.unassigned(input.partition);

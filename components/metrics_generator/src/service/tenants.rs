@@ -11,26 +11,26 @@ use vivace_shards::breathe;
 
 use super::ask::{Begin, CountedTenant, Orders};
 use super::checkpoint::Position;
-use super::log::Overrides;
+use super::log::OverridesSource;
 use super::peers::Peers;
 use crate::generator::Generator;
 use crate::service_graphs::{CountedUntil, Watermark};
-use crate::settings::{Problem, Settings, resolve};
+use crate::settings::{GeneratorSettings, SettingsProblem, resolve};
 
 /// What does not change while the process runs.
-pub struct Common {
+pub struct GeneratorEnvironment {
     pub config: MetricsGenerator,
     /// Name of this process.
     pub instance: String,
 }
 
-impl Common {
+impl GeneratorEnvironment {
     /// The settings of a tenant, None if it has no processor; and what can't be used of them.
     pub fn resolve(
         &self,
         limits: &TenantLimits,
         tenant: &str,
-    ) -> (Option<Arc<Settings>>, Vec<Problem>) {
+    ) -> (Option<Arc<GeneratorSettings>>, Vec<SettingsProblem>) {
         let limits = &limits.limits.metrics_generator;
         if limits.processors.is_empty() {
             return (None, Vec::new());
@@ -42,7 +42,7 @@ impl Common {
 
 pub struct Tenant {
     pub name: Arc<str>,
-    pub settings: Arc<Settings>,
+    pub settings: Arc<GeneratorSettings>,
     generator: Generator,
     /// What is in samples that were made before a restart.
     sampled: BTreeMap<u32, Position>,
@@ -52,7 +52,7 @@ pub struct Tenant {
 
 /// What to do with a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Use {
+pub enum RecordAction {
     Count,
     /// It was counted before a restart. Copies of its spans may come, and other sides of its calls.
     Remember,
@@ -68,18 +68,18 @@ impl Tenant {
         (committed, valid_below): (u64, u64),
         offset: u64,
         arrived_ms: i64,
-    ) -> Use {
+    ) -> RecordAction {
         let own = self.sampled.get(&partition);
         let is_sampled = own.is_some_and(|own| {
             offset < own.offset.min(valid_below) && !own.is_reused(offset, arrived_ms)
         });
         if offset >= committed && !is_sampled {
-            return Use::Count;
+            return RecordAction::Count;
         }
         let since = own.map(|own| own.watermark_ms().saturating_sub(self.settings.window_ms()));
         match since {
-            Some(since) if arrived_ms >= since => Use::Remember,
-            _ => Use::Nothing,
+            Some(since) if arrived_ms >= since => RecordAction::Remember,
+            _ => RecordAction::Nothing,
         }
     }
 
@@ -116,8 +116,8 @@ impl Tenant {
 }
 
 pub struct Tenants {
-    common: Rc<Common>,
-    overrides: Rc<dyn Overrides>,
+    common: Rc<GeneratorEnvironment>,
+    overrides: Rc<dyn OverridesSource>,
     known: HashMap<Arc<str>, Tenant>,
     begin: Arc<Begin>,
     peers: Arc<Peers>,
@@ -128,8 +128,8 @@ pub struct Tenants {
 
 impl Tenants {
     pub fn new(
-        common: Rc<Common>,
-        overrides: Rc<dyn Overrides>,
+        common: Rc<GeneratorEnvironment>,
+        overrides: Rc<dyn OverridesSource>,
         (begin, peers): (Arc<Begin>, Arc<Peers>),
         (log, partitions): (u64, Vec<u32>),
     ) -> Self {

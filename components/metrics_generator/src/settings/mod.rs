@@ -9,7 +9,7 @@ use vivace_config::blocks::generator::MetricsGenerator;
 use vivace_config::blocks::tenant_limits::{GeneratorLimits, SpanNameSanitization};
 use vivace_config::types::Duration;
 
-pub use self::problem::{FilterProblem, Problem};
+pub use self::problem::{FilterProblem, SettingsProblem};
 pub use self::processors::{
     HostInfoSettings, Multiplier, ServiceGraphSettings, SpanMetricsSettings,
 };
@@ -21,7 +21,7 @@ use crate::totals::TotalsSettings;
 /// Everything that the generator of one tenant has to know. Equal settings make equal series, so a generator has to be
 /// replaced only when they differ.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Settings {
+pub struct GeneratorSettings {
     /// Spans that ended further than this from their arrival don't count.
     pub slack_ms: i64,
     /// Pause between two samples.
@@ -38,7 +38,7 @@ pub struct Settings {
     pub host_info: Option<HostInfoSettings>,
 }
 
-impl Settings {
+impl GeneratorSettings {
     /// For how long a span can matter to later ones: a copy of it may be the newest side of a call.
     pub fn window_ms(&self) -> i64 {
         let calls = self.service_graphs.as_ref();
@@ -84,7 +84,7 @@ pub fn resolve(
     limits: &GeneratorLimits,
     tenant: &str,
     instance: &str,
-) -> (Settings, Vec<Problem>) {
+) -> (GeneratorSettings, Vec<SettingsProblem>) {
     let registry = &config.registry;
     let mut external_labels: Vec<Label> = registry
         .external_labels
@@ -113,7 +113,7 @@ pub fn resolve(
     };
     let mut problems = Vec::new();
     let chosen = processors::resolve(config, limits, &mut problems);
-    let settings = Settings {
+    let settings = GeneratorSettings {
         slack_ms: or_ms(
             limits.ingestion_time_range_slack,
             config.metrics_ingestion_time_range_slack,

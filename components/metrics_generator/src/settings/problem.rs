@@ -6,7 +6,7 @@ use crate::limits::MAX_DIMENSIONS;
 
 /// Each costs only what it names; the rest of the tenant's settings holds.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum Problem {
+pub enum SettingsProblem {
     #[error("metrics_generator.processors: unknown processor `{0}` is ignored")]
     Processor(String),
     #[error("span_metrics.intrinsic_dimensions: unknown dimension `{0}` is ignored")]
@@ -26,7 +26,7 @@ pub enum Problem {
     },
 }
 
-impl Problem {
+impl SettingsProblem {
     /// The same settings have it again.
     pub fn is_retryable(&self) -> bool {
         false

@@ -9,7 +9,7 @@ use vivace_config::blocks::tenant_limits::{
     GeneratorLimits, ServiceGraphLimits, SpanMetricLimits, SpanNameSanitization,
 };
 
-use super::problem::Problem;
+use super::problem::SettingsProblem;
 use super::{ms, shape};
 use crate::labels::sanitized;
 use crate::limits::MAX_DIMENSIONS;
@@ -117,12 +117,12 @@ fn or_text(own: &str, default: &str) -> String {
 pub(super) fn resolve(
     config: &MetricsGenerator,
     limits: &GeneratorLimits,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<SettingsProblem>,
 ) -> Chosen {
     let listed: HashSet<&str> = limits.processors.iter().map(String::as_str).collect();
     for name in &limits.processors {
         if !NAMES.contains(&name.as_str()) {
-            problems.push(Problem::Processor(name.clone()));
+            problems.push(SettingsProblem::Processor(name.clone()));
         }
     }
     let on = |names: &[&str]| names.iter().any(|&name| listed.contains(name));
@@ -156,16 +156,17 @@ pub(super) fn resolve(
 fn filter(
     processor: &'static str,
     (own, default): (&[FilterPolicy], &[FilterPolicy]),
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<SettingsProblem>,
 ) -> Option<Filter> {
-    let filter = Filter::new(or(own, default)).map_err(|why| Problem::Filter { processor, why });
+    let filter =
+        Filter::new(or(own, default)).map_err(|why| SettingsProblem::Filter { processor, why });
     filter.map_err(|problem| problems.push(problem)).ok()
 }
 
 fn span_metrics(
     config: &MetricsGenerator,
     limits: &GeneratorLimits,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<SettingsProblem>,
 ) -> Option<SpanMetricsSettings> {
     let own: &SpanMetricLimits = &limits.processor.span_metrics;
     let default = &config.processor.span_metrics;
@@ -177,7 +178,7 @@ fn span_metrics(
             "span_kind" => intrinsics.span_kind = on,
             "status_code" => intrinsics.status_code = on,
             "status_message" => intrinsics.status_message = on,
-            _ => problems.push(Problem::Intrinsic(name.clone())),
+            _ => problems.push(SettingsProblem::Intrinsic(name.clone())),
         }
     }
     let mut dimensions = or(&own.dimensions, &default.dimensions);
@@ -185,7 +186,7 @@ fn span_metrics(
     let mut mappings = usable(&mappings, &intrinsics, &dimensions, problems);
     let sources = |mappings: &[Mapping]| mappings.iter().map(|m| m.attributes.len()).sum::<usize>();
     if dimensions.len() + sources(&mappings) > MAX_DIMENSIONS {
-        problems.push(Problem::TooManyDimensions("span_metrics"));
+        problems.push(SettingsProblem::TooManyDimensions("span_metrics"));
         dimensions.truncate(MAX_DIMENSIONS);
         while dimensions.len() + sources(&mappings) > MAX_DIMENSIONS && mappings.pop().is_some() {}
     }
@@ -224,7 +225,7 @@ fn usable(
     mappings: &[DimensionMapping],
     intrinsics: &IntrinsicDimensions,
     dimensions: &[String],
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<SettingsProblem>,
 ) -> Vec<Mapping> {
     let in_use = [
         ("service", intrinsics.service),
@@ -240,7 +241,7 @@ fn usable(
     for mapping in mappings {
         let name = sanitized(&mapping.name);
         if name.is_empty() || !names.insert(name) {
-            problems.push(Problem::Mapping(mapping.name.clone()));
+            problems.push(SettingsProblem::Mapping(mapping.name.clone()));
             continue;
         }
         usable.push(Mapping {
@@ -255,13 +256,13 @@ fn usable(
 fn service_graphs(
     config: &MetricsGenerator,
     limits: &GeneratorLimits,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<SettingsProblem>,
 ) -> Option<ServiceGraphSettings> {
     let own: &ServiceGraphLimits = &limits.processor.service_graphs;
     let default = &config.processor.service_graphs;
     let mut dimensions = or(&own.dimensions, &default.dimensions);
     if dimensions.len() > MAX_DIMENSIONS {
-        problems.push(Problem::TooManyDimensions("service_graphs"));
+        problems.push(SettingsProblem::TooManyDimensions("service_graphs"));
         dimensions.truncate(MAX_DIMENSIONS);
     }
     Some(ServiceGraphSettings {

@@ -4,7 +4,7 @@ use vivace_model::View;
 
 use super::Row;
 use super::once::{Once, SpanHash};
-use crate::counts::Counts;
+use crate::counts::SpanCounts;
 use crate::limits::SPANS_AT_ONCE;
 
 /// Chooses spans that ended near their arrival, and did not come before.
@@ -41,7 +41,7 @@ impl Selection {
         &mut self,
         view: &View<'_>,
         arrived_ms: i64,
-        counts: &mut Counts,
+        counts: &mut SpanCounts,
     ) -> Option<&[Row]> {
         if self.trace >= view.trace_count() {
             return None;

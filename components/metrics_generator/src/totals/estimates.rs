@@ -12,7 +12,7 @@ use crate::registry::Metric;
 
 /// What a tenant would have without its limits, within some 1 % of all.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Estimates {
+pub struct DemandEstimates {
     pub series: u64,
     pub entities: u64,
     /// Series if patterns took the place of span names, where that is on or tried.
@@ -35,7 +35,7 @@ fn plus(count: u64, more: f64) -> u64 {
 
 impl Totals {
     /// What there would have been in the time after which idle series end.
-    pub fn estimate(&mut self, now_ms: i64) -> Estimates {
+    pub fn estimate(&mut self, now_ms: i64) -> DemandEstimates {
         let demand = self.demand.all(now_ms);
         let sanitization = self.settings.sanitization;
         let compare = sanitization == SpanNameSanitization::DryRun;
@@ -51,7 +51,7 @@ impl Totals {
             }
         }
         let series = plus(self.stats.active_series, all.series);
-        Estimates {
+        DemandEstimates {
             series,
             entities: plus(self.stats.active_entities, all.entities),
             series_by_pattern: match sanitization {

@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use super::sample::Sample;
 use super::series::{Series, Total};
 use super::value_limits::ValueLimits;
-use super::{Room, Stats, Times};
+use super::{Room, SeriesStats, Times};
 use crate::demand::Demand;
 use crate::labels::Labels;
 use crate::registry::{Cell, Family};
@@ -43,7 +43,7 @@ impl FamilyTotals {
         labels: Option<Arc<Labels>>,
         cells: impl Iterator<Item = Cell>,
         room: &Room,
-        (values, stats, demand): (&mut ValueLimits, &mut Stats, &mut Demand),
+        (values, stats, demand): (&mut ValueLimits, &mut SeriesStats, &mut Demand),
         now_ms: i64,
     ) {
         let limited = !self.family.is_info();
@@ -114,7 +114,7 @@ impl FamilyTotals {
     pub fn collect(
         &mut self,
         times: &Times,
-        (values, stats): (&mut ValueLimits, &mut Stats),
+        (values, stats): (&mut ValueLimits, &mut SeriesStats),
         out: &mut impl FnMut(Sample),
     ) {
         let limited = !self.family.is_info();

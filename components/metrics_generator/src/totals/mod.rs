@@ -15,9 +15,9 @@ use std::sync::Arc;
 use vivace_config::blocks::generator::LimiterType;
 use vivace_config::blocks::tenant_limits::SpanNameSanitization;
 
-pub use self::estimates::Estimates;
+pub use self::estimates::DemandEstimates;
 use self::family::FamilyTotals;
-pub use self::sample::{NativeHistogram, Sample, SampleKind, Value};
+pub use self::sample::{NativeHistogram, Sample, SampleKind, SampleValue};
 use self::value_limits::ValueLimits;
 use crate::demand::Window;
 use crate::limits::MAX_SERIES;
@@ -81,7 +81,7 @@ impl TotalsSettings {
 
 /// How many series there are, and were. Overflows count nowhere but in `limited`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Stats {
+pub struct SeriesStats {
     pub active_series: u64,
     pub active_entities: u64,
     pub series_added: u64,
@@ -101,7 +101,7 @@ pub struct Totals {
     settings: TotalsSettings,
     families: Vec<FamilyTotals>,
     values: ValueLimits,
-    stats: Stats,
+    stats: SeriesStats,
     /// What has no series of its own.
     demand: Window,
     /// Time of the last samples.
@@ -129,7 +129,7 @@ impl Totals {
             demand: Window::new(settings.stale_ms),
             settings,
             families: Vec::new(),
-            stats: Stats::default(),
+            stats: SeriesStats::default(),
             last_ms: 0,
             round: 0,
             open: Began {
@@ -156,7 +156,7 @@ impl Totals {
         }
     }
 
-    pub fn stats(&self) -> &Stats {
+    pub fn stats(&self) -> &SeriesStats {
         &self.stats
     }
 

@@ -15,7 +15,7 @@ pub struct Sample {
     pub le: Option<Arc<str>>,
     pub kind: SampleKind,
     pub at_ms: i64,
-    pub value: Value,
+    pub value: SampleValue,
     pub exemplar: Option<Exemplar>,
 }
 
@@ -29,7 +29,7 @@ pub enum SampleKind {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Value {
+pub enum SampleValue {
     Number(f64),
     Native(Box<NativeHistogram>),
     /// The series has ended: Prometheus' staleness marker.

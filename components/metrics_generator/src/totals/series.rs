@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Times;
-use super::sample::{NativeHistogram, Sample, SampleKind, Value};
+use super::sample::{NativeHistogram, Sample, SampleKind, SampleValue};
 use crate::amount::Amount;
 use crate::labels::Labels;
 use crate::registry::{
@@ -92,7 +92,7 @@ impl Total {
     pub fn end(&self, series: &Series<'_>, now_ms: i64, out: &mut impl FnMut(Sample)) {
         let mut stale = |name: &Arc<str>, le: Option<&Arc<str>>| {
             out(Sample {
-                value: Value::Stale,
+                value: SampleValue::Stale,
                 ..series.number(name, le, now_ms, 0.0)
             });
         };
@@ -130,7 +130,7 @@ impl Series<'_> {
                 MetricKind::Histogram(_) => SampleKind::Histogram,
             },
             at_ms,
-            value: Value::Number(value),
+            value: SampleValue::Number(value),
             exemplar: None,
         }
     }
@@ -207,7 +207,7 @@ impl Series<'_> {
         };
         let mut sample = |at_ms, histogram| {
             out(Sample {
-                value: Value::Native(Box::new(histogram)),
+                value: SampleValue::Native(Box::new(histogram)),
                 ..self.number(&self.metric.name, None, at_ms, 0.0)
             });
         };

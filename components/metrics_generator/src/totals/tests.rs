@@ -115,7 +115,7 @@ fn name_of(sample: &Sample) -> String {
 }
 
 /// The samples of a moment by series, and those before it.
-fn collect(totals: &mut Totals, now_ms: i64) -> (BTreeMap<String, Value>, Vec<Sample>) {
+fn collect(totals: &mut Totals, now_ms: i64) -> (BTreeMap<String, SampleValue>, Vec<Sample>) {
     let (mut now, mut before) = (BTreeMap::new(), Vec::new());
     totals.collect(now_ms, |sample| {
         if sample.at_ms == now_ms {
@@ -133,7 +133,7 @@ fn numbers(totals: &mut Totals, now_ms: i64) -> BTreeMap<String, f64> {
         .0
         .into_iter()
         .filter_map(|(name, value)| match value {
-            Value::Number(number) => Some((name, number)),
+            SampleValue::Number(number) => Some((name, number)),
             _ => None,
         });
     numbers.collect()
@@ -156,16 +156,19 @@ fn series_begin_with_a_zero_in_the_minute_before() {
     totals.add(shard.registry.take(NOW), NOW);
     let (now, before) = collect(&mut totals, 1_700_000_045_123);
     let value = |name: &str| now.get(name).cloned();
-    assert_eq!(value("calls{a=x,b=y}"), Some(Value::Number(3.0)));
-    assert_eq!(value("info{a=x,b=info }"), Some(Value::Number(1.0)));
-    assert_eq!(value("seconds_bucket{a=x,le=1}"), Some(Value::Number(1.0)));
+    assert_eq!(value("calls{a=x,b=y}"), Some(SampleValue::Number(3.0)));
+    assert_eq!(value("info{a=x,b=info }"), Some(SampleValue::Number(1.0)));
+    assert_eq!(
+        value("seconds_bucket{a=x,le=1}"),
+        Some(SampleValue::Number(1.0))
+    );
     assert_eq!(now.len(), 1 + 5 + 1);
     // All but the gauge.
     assert_eq!(before.len(), 1 + 5);
     for sample in &before {
         assert_eq!(
             (sample.at_ms, &sample.value),
-            (1_699_999_979_000 + 60_000, &Value::Number(0.0))
+            (1_699_999_979_000 + 60_000, &SampleValue::Number(0.0))
         );
         assert!(sample.all_labels().contains(&("host", "h")));
     }
@@ -293,7 +296,9 @@ fn idle_series_end_with_a_marker_and_begin_anew() {
     shard.count("used", "", Amount::ONE);
     totals.add(shard.registry.take(later), later);
     let (now, _) = collect(&mut totals, later);
-    let stale = now.iter().filter(|(_, value)| **value == Value::Stale);
+    let stale = now
+        .iter()
+        .filter(|(_, value)| **value == SampleValue::Stale);
     let stale: Vec<&str> = stale.map(|(name, _)| name.as_str()).collect();
     assert_eq!(
         stale,
@@ -306,7 +311,7 @@ fn idle_series_end_with_a_marker_and_begin_anew() {
             "seconds_sum{a=old}",
         ]
     );
-    assert_eq!(now["calls{a=used}"], Value::Number(2.0));
+    assert_eq!(now["calls{a=used}"], SampleValue::Number(2.0));
     assert_eq!(
         (totals.stats().active_series, totals.stats().series_removed),
         (1, 6)
@@ -318,7 +323,7 @@ fn idle_series_end_with_a_marker_and_begin_anew() {
     let (now, before) = collect(&mut totals, later);
     assert_eq!(
         (&now["calls{a=old}"], before.len()),
-        (&Value::Number(1.0), 1)
+        (&SampleValue::Number(1.0), 1)
     );
 }
 
@@ -361,7 +366,7 @@ fn native_histograms_beside_classic_ones() {
         }
         totals.add(shard.registry.take(NOW), NOW);
         let (now, before) = collect(&mut totals, NOW);
-        let Value::Native(native) = &now["seconds{a=x}"] else {
+        let SampleValue::Native(native) = &now["seconds{a=x}"] else {
             panic!("{now:?}");
         };
         assert_eq!(native.buckets, [(0, 2.0), (2, 1.0)]);

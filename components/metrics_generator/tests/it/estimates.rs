@@ -6,7 +6,7 @@ use crate::support::{NOW_MS, Shards, Span, Value, settings};
 use vivace_config::blocks::generator::LimiterType;
 use vivace_config::blocks::tenant_limits::{GeneratorLimits, SpanNameSanitization};
 use vivace_config::types::mins;
-use vivace_metrics_generator::{Estimates, Settings, Stats};
+use vivace_metrics_generator::{DemandEstimates, GeneratorSettings, SeriesStats};
 
 const STALE_MS: i64 = 15 * 60_000;
 const STEP_MS: i64 = 60_000;
@@ -17,7 +17,7 @@ struct Tenant {
 }
 
 impl Tenant {
-    fn new(settings: &Settings) -> Self {
+    fn new(settings: &GeneratorSettings) -> Self {
         Self {
             shards: Shards::new(settings, 3),
             now_ms: NOW_MS,
@@ -25,7 +25,7 @@ impl Tenant {
     }
 
     /// Counts spans, and makes samples of this moment.
-    fn collect(&mut self, spans: &[Span]) -> Estimates {
+    fn collect(&mut self, spans: &[Span]) -> DemandEstimates {
         spans.chunks(1000).for_each(|part| self.shards.push(part));
         self.shards.take(self.now_ms);
         let totals = &mut self.shards.totals;
@@ -35,7 +35,7 @@ impl Tenant {
         estimates
     }
 
-    fn stats(&self) -> &Stats {
+    fn stats(&self) -> &SeriesStats {
         self.shards.totals.stats()
     }
 }
@@ -67,7 +67,7 @@ fn spans(names: impl Fn(u64) -> &'static str) -> Vec<Span> {
     ids.map(span).collect()
 }
 
-fn tenant(edit: impl FnOnce(&mut LimiterType, &mut GeneratorLimits)) -> Settings {
+fn tenant(edit: impl FnOnce(&mut LimiterType, &mut GeneratorLimits)) -> GeneratorSettings {
     let processors = ["span-metrics", "host-info"];
     let (settings, problems) = settings(&processors, |config, limits| {
         config.registry.stale_duration = mins(15);

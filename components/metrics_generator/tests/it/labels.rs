@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::support::{NOW_MS, Span, Value, batch, made, of, settings};
-use vivace_metrics_generator::{Generator, Settings, Totals};
+use vivace_metrics_generator::{Generator, GeneratorSettings, Totals};
 
 const ALL: [&str; 3] = ["span-metrics", "service-graphs", "host-info"];
 
@@ -24,7 +24,7 @@ fn call(keys: &[&'static str]) -> Vec<Span> {
 }
 
 /// The names of all labels. Each series has to be valid, and different from all others.
-fn label_names(settings: &Settings, spans: &[Span]) -> BTreeSet<String> {
+fn label_names(settings: &GeneratorSettings, spans: &[Span]) -> BTreeSet<String> {
     let mut generator = Generator::new(settings);
     generator.push(&batch(spans), NOW_MS);
     let mut totals = Totals::new(settings.totals.clone());

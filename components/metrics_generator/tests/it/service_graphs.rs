@@ -7,14 +7,14 @@ use vivace_config::blocks::generator::{
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
 use vivace_config::types::Any;
 use vivace_config::yaml::Node;
-use vivace_metrics_generator::{Generator, GraphCounts, Settings, Totals};
+use vivace_metrics_generator::{Generator, GeneratorSettings, GraphCounts, Totals};
 
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
 pub const PRODUCER: i32 = 4;
 pub const CONSUMER: i32 = 5;
 
-pub fn graphs(edit: impl FnOnce(&mut MetricsGenerator, &mut GeneratorLimits)) -> Settings {
+pub fn graphs(edit: impl FnOnce(&mut MetricsGenerator, &mut GeneratorLimits)) -> GeneratorSettings {
     let (settings, problems) = settings(&["service-graphs"], |config, limits| {
         limits.processor.service_graphs.histogram_buckets = vec![0.04];
         edit(config, limits);
@@ -39,7 +39,7 @@ pub fn span(id: u8, parent: u8, kind: i32, service: &str, millis: u64) -> Span {
 }
 
 /// Each span in a batch of its own, then nothing for longer than the wait.
-pub fn made(settings: &Settings, spans: &[Span]) -> (Series, GraphCounts) {
+pub fn made(settings: &GeneratorSettings, spans: &[Span]) -> (Series, GraphCounts) {
     let mut generator = Generator::new(settings);
     for span in spans {
         generator.push(&batch(std::slice::from_ref(span)), NOW_MS);
@@ -323,7 +323,7 @@ fn too_many_open_calls_are_dropped_and_counted() {
 }
 
 /// With a filter that drops the spans of a service.
-pub fn excluding(service: &str) -> Settings {
+pub fn excluding(service: &str) -> GeneratorSettings {
     graphs(|_, limits| {
         limits.processor.service_graphs.filter_policies = vec![FilterPolicy {
             exclude: Some(PolicyMatch {

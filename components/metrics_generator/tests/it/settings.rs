@@ -2,13 +2,13 @@
 
 use crate::support::{NOW_MS, Span, batch, settings};
 use vivace_config::types::{mins, secs};
-use vivace_metrics_generator::{Generator, Problem, Totals};
+use vivace_metrics_generator::{Generator, SettingsProblem, Totals};
 
 #[test]
 fn overrides_win_over_the_configuration() {
     let (defaults, problems) = settings(&["span-metrics"], |_, _| {});
     assert_eq!(problems, []);
-    let times = |own: &vivace_metrics_generator::Settings| {
+    let times = |own: &vivace_metrics_generator::GeneratorSettings| {
         (
             own.slack_ms,
             own.collection_interval_ms,
@@ -96,7 +96,7 @@ fn too_many_dimensions_are_cut() {
     });
     assert_eq!(
         problems,
-        ["span_metrics", "service_graphs"].map(Problem::TooManyDimensions)
+        ["span_metrics", "service_graphs"].map(SettingsProblem::TooManyDimensions)
     );
     assert_eq!(settings.span_metrics.unwrap().dimensions.len(), 256);
     assert_eq!(settings.service_graphs.unwrap().dimensions.len(), 256);

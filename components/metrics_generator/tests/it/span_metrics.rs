@@ -8,7 +8,7 @@ use vivace_config::blocks::generator::{
 };
 use vivace_config::blocks::tenant_limits::SpanNameSanitization;
 use vivace_config::yaml::Node;
-use vivace_metrics_generator::{Generator, Problem, Totals};
+use vivace_metrics_generator::{Generator, SettingsProblem, Totals};
 
 const BASE: &str = r#"service="test-service",span_kind="SPAN_KIND_CLIENT",span_name="test",status_code="STATUS_CODE_OK""#;
 
@@ -69,7 +69,10 @@ fn subprocessors_make_their_own_metrics() {
         assert_eq!((found.len(), of(&found, name).len()), (series, series));
     }
     let (settings, problems) = settings(&["local-blocks"], |_, _| {});
-    assert_eq!(problems, [Problem::Processor("local-blocks".into())]);
+    assert_eq!(
+        problems,
+        [SettingsProblem::Processor("local-blocks".into())]
+    );
     assert_eq!(made(&settings, &[Span::default()]).0, Series::new());
 }
 
@@ -106,8 +109,8 @@ fn dimensions_come_from_the_resource_then_from_the_span() {
         ];
     });
     let expected = [
-        Problem::Intrinsic("no".into()),
-        Problem::Mapping("http_code".into()),
+        SettingsProblem::Intrinsic("no".into()),
+        SettingsProblem::Mapping("http_code".into()),
     ];
     assert_eq!(problems, expected);
     let span = Span {
@@ -333,7 +336,7 @@ fn a_policy_that_cannot_be_read_costs_its_processor() {
             }];
         });
         assert!(
-            matches!(problems[..], [Problem::Filter { .. }]),
+            matches!(problems[..], [SettingsProblem::Filter { .. }]),
             "{problems:?}"
         );
         assert!(settings.span_metrics.is_none() && settings.host_info.is_some());

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::support::{Attributes, NOW_MS, Series, Shards, Span, Value, expect, series, settings};
 use proptest::prelude::*;
-use vivace_metrics_generator::Settings;
+use vivace_metrics_generator::GeneratorSettings;
 
 const BORDERS: [f64; 3] = [0.25, 1.0, 2.5];
 
-fn tenant() -> Settings {
+fn tenant() -> GeneratorSettings {
     let (settings, problems) = settings(&["span-metrics"], |_, limits| {
         let own = &mut limits.processor.span_metrics;
         own.dimensions = vec!["zone".into(), "http.code".into()];

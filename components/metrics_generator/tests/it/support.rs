@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use vivace_config::blocks::generator::MetricsGenerator;
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
 use vivace_metrics_generator::{
-    Counts, Generator, Problem, Settings, Totals, Value as Sampled, resolve,
+    Generator, GeneratorSettings, SampleValue, SettingsProblem, SpanCounts, Totals, resolve,
 };
 use vivace_model::{
     LinkRow, Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId,
@@ -147,7 +147,7 @@ pub fn batch(spans: &[Span]) -> SpanBatch {
 pub fn settings(
     processors: &[&str],
     edit: impl FnOnce(&mut MetricsGenerator, &mut GeneratorLimits),
-) -> (Settings, Vec<Problem>) {
+) -> (GeneratorSettings, Vec<SettingsProblem>) {
     let (mut config, mut limits) = (MetricsGenerator::default(), GeneratorLimits::default());
     limits.processors = processors.iter().map(|name| (*name).to_owned()).collect();
     edit(&mut config, &mut limits);
@@ -160,7 +160,7 @@ pub type Series = BTreeMap<String, f64>;
 pub fn series(totals: &mut Totals, now_ms: i64) -> Series {
     let mut found = Series::new();
     totals.collect(now_ms, |sample| {
-        let Sampled::Number(value) = sample.value else {
+        let SampleValue::Number(value) = sample.value else {
             return;
         };
         if sample.at_ms != now_ms {
@@ -180,7 +180,7 @@ pub fn series(totals: &mut Totals, now_ms: i64) -> Series {
 }
 
 /// What all spans of a tenant make, on one shard.
-pub fn made(settings: &Settings, spans: &[Span]) -> (Series, Counts) {
+pub fn made(settings: &GeneratorSettings, spans: &[Span]) -> (Series, SpanCounts) {
     let mut generator = Generator::new(settings);
     generator.push(&batch(spans), NOW_MS);
     let taken = generator.take(NOW_MS);
@@ -202,7 +202,7 @@ pub struct Shards {
 }
 
 impl Shards {
-    pub fn new(settings: &Settings, shards: usize) -> Self {
+    pub fn new(settings: &GeneratorSettings, shards: usize) -> Self {
         Self {
             all: (0..shards).map(|_| Generator::new(settings)).collect(),
             totals: Totals::new(settings.totals.clone()),

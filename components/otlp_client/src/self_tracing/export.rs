@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
-use crate::{Client, ExportError, Exported};
+use crate::{ExportError, Exported, OtlpClient};
 use bytes::Bytes;
 use futures_util::future::select;
 use prometheus::IntCounter;
@@ -21,11 +21,11 @@ use crate::self_tracing::limits::{
 };
 use crate::self_tracing::queue::{Queue, spans_total};
 use crate::self_tracing::requests::{RequestTracer, ShownHeader};
-use crate::self_tracing::settings::Settings;
+use crate::self_tracing::settings::SelfTracingSettings;
 
 /// Traces the requests of this shard from now on. Awaiting the result exports what is queued, for a bounded time, and stops.
 pub fn start(
-    settings: &Settings,
+    settings: &SelfTracingSettings,
     config: &Config,
     shown: ShownHeader,
 ) -> impl Future<Output = ()> + use<> {
@@ -38,7 +38,7 @@ pub fn start(
     }
     let stop = Signal::new();
     let export = Export {
-        client: Client::new(settings.endpoint.clone()),
+        client: OtlpClient::new(settings.endpoint.clone()),
         settings: settings.clone(),
         queue,
         stop: stop.clone(),
@@ -56,8 +56,8 @@ pub fn start(
 }
 
 struct Export {
-    client: Client,
-    settings: Settings,
+    client: OtlpClient,
+    settings: SelfTracingSettings,
     queue: Rc<Queue>,
     stop: Signal,
     exported: IntCounter,

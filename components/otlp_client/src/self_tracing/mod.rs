@@ -11,4 +11,4 @@ mod settings;
 
 pub use export::start;
 pub use requests::ShownHeader;
-pub use settings::{Identity, Settings};
+pub use settings::{ResourceDefaults, SelfTracingSettings};

@@ -18,7 +18,7 @@ const JAEGER_VARIABLES: [&str; 3] = [
 ];
 
 /// The defaults of the resource's attributes.
-pub struct Identity<'a> {
+pub struct ResourceDefaults<'a> {
     pub target: &'a str,
     pub version: &'a str,
     pub host: &'a str,
@@ -26,8 +26,8 @@ pub struct Identity<'a> {
 
 /// How the process traces itself. Made once for all shards.
 #[derive(Clone, Debug)]
-pub struct Settings {
-    pub(crate) endpoint: crate::Settings,
+pub struct SelfTracingSettings {
+    pub(crate) endpoint: crate::ExporterSettings,
     pub(crate) resource: BTreeMap<String, String>,
     pub(crate) sampler: Sampler,
     pub(crate) delay: Duration,
@@ -35,9 +35,9 @@ pub struct Settings {
     pub(crate) batch_spans: usize,
 }
 
-impl Settings {
+impl SelfTracingSettings {
     /// None if tracing is off. Blocks while it reads certificates.
-    pub fn from_environment(identity: &Identity<'_>) -> Option<Self> {
+    pub fn from_environment(identity: &ResourceDefaults<'_>) -> Option<Self> {
         let mut environment = Environment {
             lookup: &|name| std::env::var(name).ok(),
             warnings: Vec::new(),
@@ -113,11 +113,11 @@ impl Environment<'_> {
         pairs
     }
 
-    fn settings(&mut self, identity: &Identity<'_>) -> Option<Settings> {
+    fn settings(&mut self, identity: &ResourceDefaults<'_>) -> Option<SelfTracingSettings> {
         if !self.is_on() {
             return None;
         }
-        let endpoint = crate::Settings::new(&self.forward()).unwrap_or_else(|error| {
+        let endpoint = crate::ExporterSettings::new(&self.forward()).unwrap_or_else(|error| {
             let (key, why) = (error.key, error.why);
             let warning =
                 format!("own traces are not exported: OTEL_EXPORTER_OTLP_*: {key}: {why}");
@@ -129,7 +129,7 @@ impl Environment<'_> {
         self.parsed("OTEL_PROPAGATORS", "tracecontext", only_w3c);
         let queue_spans = self.number("OTEL_BSP_MAX_QUEUE_SIZE", 2048) as usize;
         let batch_spans = self.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512) as usize;
-        Some(Settings {
+        Some(SelfTracingSettings {
             endpoint,
             resource: self.resource(identity),
             sampler: self.sampler(),
@@ -219,7 +219,7 @@ impl Environment<'_> {
         }
     }
 
-    fn resource(&mut self, identity: &Identity<'_>) -> BTreeMap<String, String> {
+    fn resource(&mut self, identity: &ResourceDefaults<'_>) -> BTreeMap<String, String> {
         let mut resource = self.pairs("OTEL_RESOURCE_ATTRIBUTES");
         let name = self.get("OTEL_SERVICE_NAME");
         resource.extend(name.map(|name| ("service.name".to_owned(), name)));
@@ -264,7 +264,7 @@ impl Environment<'_> {
 mod tests {
     use super::*;
 
-    const IDENTITY: Identity<'_> = Identity {
+    const IDENTITY: ResourceDefaults<'_> = ResourceDefaults {
         target: "querier",
         version: "1",
         host: "node",

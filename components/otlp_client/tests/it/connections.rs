@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use vivace_config::blocks::adaptive_traces::ForwardProtocol;
-use vivace_otlp_client::{Exporter, Settings};
+use vivace_otlp_client::{Exporter, ExporterSettings};
 use vivace_shards::dns::TestServer;
 use vivace_shards::grpc::Code;
 use vivace_shards::http::ServerOptions;
@@ -90,7 +90,7 @@ fn all_addresses_of_a_name_take_turns_and_new_ones_are_found() {
             let dns = TestServer::start()?;
             dns.set_host("distributor.test.", &ips[..2]);
             let forward = forward(&format!("http://distributor.test:{port}"), protocol);
-            let settings = Settings::new(&forward)?
+            let settings = ExporterSettings::new(&forward)?
                 .unwrap()
                 .with_resolver(dns.resolver());
             let exporter = Exporter::new(settings, true);

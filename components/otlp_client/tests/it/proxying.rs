@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use vivace_config::blocks::adaptive_traces::{ForwardCompression, ForwardProtocol};
 use vivace_config::types::Secret;
-use vivace_otlp_client::{Exported, Exporter, Settings};
+use vivace_otlp_client::{Exported, Exporter, ExporterSettings};
 use vivace_shards::grpc::Code::{self, *};
 use vivace_shards::http::{Router, ServerOptions, response};
 
@@ -46,7 +46,7 @@ fn the_tenant_header_needs_multitenancy_and_yields_to_a_configured_one() {
     simulate(async |protocol| {
         let backend = Backend::start(|_| Answer::Accept);
         let mut forward = backend.forward(protocol);
-        let single = Exporter::new(Settings::new(&forward).unwrap().unwrap(), false);
+        let single = Exporter::new(ExporterSettings::new(&forward).unwrap().unwrap(), false);
         single.send("team", request(&[1]), false).await.unwrap();
         assert!(!backend.accepted()[0].headers.contains_key("x-scope-orgid"));
         forward
@@ -149,7 +149,7 @@ fn errors_do_not_repeat_credentials() {
             "{error}"
         );
         assert!(error.message.len() < 1000, "{error}");
-        assert!(!format!("{:?}", Settings::new(&forward)).contains("s3cr3t"));
+        assert!(!format!("{:?}", ExporterSettings::new(&forward)).contains("s3cr3t"));
     });
 }
 

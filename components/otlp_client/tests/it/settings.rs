@@ -2,13 +2,17 @@
 
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardProtocol};
 use vivace_config::types::Secret;
-use vivace_otlp_client::Settings;
+use vivace_otlp_client::ExporterSettings;
 
 use crate::support::forward;
 
 #[test]
 fn no_endpoint_means_no_exporter() {
-    assert!(Settings::new(&Forward::default()).unwrap().is_none());
+    assert!(
+        ExporterSettings::new(&Forward::default())
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[test]
@@ -16,7 +20,7 @@ fn errors_name_the_key_and_no_secret() {
     let key = |endpoint: &str, change: &dyn Fn(&mut Forward)| {
         let mut forward = forward(endpoint, ForwardProtocol::Unset);
         change(&mut forward);
-        let error = Settings::new(&forward).unwrap_err();
+        let error = ExporterSettings::new(&forward).unwrap_err();
         let text = error.to_string();
         assert!(text.starts_with("adaptive_traces.forward.") && !text.contains("s3cr3t"));
         error.key

@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use prost::Message;
 use vivace_config::blocks::adaptive_traces::{Forward, ForwardProtocol};
 use vivace_model::{Partitions, SpanBatch};
-use vivace_otlp_client::{Exporter, Settings};
+use vivace_otlp_client::{Exporter, ExporterSettings};
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_protocol::tempopb::{
     ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
@@ -210,7 +210,7 @@ pub fn forward(endpoint: &str, protocol: ForwardProtocol) -> Forward {
 }
 
 pub fn exporter(forward: &Forward) -> Exporter {
-    Exporter::new(Settings::new(forward).unwrap().unwrap(), true)
+    Exporter::new(ExporterSettings::new(forward).unwrap().unwrap(), true)
 }
 
 /// One span for each length of a name, three to a trace, in two resources with two scopes each.

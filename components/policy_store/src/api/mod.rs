@@ -19,7 +19,7 @@ use crate::edit::Edit;
 use crate::history;
 use crate::limits::{REQUEST_TIMEOUT, TEMPORARY_TIMEOUT, VERSIONS};
 use crate::object::Revision;
-use crate::policies::Policies;
+use crate::policies::PolicyStore;
 use crate::recommendations;
 use crate::refusal::PolicyApiError;
 
@@ -59,7 +59,7 @@ const ROUTES: [(&str, Resource, &[Method]); 6] = [
 
 /// The routes of one shard, below `http_api_prefix`. They change state: add them after `Router::same_origin`.
 pub fn routes(
-    policies: &Policies,
+    policies: &PolicyStore,
     storage: &Storage,
     temporary: Rc<dyn TemporaryPolicies>,
 ) -> Result<Vec<Route>, TemplateError> {
@@ -78,7 +78,7 @@ pub fn routes(
 
 /// A route below [`PREFIX`]. Requests that the gate rejects get the API's error format, too.
 pub(crate) fn route(
-    policies: &Policies,
+    policies: &PolicyStore,
     methods: &[Method],
     path: &str,
     handler: impl AsyncFn(RequestContext) -> Response + 'static,
@@ -101,7 +101,7 @@ pub(crate) async fn with_timeout<T>(
 }
 
 struct Api {
-    policies: Policies,
+    policies: PolicyStore,
     storage: Storage,
     temporary: Rc<dyn TemporaryPolicies>,
 }

@@ -19,7 +19,7 @@ pub use self::store::read;
 use crate::api::{request, route, with_timeout};
 use crate::edit::Edit;
 use crate::effective::unix_seconds;
-use crate::policies::Policies;
+use crate::policies::PolicyStore;
 use crate::refusal::PolicyApiError;
 
 /// Knows the traffic of tenants.
@@ -40,14 +40,14 @@ enum Verb {
 }
 
 struct Api {
-    policies: Policies,
+    policies: PolicyStore,
     storage: Storage,
     advisor: Rc<dyn Advisor>,
 }
 
 /// Like [`routes`](crate::routes).
 pub fn recommendation_routes(
-    policies: &Policies,
+    policies: &PolicyStore,
     storage: &Storage,
     advisor: Rc<dyn Advisor>,
 ) -> Result<Vec<Route>, TemplateError> {

@@ -1,10 +1,10 @@
 //! `vivace_recommendations=<hash of the tenant>.json`.
 
-use vivace_storage::{Modification, Storage, Version};
+use vivace_storage::{Modification, ObjectVersion, Storage};
 
 use super::list::List;
-use crate::object::{self, RETRY, StoreError};
-use crate::policies::Policies;
+use crate::object::{self, PolicyStoreError, RETRY};
+use crate::policies::PolicyStore;
 use crate::refusal::PolicyApiError;
 
 fn key(tenant: &str) -> String {
@@ -12,7 +12,10 @@ fn key(tenant: &str) -> String {
 }
 
 /// Without a version there is no object.
-pub async fn read(storage: &Storage, tenant: &str) -> Result<(List, Option<Version>), StoreError> {
+pub async fn read(
+    storage: &Storage,
+    tenant: &str,
+) -> Result<(List, Option<ObjectVersion>), PolicyStoreError> {
     let key = key(tenant);
     let warn = |why: String| {
         tracing::warn!(
@@ -26,7 +29,7 @@ pub async fn read(storage: &Storage, tenant: &str) -> Result<(List, Option<Versi
     Ok((list.unwrap_or_else(|| List::new(tenant)), version))
 }
 
-impl Policies {
+impl PolicyStore {
     /// Changes a tenant's list durably. `change` is called again if another writer was faster.
     pub(crate) async fn change_recommendations(
         &self,
@@ -49,7 +52,7 @@ impl Policies {
         let modified = storage.modify_document(&key, RETRY, modify).await?;
         modified.map_err(|error| {
             self.0.metrics.failed_writes.inc();
-            StoreError::of_modification(key, error).into()
+            PolicyStoreError::of_modification(key, error).into()
         })
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use vivace_policy_store::Source;
+use vivace_policy_store::PolicySource;
 use vivace_protocol::access::{Endpoint, Grant, Need};
 use vivace_shards::http::{Asking, Check, Pass};
 use vivace_shards::time::{sleep, unix_nanos};
@@ -310,7 +310,7 @@ fn a_whole_set_is_replaced_by_yaml_or_by_what_was_read() {
         let first = server.policies.of("a").unwrap();
         assert_eq!(
             (first.version, first.source, first.set.wait),
-            (1, Source::Stored, 20 * SECOND)
+            (1, PolicySource::Stored, 20 * SECOND)
         );
 
         // IDs survive, with and without being sent, and so does the fingerprint.
@@ -384,7 +384,10 @@ fn the_first_write_starts_from_the_configured_set() {
 
         assert_eq!(server.delete("/policy-set").await.status, 204);
         let back = server.policies.of("a").unwrap();
-        assert_eq!((back.version, back.source), (3, Source::Configuration));
+        assert_eq!(
+            (back.version, back.source),
+            (3, PolicySource::Configuration)
+        );
         assert_eq!(
             back.fingerprint,
             server.policies.of("b").unwrap().fingerprint

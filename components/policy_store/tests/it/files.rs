@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use vivace_config::Resolver;
-use vivace_policy_store::{Source, check_config, check_overrides};
+use vivace_policy_store::{PolicySource, check_config, check_overrides};
 use vivace_shards::time::sleep;
 
 use crate::support::*;
@@ -81,7 +81,7 @@ fn overrides_replace_single_keys_and_a_wrong_reload_changes_nothing() {
         assert_eq!(server.names("own"), ["all"]);
         assert_eq!(
             (of("own").source, of("own").set.budget.kept_spans_per_second),
-            (Source::Overrides, 100.0)
+            (PolicySource::Overrides, 100.0)
         );
         assert_eq!(
             (server.names("quick"), of("quick").set.wait),
@@ -89,7 +89,7 @@ fn overrides_replace_single_keys_and_a_wrong_reload_changes_nothing() {
         );
         assert_eq!(
             (of("plain").source, of("plain").set.wait),
-            (Source::Configuration, 20 * SECOND)
+            (PolicySource::Configuration, 20 * SECOND)
         );
         assert!(server.policies.of("off").is_none() && !server.policies.has_or_had("off"));
 

@@ -11,7 +11,7 @@ use http::HeaderMap;
 use serde_json::{Value, json};
 use vivace_config::{Config, Invocation, Source, load};
 use vivace_policy_store::{
-    Advice, Advisor, Policies, PolicyApiError, check_overrides, recommendation_routes, routes,
+    Advice, Advisor, PolicyApiError, PolicyStore, check_overrides, recommendation_routes, routes,
 };
 use vivace_sampling::PolicySet;
 use vivace_shards::http::test_server::TestServer;
@@ -90,7 +90,7 @@ impl Advisor for Script {
 
 /// A process. Dropping it stops it.
 pub struct Frontend {
-    pub policies: Policies,
+    pub policies: PolicyStore,
     pub storage: Storage,
     pub script: Rc<Script>,
     server: TestServer,
@@ -132,7 +132,7 @@ impl Frontend {
         let storage = Storage::open(&config.storage.trace).unwrap();
         let limits =
             Arc::new(SharedLimits::start_with(Arc::new(config), false, check_overrides).unwrap());
-        let policies = Policies::new(Arc::clone(&limits)).unwrap();
+        let policies = PolicyStore::new(Arc::clone(&limits)).unwrap();
         let script = Rc::<Script>::default();
         let routes = routes(&policies, &storage, Rc::new(Episode::default()));
         let routes = routes.unwrap().into_iter();

@@ -10,7 +10,7 @@ pub const JOIN: &str = "/vivace.QueryFrontend/Join";
 
 /// What a querier says of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joining {
+pub struct JoinMessage {
     /// Where it is asked. The address is that which the call comes from, unless it names one.
     pub address: Option<IpAddr>,
     pub port: u16,
@@ -18,7 +18,7 @@ pub struct Joining {
     pub leaves: bool,
 }
 
-impl Joining {
+impl JoinMessage {
     /// The version, what it is about to do, its port, and its address if it names one.
     pub fn encode(&self) -> Bytes {
         let mut bytes = vec![1, u8::from(self.leaves)];
@@ -69,22 +69,22 @@ mod tests {
     #[test]
     fn what_a_querier_says_is_understood() {
         for address in [None, Some([127, 0, 0, 1].into()), Some([7; 16].into())] {
-            let joining = Joining {
+            let joining = JoinMessage {
                 address,
                 port: 9095,
                 leaves: address.is_none(),
             };
-            assert_eq!(Joining::decode(&joining.encode()).unwrap(), joining);
+            assert_eq!(JoinMessage::decode(&joining.encode()).unwrap(), joining);
         }
         // What a release has sent stays readable.
         let stored = include_bytes!("../../../../protocol/tests/wire/v1/joining");
-        let joining = Joining {
+        let joining = JoinMessage {
             address: Some([127, 0, 0, 1].into()),
             port: 9095,
             leaves: true,
         };
-        assert_eq!(Joining::decode(stored).unwrap(), joining);
-        let why = |message: &[u8]| Joining::decode(message).unwrap_err().message;
+        assert_eq!(JoinMessage::decode(stored).unwrap(), joining);
+        let why = |message: &[u8]| JoinMessage::decode(message).unwrap_err().message;
         assert_eq!(why(&[]), "empty querier registration message");
         assert_eq!(
             why(&[2, 0, 0, 0]),

@@ -16,7 +16,7 @@ use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::tls;
 
-use crate::{JOIN, Joining, addresses_of};
+use crate::{JOIN, JoinMessage, addresses_of};
 
 /// Between two calls.
 const PERIOD: Duration = Duration::from_secs(3);
@@ -40,7 +40,7 @@ pub async fn join(
         );
         return stop.wait().await;
     }
-    let mut joining = Joining {
+    let mut joining = JoinMessage {
         address: listening.filter(|address| !address.is_unspecified()),
         port: config.server.grpc_listen_port,
         leaves: false,
@@ -95,7 +95,7 @@ impl<'n> Frontends<'n> {
     }
 
     /// Calls all of them at once, so that none waits for another one's silence.
-    async fn tell(&mut self, joining: &Joining) {
+    async fn tell(&mut self, joining: &JoinMessage) {
         let mut all = BTreeMap::new();
         for (name, addresses) in &self.named {
             all.extend(addresses.iter().map(|address| (*address, host_of(name))));
@@ -133,7 +133,7 @@ async fn tell(
     frontend: SocketAddr,
     host: &str,
     tls: Option<&tls::Client>,
-    joining: &Joining,
+    joining: &JoinMessage,
 ) -> Result<Client, String> {
     let client = match open.filter(Client::is_open) {
         Some(client) => client,
@@ -154,7 +154,7 @@ async fn tell(
         timeout: Some(CALL_MOST),
         ..CallOptions::default()
     };
-    let joining = Joining {
+    let joining = JoinMessage {
         address: (joining.address).filter(|own| is_reachable(*own, frontend.ip())),
         ..*joining
     };

@@ -7,7 +7,7 @@ mod names;
 mod no_blocks;
 mod service;
 
-pub use join_message::{JOIN, Joining};
+pub use join_message::{JOIN, JoinMessage};
 pub use joining::join;
 pub use listed_blocks::ListedBlocks;
 pub use names::addresses_of;

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block::{BlockMeta, Countable};
 use vivace_cache::Role;
-use vivace_querier::{Blocks, Part, REQUEST_BYTES, StoreError};
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, REQUEST_BYTES};
 use vivace_storage::{Blocklist, Error as StorageError, Poller, Storage, Update};
 
 /// The blocks that queries see.
@@ -54,7 +54,7 @@ impl ListedBlocks {
         }
     }
 
-    async fn read_store(&self, key: &str, part: Part) -> Result<Bytes, StoreError> {
+    async fn read_store(&self, key: &str, part: ObjectPart) -> Result<Bytes, ObjectReadError> {
         let read = match part.range() {
             Some(range) => self.storage.get_range(key, range).await,
             None => self.storage.get(key).await,
@@ -80,7 +80,7 @@ impl ListedBlocks {
     }
 }
 
-impl Blocks for ListedBlocks {
+impl BlockSource for ListedBlocks {
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         match self.blocklist.age(tenant) {
             Some(age) if age > self.age_most => Err(format!(
@@ -135,8 +135,8 @@ impl Blocks for ListedBlocks {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         async move {
             let role = role_of(&part);
             let Some(caches) = self.caches.as_ref().filter(|caches| caches.has(role)) else {
@@ -160,11 +160,11 @@ impl Blocks for ListedBlocks {
         &'a self,
         key: &'a str,
         ranges: &'a [Range<u64>],
-    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, StoreError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<Bytes>, ObjectReadError>> {
         if self.has_page_cache() {
             let reads = ranges
                 .iter()
-                .map(|range| self.read(key, Part::Pages(range.clone())));
+                .map(|range| self.read(key, ObjectPart::Pages(range.clone())));
             return try_join_all(reads).boxed_local();
         }
         let read = self.storage.get_ranges(key, ranges);
@@ -187,22 +187,22 @@ impl Blocks for ListedBlocks {
 const FILE_READ_BYTES: u64 = 16 << 10;
 
 /// The indexes of pages are read with the footer, so they have no cache of their own.
-fn role_of(part: &Part) -> Role {
+fn role_of(part: &ObjectPart) -> Role {
     match part {
-        Part::Bloom => Role::Bloom,
-        Part::Footer(_) | Part::SidecarDirectory => Role::ParquetFooter,
-        Part::Pages(_) | Part::SidecarPages(_) => Role::ParquetPage,
+        ObjectPart::Bloom => Role::Bloom,
+        ObjectPart::Footer(_) | ObjectPart::SidecarDirectory => Role::ParquetFooter,
+        ObjectPart::Pages(_) | ObjectPart::SidecarPages(_) => Role::ParquetPage,
     }
 }
 
-fn store_error(error: &StorageError) -> StoreError {
+fn store_error(error: &StorageError) -> ObjectReadError {
     match error {
-        StorageError::NotFound { .. } => StoreError::NotFound,
-        StorageError::Refused { .. } => StoreError::Refused(error.to_string()),
+        StorageError::NotFound { .. } => ObjectReadError::NotFound,
+        StorageError::Refused { .. } => ObjectReadError::Refused(error.to_string()),
         StorageError::WrongLength { .. }
         | StorageError::TooLarge { .. }
-        | StorageError::Corrupt { .. } => StoreError::Damaged(error.to_string()),
-        _ => StoreError::Other {
+        | StorageError::Corrupt { .. } => ObjectReadError::Damaged(error.to_string()),
+        _ => ObjectReadError::Other {
             text: error.to_string(),
             retryable: error.is_retryable(),
         },

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::{BlockMeta, Countable};
-use vivace_querier::{Blocks, Part, StoreError};
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError};
 
 /// There are none: whoever asks a live store names the blocks of nobody.
 pub struct NoBlocks;
 
 const WHY: &str = "a live store does not read blocks: send the request to a querier";
 
-impl Blocks for NoBlocks {
+impl BlockSource for NoBlocks {
     fn of_tenant(&self, _: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         Err(WHY.to_owned())
     }
@@ -26,8 +26,12 @@ impl Blocks for NoBlocks {
         async { false }.boxed_local()
     }
 
-    fn read<'a>(&'a self, _: &'a str, _: Part) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
-        let error = StoreError::Other {
+    fn read<'a>(
+        &'a self,
+        _: &'a str,
+        _: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
+        let error = ObjectReadError::Other {
             text: WHY.to_owned(),
             retryable: false,
         };

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_messages::{
-    LiveStoreError, METRICS_ROUTE, Message, SEARCH_ROUTE, Shortfalls, Snapshot, SourceError,
+    LiveStoreError, METRICS_ROUTE, Message, SEARCH_ROUTE, Shortfalls, Snapshot, TraceSourceError,
     ask_error, block_error, http_status, lagged_requests, lookup_error, peer_status,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
@@ -17,7 +17,7 @@ use vivace_protocol::internal::{
     BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Operation, Querier, RequestMetrics, RequestTimer};
+use vivace_querier::{Querier, QueryOperation, RequestMetrics, RequestTimer};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::memory::Charge;
 use vivace_shards::peer::Peers;
@@ -70,12 +70,12 @@ impl QueryService {
             };
             let request = wire::decode_request(&message).map_err(invalid)?;
             let timer = match &request {
-                Request::Run { job, .. } => metrics.begin(Operation::of(job)),
-                Request::Find { .. } => metrics.begin(Operation::TraceById),
-                Request::RunLive { job, .. } => metrics.begin_live(Operation::of(job)),
-                Request::FindLive { .. } => metrics.begin_live(Operation::TraceById),
+                Request::Run { job, .. } => metrics.begin(QueryOperation::of(job)),
+                Request::Find { .. } => metrics.begin(QueryOperation::TraceById),
+                Request::RunLive { job, .. } => metrics.begin_live(QueryOperation::of(job)),
+                Request::FindLive { .. } => metrics.begin_live(QueryOperation::TraceById),
                 Request::ListLive { .. } | Request::GatherLive { .. } => {
-                    metrics.begin_live(Operation::Search)
+                    metrics.begin_live(QueryOperation::Search)
                 }
             };
             let answer = inner.marked_answer(request, &timer).await;
@@ -93,7 +93,7 @@ impl Inner {
         &self,
         request: Request,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, SourceError> {
+    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
         let (caller, live, trace) = match &request {
             Request::Run { .. } | Request::Find { .. } => return self.answer(request, timer).await,
             Request::RunLive { job, live } => (&job.caller, live, None),
@@ -125,7 +125,7 @@ impl Inner {
         &self,
         request: Request,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, SourceError> {
+    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
         match request {
             Request::Run { job, source } => self.run(job, source, timer).await,
             Request::RunLive { job, live } => {
@@ -180,7 +180,7 @@ impl Inner {
         job: Arc<QueryJob>,
         source: Source,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, SourceError> {
+    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
         let shard = self.next_shard.get() % self.shards.count();
         self.next_shard.set(shard + 1);
         let tenant = Arc::clone(&job.caller.tenant);
@@ -197,7 +197,7 @@ impl Inner {
         &self,
         caller: &Caller,
         lookup: &BlockLookup,
-    ) -> Result<(Gathered, Gaps), SourceError> {
+    ) -> Result<(Gathered, Gaps), TraceSourceError> {
         let found = self.querier.find_trace(caller, lookup).await;
         let found = found.map_err(|error| block_error(&error))?;
         let gathered = Gathered {
@@ -214,7 +214,7 @@ impl Inner {
         caller: &Caller,
         live: LiveData,
         trace_id: TraceId,
-    ) -> Result<Gathered, SourceError> {
+    ) -> Result<Gathered, TraceSourceError> {
         let live = Arc::new(live);
         let asked = (0..self.shards.count()).map(|shard| {
             let found = self.shards.ask(shard, |reply| Message::FindTrace {
@@ -241,7 +241,7 @@ impl Inner {
         caller: &Caller,
         live: LiveData,
         route: &str,
-    ) -> Result<Held, SourceError> {
+    ) -> Result<Held, TraceSourceError> {
         let live = Arc::new(live);
         let asked = (0..self.shards.count()).map(|shard| {
             let taken = self.shards.ask(shard, |reply| Message::LiveData {
@@ -274,7 +274,10 @@ impl Inner {
 }
 
 /// The spans of a trace, without those that lie beside them.
-async fn spans_of(found: Vec<Fragment>, trace: TraceId) -> Result<Vec<SpanBatch>, SourceError> {
+async fn spans_of(
+    found: Vec<Fragment>,
+    trace: TraceId,
+) -> Result<Vec<SpanBatch>, TraceSourceError> {
     let mut batches = Vec::new();
     for fragment in found {
         batches.extend(only(&fragment.batch, &[trace])?);
@@ -284,7 +287,7 @@ async fn spans_of(found: Vec<Fragment>, trace: TraceId) -> Result<Vec<SpanBatch>
 }
 
 /// The spans that a batch has of some traces, these ascending. None: it has none.
-fn only(batch: &SpanBatch, traces: &[TraceId]) -> Result<Option<SpanBatch>, SourceError> {
+fn only(batch: &SpanBatch, traces: &[TraceId]) -> Result<Option<SpanBatch>, TraceSourceError> {
     let view = batch.view();
     let rows = view.trace_runs();
     let rows = rows.filter(|(id, _)| traces.binary_search(id).is_ok());
@@ -294,7 +297,7 @@ fn only(batch: &SpanBatch, traces: &[TraceId]) -> Result<Option<SpanBatch>, Sour
     }
     let mut builder = SpanBatchBuilder::new();
     let appended = builder.append_row_ranges(&view, rows);
-    appended.map_err(|full| SourceError::Busy(full.to_string()))?;
+    appended.map_err(|full| TraceSourceError::Busy(full.to_string()))?;
     Ok(builder.finish())
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::cache::{Caches, KeptPart, PartKey, PartOf};
+use crate::cache::{KeptPart, PartKey, PartOf, QuerierCaches};
 
 /// Chunks are named by row group and rows.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -25,7 +25,7 @@ impl Derived {
     }
 }
 
-impl Caches {
+impl QuerierCaches {
     pub(super) fn derived<T: Any + Send + Sync>(&self, key: &PartKey) -> Option<Arc<T>> {
         match self.parts.get(key)? {
             KeptPart::Derived(value, _) => value.downcast().ok(),

@@ -19,7 +19,7 @@ use super::plan::QueryPlan;
 use super::room::chunk_spans;
 use super::rows::row_ranges;
 use super::search::pipeline_plan;
-use super::view::View;
+use super::view::TenantView;
 use super::walk::{VisitError, Visitor, live_error};
 use crate::Error;
 use crate::FoundMemory;
@@ -34,7 +34,7 @@ impl Querier {
     /// the first is taken; for a restricted reader, the first visible one.
     pub(super) async fn walk_traces<V: Visitor>(
         &self,
-        view: &View,
+        view: &TenantView,
         mut ids: Vec<TraceId>,
         plan: &QueryPlan,
         visitor: &mut V,
@@ -63,7 +63,7 @@ impl Querier {
 
     async fn add_blocks(
         &self,
-        view: &View,
+        view: &TenantView,
         gathering: &Gathering<'_>,
         cost: &mut Cost,
     ) -> Result<(), Error> {
@@ -121,7 +121,7 @@ impl Querier {
     #[boxed]
     pub async fn in_several_places(
         &self,
-        view: &View,
+        view: &TenantView,
         ids: &[TraceId],
     ) -> Result<Vec<TraceId>, Error> {
         let mut places = vec![0_u32; ids.len()];

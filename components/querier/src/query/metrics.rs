@@ -11,9 +11,9 @@ use vivace_traceql::parse;
 
 use super::masked::{InPlace, Shortcut};
 use super::walk::{VisitError, Visitor};
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 
 pub(super) struct CountPlan {
     pub metrics: MetricsPlan,
@@ -136,7 +136,7 @@ impl<'j> Counting<'j> {
         }
     }
 
-    pub fn answer(mut self) -> Answer {
+    pub fn answer(mut self) -> JobAnswer {
         if self.is_blank {
             // A job that has run makes series of zeros, which would tell that there are hidden spans.
             self.partials = self.plan.metrics.no_partials();
@@ -144,7 +144,7 @@ impl<'j> Counting<'j> {
         if let Some(sampler) = &self.sampler {
             self.partials.multiply(sampler.factor());
         }
-        Answer {
+        JobAnswer {
             partial: Partial {
                 found: JobOutput::Metrics(self.partials),
                 apart: self.parts,

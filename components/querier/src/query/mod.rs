@@ -36,4 +36,4 @@ pub(crate) use room::Gate;
 pub use run::run_job;
 pub use sort_keys::{block_of_sort_key, with_sort_keys};
 pub(crate) use times::has_inverted_times;
-pub use view::{Unit, View};
+pub use view::{ScanUnit, TenantView};

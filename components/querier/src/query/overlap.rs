@@ -17,7 +17,7 @@ use vivace_protocol::internal::{Cost, Gaps, TraceSet};
 
 use super::derived::Derived;
 use super::room::chunk_spans;
-use super::view::View;
+use super::view::TenantView;
 use super::walk::DataRanges;
 use crate::Error;
 use crate::FoundMemory;
@@ -43,7 +43,7 @@ impl Querier {
     #[boxed]
     pub async fn overlap(
         &self,
-        view: &View,
+        view: &TenantView,
         elsewhere: &[Vec<TraceId>],
         cost: &mut Cost,
     ) -> Result<Overlap, Error> {
@@ -54,7 +54,7 @@ impl Querier {
     #[boxed]
     pub async fn overlap_of_readable(
         &self,
-        view: &View,
+        view: &TenantView,
         elsewhere: &[Vec<TraceId>],
         gaps: &mut Gaps,
     ) -> Result<Overlap, Error> {
@@ -66,7 +66,7 @@ impl Querier {
     /// `skip` decides whether a block that can't be read ends the work.
     async fn overlap_with(
         &self,
-        view: &View,
+        view: &TenantView,
         elsewhere: &[Vec<TraceId>],
         cost: &mut Cost,
         mut skip: impl FnMut(Error) -> Result<(), Error>,

@@ -14,9 +14,9 @@ use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summ
 use vivace_traceql::{Field, Intrinsic};
 
 use super::metrics::CountPlan;
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 
@@ -207,7 +207,7 @@ impl Querier {
         query: &RollupQuery<'_>,
         meta: &Arc<BlockMeta>,
         cost: &mut Cost,
-    ) -> Result<Option<Answer>, Error> {
+    ) -> Result<Option<JobAnswer>, Error> {
         let mut memory = FoundMemory::default();
         let counted = self.with_sidecar(&query.job.caller.tenant, meta, cost, async |sidecar| {
             sidecar.directory().entry(SUMMARY)?;
@@ -226,7 +226,7 @@ impl Querier {
             apart: Vec::new(),
             cost: *cost,
         };
-        Ok(Some(Answer { partial, memory }))
+        Ok(Some(JobAnswer { partial, memory }))
     }
 
     /// Whether the block is sure to have none of the traces that pending redactions hide.

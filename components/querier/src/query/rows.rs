@@ -15,9 +15,9 @@ use vivace_shards::breathe;
 use super::room::chunk_spans;
 use super::search::SearchPlan;
 use super::walk::{VisitError, Visitor};
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 use crate::limits::{ROW_RANGES_AT_ONCE, SPARSE_ROWS_SHARE, UNSPLIT_CHUNK_SPANS};
 use crate::lookup::Querier;
 
@@ -44,7 +44,7 @@ impl Querier {
         meta: &Arc<BlockMeta>,
         mut ids: Vec<TraceId>,
         plan: &SearchPlan,
-    ) -> Result<Answer, Error> {
+    ) -> Result<JobAnswer, Error> {
         ids.sort_unstable();
         ids.dedup();
         let (mut cost, mut memory) = (Cost::default(), FoundMemory::default());
@@ -71,7 +71,7 @@ impl Querier {
             apart: Vec::new(),
             cost,
         };
-        Ok(Answer { partial, memory })
+        Ok(JobAnswer { partial, memory })
     }
 }
 

@@ -14,10 +14,10 @@ use super::rollup::RollupQuery;
 use super::search::Search;
 use super::sort_keys::wants_sort_keys;
 use super::tags::Tags;
-use super::view::View;
+use super::view::TenantView;
 use super::walk::Visitor;
-use crate::Answer;
 use crate::Error;
+use crate::JobAnswer;
 use crate::lookup::Querier;
 
 /// Runs a job in a task of its own, which ends when the caller stops waiting.
@@ -25,7 +25,7 @@ pub fn run_job(
     querier: Querier,
     job: Arc<QueryJob>,
     source: Source,
-    mut reply: Reply<Result<Answer, Error>>,
+    mut reply: Reply<Result<JobAnswer, Error>>,
 ) {
     spawn(Class::Query, async move {
         if let Some(answer) = reply.work(querier.run(&job, source)).await {
@@ -39,7 +39,7 @@ pub fn run_job(
 impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
-    pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<Answer, Error> {
+    pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
         let plan = self.plan(job)?;
         // Of whole traces nothing is elsewhere.
         let is_part = !matches!(source, Source::Traces { .. });
@@ -142,7 +142,7 @@ impl Querier {
                     .await
             }
             Source::Traces { ids, live, blocks } => {
-                let view = View {
+                let view = TenantView {
                     tenant: Arc::clone(&job.caller.tenant),
                     live,
                     blocks,

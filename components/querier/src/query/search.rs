@@ -15,9 +15,9 @@ use super::masked::{InPlace, Shortcut};
 use super::masked_search;
 use super::probe::{Needed, Probes};
 use super::walk::{VisitError, Visitor};
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 
 static WINDOW_COLUMNS: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 
@@ -154,8 +154,8 @@ impl<'j> Search<'j> {
         })
     }
 
-    pub fn answer(self) -> Answer {
-        Answer {
+    pub fn answer(self) -> JobAnswer {
+        JobAnswer {
             partial: Partial {
                 found: JobOutput::Traces(self.traces),
                 apart: self.parts,

@@ -20,9 +20,9 @@ use super::plan::QueryPlan;
 use super::prune::{Candidates, row_groups_of};
 use super::search::SearchPlan;
 use super::walk::{VisitError, Visitor};
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 use crate::lookup::Querier;
 
 /// Begins a query that asks for sort keys. To queriers of earlier releases it is a comment: they return full results.
@@ -108,7 +108,7 @@ impl Querier {
         (query, plan): (&QueryPlan, &SearchPlan),
         meta: &Arc<BlockMeta>,
         part: (u32, u32),
-    ) -> Result<Answer, Error> {
+    ) -> Result<JobAnswer, Error> {
         let mut cost = Cost::default();
         let mut scan = Scan {
             plan,
@@ -143,7 +143,7 @@ impl Querier {
         let traces = scan.top.results(meta.block_id);
         let bytes = traces.iter().map(TraceResult::memory_bytes);
         scan.memory.grows(bytes.sum())?;
-        Ok(Answer {
+        Ok(JobAnswer {
             partial: Partial {
                 found: JobOutput::Traces(traces),
                 apart: scan.parts,

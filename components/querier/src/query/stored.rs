@@ -10,7 +10,7 @@ use vivace_columns::known_kind;
 use vivace_model::{Identity, SpanBatch, TraceId, View as Batch};
 
 use crate::Error;
-use crate::StoreError;
+use crate::ObjectReadError;
 use crate::limits::{
     BATCHES_PER_BREATH, BLOCKS_AT_ONCE, BLOCKS_PER_LATE_TRACE, FILTERS_AT_ONCE, LATE_LOOKUPS,
 };
@@ -190,7 +190,7 @@ impl Querier {
 fn unless_damaged<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
     match found {
         Err(Error::Read {
-            source: StoreError::Refused(_),
+            source: ObjectReadError::Refused(_),
             ..
         }) => found.map(Some),
         Err(error) if error.damaged_block().is_some() => Ok(None),

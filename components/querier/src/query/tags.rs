@@ -12,9 +12,9 @@ use vivace_traceql::{Condition, TagFilter, tag_filter};
 use super::masked::{InPlace, Shortcut};
 use super::tags_of_block::sees_all_spans;
 use super::walk::{VisitError, Visitor};
-use crate::Answer;
 use crate::Error;
 use crate::FoundMemory;
+use crate::JobAnswer;
 use crate::lookup::Querier;
 
 /// Those that have attributes.
@@ -143,8 +143,8 @@ impl<'j> Tags<'j> {
         Ok(self.distinct == Some(0))
     }
 
-    pub fn answer(self) -> Answer {
-        Answer {
+    pub fn answer(self) -> JobAnswer {
+        JobAnswer {
             partial: Partial {
                 found: JobOutput::Tags(self.found),
                 apart: self.parts,

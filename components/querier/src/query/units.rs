@@ -6,7 +6,7 @@ use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_protocol::internal::QueryJob;
 
-use super::view::{Unit, View};
+use super::view::{ScanUnit, TenantView};
 use crate::Error;
 use crate::limits::{SPLIT_BLOCK_BYTES, UNITS_PER_WORKER};
 use crate::lookup::Querier;
@@ -18,10 +18,10 @@ impl Querier {
     pub async fn units(
         &self,
         job: &Arc<QueryJob>,
-        view: &View,
+        view: &TenantView,
         target_bytes: u64,
         workers: usize,
-    ) -> Result<Vec<Unit>, Error> {
+    ) -> Result<Vec<ScanUnit>, Error> {
         let by_size = |meta: &BlockMeta| meta.size.div_ceil(target_bytes.max(1));
         // A power of two, so that the jobs of similar views are equal and the result cache finds them.
         let share = view.block_bytes() / (workers.max(1) as u64 * UNITS_PER_WORKER);

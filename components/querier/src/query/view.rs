@@ -13,7 +13,7 @@ const NANOS: u64 = 1_000_000_000;
 
 /// Every span of a tenant, each in one place: live batches, and blocks that hold none of them.
 #[derive(Clone, Debug)]
-pub struct View {
+pub struct TenantView {
     pub tenant: Arc<str>,
     pub live: Arc<[SpanBatch]>,
     /// Newest first.
@@ -22,7 +22,7 @@ pub struct View {
 
 /// What one job looks at, and what is known of it beforehand.
 #[derive(Clone, Debug)]
-pub struct Unit {
+pub struct ScanUnit {
     pub source: Source,
     /// About what it reads.
     pub bytes: u64,
@@ -32,7 +32,7 @@ pub struct Unit {
     pub oldest: u64,
 }
 
-impl View {
+impl TenantView {
     /// `live` in any order; blocks are sorted, those that don't overlap the time (Unix seconds, both ends included) are left out.
     pub fn new(
         tenant: Arc<str>,
@@ -61,17 +61,17 @@ impl View {
     }
 
     /// Cuts it into units of about `target_bytes`, newest first.
-    pub fn units(&self, target_bytes: u64) -> Vec<Unit> {
+    pub fn units(&self, target_bytes: u64) -> Vec<ScanUnit> {
         self.units_of(|meta| meta.size.div_ceil(target_bytes.max(1)))
     }
 
     /// The same with a number of parts for each block, which is asked for in the order of the blocks.
-    pub(super) fn units_of(&self, mut parts_of: impl FnMut(&BlockMeta) -> u64) -> Vec<Unit> {
+    pub(super) fn units_of(&self, mut parts_of: impl FnMut(&BlockMeta) -> u64) -> Vec<ScanUnit> {
         let mut units = Vec::new();
         let (mut batches, mut bytes) = (Vec::new(), 0);
         let mut live_unit = |batches: &mut Vec<SpanBatch>, bytes: &mut u64| {
             if !batches.is_empty() {
-                units.push(Unit {
+                units.push(ScanUnit {
                     source: Source::Live(std::mem::take(batches)),
                     bytes: std::mem::take(bytes),
                     newest: u64::MAX,
@@ -90,7 +90,7 @@ impl View {
         for meta in self.blocks.iter() {
             let parts = parts_of(meta).clamp(1, 1 << 16) as u32;
             for part in 0..parts {
-                units.push(Unit {
+                units.push(ScanUnit {
                     source: Source::Block {
                         meta: Arc::clone(meta),
                         part,

@@ -25,7 +25,7 @@ use crate::Error;
 use crate::cache::{BlockPages, ChunkParts};
 use crate::limits::CHUNK_BYTES;
 use crate::lookup::{Querier, total};
-use crate::{Part, StoreError};
+use crate::{ObjectPart, ObjectReadError};
 
 /// Why a chunk could not be visited.
 pub(crate) enum VisitError {
@@ -359,7 +359,7 @@ impl DataRanges<'_> {
 #[async_trait(?Send)]
 impl Ranges for DataRanges<'_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.read(range, Part::Pages).await?)
+        Ok(self.read(range, ObjectPart::Pages).await?)
     }
 
     async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
@@ -386,12 +386,16 @@ struct Footer<'r, 'q>(&'r DataRanges<'q>);
 #[async_trait(?Send)]
 impl Ranges for Footer<'_, '_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.0.read(range, Part::Footer).await?)
+        Ok(self.0.read(range, ObjectPart::Footer).await?)
     }
 }
 
 impl DataRanges<'_> {
-    async fn read(&self, range: Range<u64>, part: fn(Range<u64>) -> Part) -> Result<Bytes, Error> {
+    async fn read(
+        &self,
+        range: Range<u64>,
+        part: fn(Range<u64>) -> ObjectPart,
+    ) -> Result<Bytes, Error> {
         let wanted = range.end.saturating_sub(range.start);
         self.charge(wanted)?;
         let read = self.querier.blocks().read(&self.key, part(range)).await;
@@ -400,7 +404,7 @@ impl DataRanges<'_> {
         Ok(bytes)
     }
 
-    fn failed(&self, source: StoreError) -> Error {
+    fn failed(&self, source: ObjectReadError) -> Error {
         Error::Read {
             tenant: self.meta.tenant_id.clone(),
             block: self.meta.block_id,

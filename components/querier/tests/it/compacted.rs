@@ -8,7 +8,7 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_model::{SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
 use vivace_protocol::internal::{BlockLookup, Caller, Gap, Gaps};
-use vivace_querier::{Caches, Querier};
+use vivace_querier::{Querier, QuerierCaches};
 use vivace_testkit::span_row;
 
 use crate::support::{BoxError, Bucket, TENANT, simulate};
@@ -24,7 +24,7 @@ async fn chosen(bucket: Bucket) -> Result<BTreeSet<Uuid>, BoxError> {
 }
 
 async fn chosen_with_gaps(bucket: Bucket) -> Result<(BTreeSet<Uuid>, Vec<Gap>), BoxError> {
-    let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+    let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
     let listed = querier.countable(TENANT)?;
     let (tenant, mut gaps) = (TENANT.into(), Gaps::default());
     let chosen = querier.without_replaced(&tenant, listed, 0, u64::MAX, &mut gaps);
@@ -103,7 +103,7 @@ fn data_that_is_loaded_again_is_recognised() {
                 batches.push((batches.len() as u64, batch));
             }
         }
-        let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+        let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
         let tenant = TENANT.into();
         let rows = querier.stored_rows(&tenant, blocks, Vec::new(), &batches);
         for ((_, batch), rows) in batches.iter().zip(rows.await?) {
@@ -120,7 +120,7 @@ fn one_retry_is_found_among_many_late_traces() {
         let bucket = Bucket::read()?;
         let block = Arc::clone(&bucket.live[0]);
         let stored = bucket.batches(&block).await?.remove(0);
-        let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+        let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
         let mut builder = SpanBatchBuilder::new();
         let resource = builder.resource(0, StringId(0), &[])?;
         let scope = builder.scope(StringId(0), StringId(0), 0, StringId(0))?;
@@ -158,7 +158,7 @@ fn a_block_that_the_bucket_refuses_is_not_taken_to_have_no_copies() {
         let block = Arc::clone(&bucket.live[0]);
         let batches: Vec<_> = (0..).zip(bucket.batches(&block).await?).collect();
         bucket.refuses = true;
-        let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+        let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
         let tenant = TENANT.into();
         let rows = querier.stored_rows(&tenant, vec![block], Vec::new(), &batches);
         assert!(rows.await.is_err());
@@ -183,7 +183,7 @@ fn spans_that_come_again_are_found_beside_many_marked_blocks() {
             ..(*other).clone()
         };
         let marked = (0..100).map(|_| bucket.rewritten(&newer, 1)).collect();
-        let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+        let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
         let tenant = TENANT.into();
         let rows = querier.stored_rows(&tenant, vec![first], marked, &batches);
         for ((_, batch), rows) in batches.iter().zip(rows.await?) {
@@ -221,7 +221,7 @@ fn a_damaged_block_does_not_fail_the_search_for_copies() {
             let block = Arc::clone(&bucket.live[0]);
             let batches: Vec<_> = (0..).zip(bucket.batches(&block).await?).collect();
             bucket.lose(block.block_id, object);
-            let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+            let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
             let tenant = TENANT.into();
             let rows = querier.stored_rows(&tenant, vec![block], Vec::new(), &batches);
             assert_eq!(!rows.await?.concat().is_empty(), is_recognised, "{object}");
@@ -254,7 +254,7 @@ fn a_block_with_inverted_times_is_searched_by_those_of_its_spans() {
                 end_time,
                 ..(*real).clone()
             })];
-            let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+            let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
             let (tenant, mut gaps) = (TENANT.into(), Gaps::default());
             let day = 86_400;
             for (from, expected) in [(start, 1), (start - day, 0), (start + day, 0)] {

@@ -8,7 +8,7 @@ use vivace_engine::{AnswerOptions, FoundTags};
 use vivace_model::TraceId;
 use vivace_protocol::internal::wire::{decode_job, decode_partial, encode_job, encode_partial};
 use vivace_protocol::internal::*;
-use vivace_querier::{Caches, Querier, View};
+use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::Field;
 
@@ -40,7 +40,7 @@ async fn run(
 /// The whole answer as text, made by all jobs of a query; and how many there were for traces apart.
 async fn answer(
     querier: &Querier,
-    view: &View,
+    view: &TenantView,
     question: &Question,
     sent: bool,
 ) -> Result<(String, usize), BoxError> {
@@ -160,8 +160,8 @@ fn answers_are_the_same_from_another_process() {
         // One of the blocks is live data.
         let live = blocks.pop().ok_or("no block")?;
         let batches = bucket.batches(&live).await?;
-        let view = View::new(TENANT.into(), batches, blocks, 0, u64::MAX);
-        let querier = Querier::new(Rc::new(bucket), Caches::new(64 << 20));
+        let view = TenantView::new(TENANT.into(), batches, blocks, 0, u64::MAX);
+        let querier = Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20));
         let mut apart = 0;
         for question in questions(start, end) {
             let here = answer(&querier, &view, &question, false).await?;

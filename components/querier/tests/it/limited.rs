@@ -11,7 +11,7 @@ use vivace_engine::{AnswerOptions, TraceResult};
 use vivace_model::{Owner, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
 use vivace_pause::never;
 use vivace_protocol::internal::*;
-use vivace_querier::{Caches, Querier};
+use vivace_querier::{Querier, QuerierCaches};
 use vivace_testkit::span_row;
 
 use crate::support::{BoxError, Bucket, Data, TENANT, simulate};
@@ -89,7 +89,10 @@ async fn search(
 fn a_limit_gives_the_first_traces_for_fewer_spans() {
     simulate(|| async {
         let (meta, data) = block().await?;
-        let querier = Querier::new(Rc::new(Bucket::of(&meta, data)), Caches::new(256 << 20));
+        let querier = Querier::new(
+            Rc::new(Bucket::of(&meta, data)),
+            QuerierCaches::new(256 << 20),
+        );
         let (first, second, all) = (12_000..21_000, 36_000..62_000, 100_000..100_001);
         for (query, matches, inspected) in [
             ("{ span.rest < 30 }", 750, first.clone()),

@@ -13,7 +13,7 @@ use vivace_block::Countable;
 use vivace_block::keys::{self, BlockObject};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, Gap};
-use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, Querier, QuerierCaches};
 use vivace_test_data::conformance;
 
 use crate::support::{BoxError, TENANT, simulate};
@@ -63,7 +63,7 @@ impl Memory {
     }
 }
 
-impl Blocks for Memory {
+impl BlockSource for Memory {
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         let metas = self.metas.borrow();
         Ok(metas
@@ -89,13 +89,13 @@ impl Blocks for Memory {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         self.reads.set(self.reads.get() + 1);
         let object = self.objects.borrow().get(key).cloned();
         async move {
             vivace_shards::yield_now().await;
-            let object = object.ok_or(StoreError::NotFound)?;
+            let object = object.ok_or(ObjectReadError::NotFound)?;
             Ok(match part.range() {
                 Some(range) => object.slice(range.start as usize..range.end as usize),
                 None => object,
@@ -118,7 +118,7 @@ fn trace_ids() -> Result<Vec<(TraceId, usize)>, BoxError> {
 fn every_trace_is_found_and_costs_what_it_may() {
     simulate(|| async {
         let memory = Memory::with(&["vParquet4", "vParquet5"])?;
-        let querier = Querier::new(memory.clone(), Caches::new(CACHE_BYTES));
+        let querier = Querier::new(memory.clone(), QuerierCaches::new(CACHE_BYTES));
         for (n, (id, spans)) in trace_ids()?.into_iter().step_by(9).enumerate() {
             let found = querier
                 .find_trace(&Caller::unrestricted(TENANT), &BlockLookup::of(id))
@@ -154,7 +154,7 @@ fn blocks_are_chosen_by_id_and_time() {
     simulate(|| async {
         let memory = Memory::with(&["vParquet5"])?;
         let meta = memory.metas.borrow()[0].clone();
-        let querier = Querier::new(memory, Caches::new(CACHE_BYTES));
+        let querier = Querier::new(memory, QuerierCaches::new(CACHE_BYTES));
         let id = trace_ids()?[0].0;
         let block = meta.block_id.as_u128();
         let (start, end) = (meta.start_time.timestamp(), meta.end_time.timestamp());
@@ -190,7 +190,7 @@ fn a_damaged_block_is_skipped_and_named_unless_it_was_deleted() {
             let name = object.file_name();
             let is_skipped = async |memory: Rc<Memory>| {
                 let damaged = Gap::Block(memory.metas.borrow()[0].block_id);
-                let querier = Querier::new(memory, Caches::new(CACHE_BYTES));
+                let querier = Querier::new(memory, QuerierCaches::new(CACHE_BYTES));
                 let found = querier
                     .find_trace(&Caller::unrestricted(TENANT), &BlockLookup::of(id))
                     .await?;
@@ -214,7 +214,7 @@ fn a_damaged_block_is_skipped_and_named_unless_it_was_deleted() {
                 old: RefCell::new(old),
                 memory,
             });
-            let querier = Querier::new(gone, Caches::new(CACHE_BYTES));
+            let querier = Querier::new(gone, QuerierCaches::new(CACHE_BYTES));
             let found = querier
                 .find_trace(&Caller::unrestricted(TENANT), &BlockLookup::of(id))
                 .await?;
@@ -244,7 +244,7 @@ struct Gone {
     memory: Rc<Memory>,
 }
 
-impl Blocks for Gone {
+impl BlockSource for Gone {
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         match &self.old.borrow()[..] {
             [] => self.memory.of_tenant(tenant),
@@ -264,8 +264,8 @@ impl Blocks for Gone {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         self.memory.read(key, part)
     }
 }
@@ -289,7 +289,7 @@ fn the_caches_stay_within_their_bytes() {
             }
             memory.metas.borrow_mut().push(Arc::new(copy));
         }
-        let caches = Caches::new(2 << 20);
+        let caches = QuerierCaches::new(2 << 20);
         let querier = Querier::new(memory.clone(), Arc::clone(&caches));
         for (id, _) in trace_ids()?.into_iter().take(3) {
             let found = querier

@@ -18,7 +18,7 @@ use vivace_block_writer::Options;
 use vivace_engine::{AnswerOptions, FoundTags, Met};
 use vivace_model::TraceId;
 use vivace_protocol::internal::*;
-use vivace_querier::{Caches, Querier, View};
+use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::Field;
 
@@ -185,7 +185,7 @@ async fn new_store() -> Result<Store, BoxError> {
 }
 
 fn querier(store: &Rc<Store>) -> Querier {
-    Querier::new(store.clone(), Caches::new(256 << 20))
+    Querier::new(store.clone(), QuerierCaches::new(256 << 20))
 }
 
 fn search(query: &str) -> Question {
@@ -208,7 +208,7 @@ struct Outcome {
 
 /// Runs all jobs of a query, as the coordinator does.
 async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Outcome, BoxError> {
-    let view = View::new(TENANT.into(), Vec::new(), store.metas.clone(), 0, u64::MAX);
+    let view = TenantView::new(TENANT.into(), Vec::new(), store.metas.clone(), 0, u64::MAX);
     let mut job = QueryJob {
         caller: Caller::unrestricted(TENANT),
         question,

@@ -9,11 +9,13 @@ use vivace_engine::{FoundTags, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, MetricsQuestion, TagsQuestion};
 use vivace_protocol::trace::Fragment;
-use vivace_query_frontend::{Jobs, QuerySource, Recent, SearchSpec, SourceError, TraceSource};
+use vivace_query_frontend::{
+    FrontendJobs, QuerySource, Recent, SearchSpec, TraceSource, TraceSourceError,
+};
 use vivace_query_metrics::Partials;
 use vivace_traceql::Query;
 
-use crate::queries::Queries;
+use crate::queries::ShardQueries;
 use crate::traces::Traces;
 
 /// Where spans are found.
@@ -22,7 +24,7 @@ pub struct Sources {
     /// By trace id.
     pub traces: Rc<Traces>,
     /// By query.
-    pub queries: Queries,
+    pub queries: ShardQueries,
 }
 
 /// Sources that are connected when the live store has started; until then queries are told to come again.
@@ -35,9 +37,9 @@ impl DeferredSources {
         *self.0.borrow_mut() = Some(sources);
     }
 
-    fn sources(&self) -> Result<Sources, SourceError> {
+    fn sources(&self) -> Result<Sources, TraceSourceError> {
         let sources = self.0.borrow().clone();
-        sources.ok_or_else(|| SourceError::Unavailable("live-store is starting".into()))
+        sources.ok_or_else(|| TraceSourceError::Unavailable("live-store is starting".into()))
     }
 }
 
@@ -46,7 +48,7 @@ impl TraceSource for DeferredSources {
         &'a self,
         caller: &'a Caller,
         trace_id: TraceId,
-    ) -> LocalBoxFuture<'a, Result<Recent, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
         async move { self.sources()?.traces.find_recent(caller, trace_id).await }.boxed_local()
     }
 
@@ -54,7 +56,7 @@ impl TraceSource for DeferredSources {
         &'a self,
         caller: &'a Caller,
         lookup: &'a BlockLookup,
-    ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         async move { self.sources()?.traces.find_in_blocks(caller, lookup).await }.boxed_local()
     }
 
@@ -75,7 +77,7 @@ impl QuerySource for DeferredSources {
         &'a self,
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Vec<TraceResult>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError>> {
         async move { self.sources()?.queries.search(caller, spec).await }.boxed_local()
     }
 
@@ -84,7 +86,7 @@ impl QuerySource for DeferredSources {
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
         found: Vec<TraceResult>,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, TraceSourceError>> {
         async move {
             let sources = self.sources()?;
             sources.queries.complete(caller, spec, found).await
@@ -96,7 +98,7 @@ impl QuerySource for DeferredSources {
         &'a self,
         caller: &'a Caller,
         question: MetricsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         async move { self.sources()?.queries.metrics(caller, question).await }.boxed_local()
     }
 
@@ -109,7 +111,7 @@ impl QuerySource for DeferredSources {
         &'a self,
         caller: &'a Caller,
         question: TagsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<FoundTags>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<FoundTags>, TraceSourceError>> {
         async move { self.sources()?.queries.tags(caller, question).await }.boxed_local()
     }
 
@@ -118,7 +120,7 @@ impl QuerySource for DeferredSources {
         query: &'a Query,
         trace_id: TraceId,
         fragments: &'a [Fragment],
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, TraceSourceError>> {
         async move {
             let sources = self.sources()?;
             let found = sources.queries.matching_spans(query, trace_id, fragments);

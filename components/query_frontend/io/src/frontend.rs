@@ -14,19 +14,19 @@ use vivace_shards::BoxError;
 use vivace_tenants::ShardLimits;
 
 use crate::deferred::{DeferredSources, Sources};
-use crate::queries::{Queries, Workers};
+use crate::queries::{ShardQueries, Workers};
 use crate::samplers::Samplers;
 use crate::timeout::JobTimeout;
 use crate::traces::Traces;
 
 /// What the queries of a shard need.
-pub struct Deps {
+pub struct FrontendDeps {
     pub workers: Workers,
     pub querier: Querier,
     pub limits: Rc<ShardLimits>,
     pub redactions: Arc<Redactions>,
     /// Knows which traces this process has cut at a limit.
-    pub live_store: Arc<vivace_live_store::Shared>,
+    pub live_store: Arc<vivace_live_store::SharedLiveState>,
     pub caches: Option<Caches>,
     pub samplers: Option<Rc<dyn Samplers>>,
     /// Version and revision of the program. They are part of the keys of cached results.
@@ -34,14 +34,14 @@ pub struct Deps {
 }
 
 /// From now on `sources` answers queries.
-pub fn connect(sources: &DeferredSources, deps: Deps) -> Queries {
+pub fn connect(sources: &DeferredSources, deps: FrontendDeps) -> ShardQueries {
     // In a cluster the queriers count their requests.
     let requests = matches!(deps.workers, Workers::Shards { .. })
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
     let (querier, redactions) = (deps.querier.clone(), Arc::clone(&deps.redactions));
     let live = Arc::clone(&deps.live_store);
     let timeout = JobTimeout::of_lookups(deps.limits.config());
-    let queries = Queries::new(deps, requests.clone());
+    let queries = ShardQueries::new(deps, requests.clone());
     sources.set(Sources {
         queries: queries.clone(),
         traces: Rc::new(Traces {
@@ -70,7 +70,7 @@ pub fn frontend(
     let external = &config.querier.trace_by_id.external;
     let external = (frontend.trace_by_id.external_enabled && !external.endpoint.is_empty())
         .then(|| External::new(&external.endpoint, external.timeout.as_std()));
-    let deps = vivace_query_frontend::Deps {
+    let deps = vivace_query_frontend::ApiDeps {
         prefix: config.http_api_prefix.clone(),
         api_timeout: frontend.api_timeout.as_std(),
         duration_slo: slo.duration_slo.as_std(),
@@ -92,7 +92,7 @@ pub fn frontend(
         limits: Rc::clone(limits),
         is_sampled: Box::new(is_sampled),
         external: external.transpose()?,
-        queries: Some(vivace_query_frontend::Queries {
+        queries: Some(vivace_query_frontend::QueryDeps {
             source: Rc::new(sources.clone()),
             config: QueryConfig::new(frontend),
         }),

@@ -12,6 +12,6 @@ mod traces;
 
 pub use cluster::{Connections, Joined, LiveStores};
 pub use deferred::DeferredSources;
-pub use frontend::{Deps, connect, frontend};
-pub use queries::{Others, Queries, Workers};
+pub use frontend::{FrontendDeps, connect, frontend};
+pub use queries::{Others, ShardQueries, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};

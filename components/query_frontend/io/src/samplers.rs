@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_shards::BoxError;
 
 /// What one job of an unsampled query looks at: the traces whose last record below `until` is among some records of a tenant.
@@ -66,7 +66,7 @@ pub trait Samplers {
         &'a self,
         job: &'a QueryJob,
         range: &'a RecentRange,
-    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>>;
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, TraceSourceError>>;
 
     /// The traces with a recent span that matches.
     fn matching<'a>(

@@ -14,24 +14,24 @@ use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{BlockLookup, Caller, SearchQuestion};
 use vivace_querier::run_job;
-use vivace_querier::{Caches, Querier};
+use vivace_querier::{Querier, QuerierCaches};
 use vivace_querier_io::ListedBlocks;
-use vivace_query_frontend::{QuerySource as _, SearchSpec, SourceError, TraceSource as _};
-use vivace_redaction::{ByTenant, Redaction, Redactions};
+use vivace_query_frontend::{QuerySource as _, SearchSpec, TraceSource as _, TraceSourceError};
+use vivace_redaction::{ByTenant, Redactions, RunningRedaction};
 use vivace_shards::BoxError;
 use vivace_shards::sim::{self, Sim};
 use vivace_storage::sim::SimStore;
 use vivace_storage::{Blocklist, Poller, Storage};
 use vivace_tenants::{ShardLimits, SharedLimits};
 
-use crate::{DeferredSources, Deps, Queries, Workers, connect};
+use crate::{DeferredSources, FrontendDeps, ShardQueries, Workers, connect};
 
 /// Needs whole traces, of which a block may have only a part.
 const STRUCTURAL: &str = "{ kind = server } >> { status = error }";
 
 struct World {
     late: DeferredSources,
-    queries: Queries,
+    queries: ShardQueries,
     redactions: Arc<Redactions>,
 }
 
@@ -63,7 +63,7 @@ impl World {
         );
         poller.poll_once().await?;
         let blocks = ListedBlocks::new(storage, None, list, poller, Duration::MAX);
-        let querier = Querier::new(Rc::new(blocks), Caches::new(64 << 20));
+        let querier = Querier::new(Rc::new(blocks), QuerierCaches::new(64 << 20));
         let own = querier.clone();
         let shards = Inboxes::new(1).peers(move |message| match message {
             Message::Query { job, source, reply } => run_job(own.clone(), job, source, reply),
@@ -73,13 +73,13 @@ impl World {
         let (late, redactions) = (DeferredSources::default(), Arc::<Redactions>::default());
         redactions.replace(ByTenant::new());
         let limits = Arc::new(SharedLimits::start(config, false)?);
-        let deps = Deps {
+        let deps = FrontendDeps {
             samplers: None,
             workers: Workers::of_process(shards),
             querier,
             limits: Rc::new(ShardLimits::new(limits)),
             redactions: Arc::clone(&redactions),
-            live_store: vivace_live_store::Shared::new(1, SINGLE_TENANT),
+            live_store: vivace_live_store::SharedLiveState::new(1, SINGLE_TENANT),
             caches: None,
             build: "test".into(),
         };
@@ -91,12 +91,12 @@ impl World {
         })
     }
 
-    fn redact(&self, redaction: Redaction) {
+    fn redact(&self, redaction: RunningRedaction) {
         let all = ByTenant::from([(SINGLE_TENANT.into(), Arc::new(redaction))]);
         self.redactions.replace(all);
     }
 
-    async fn spans(&self, tenant: &str, trace: TraceId) -> Result<usize, SourceError> {
+    async fn spans(&self, tenant: &str, trace: TraceId) -> Result<usize, TraceSourceError> {
         let (caller, lookup) = (Caller::unrestricted(tenant), BlockLookup::of(trace));
         let found = self.late.find_in_blocks(&caller, &lookup).await?;
         Ok(found.fragments.iter().map(|one| one.rows.len()).sum())
@@ -107,7 +107,7 @@ async fn search(
     late: &DeferredSources,
     tenant: &str,
     query: &str,
-) -> Result<BTreeSet<TraceId>, SourceError> {
+) -> Result<BTreeSet<TraceId>, TraceSourceError> {
     let spec = SearchSpec {
         question: SearchQuestion {
             query: query.into(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use vivace_config::Config;
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_shards::time::timeout;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,14 +33,14 @@ impl JobTimeout {
     /// A job that takes too long is dropped, which stops it wherever it runs.
     pub async fn bound<T>(
         self,
-        job: impl Future<Output = Result<T, SourceError>>,
-    ) -> Result<T, SourceError> {
+        job: impl Future<Output = Result<T, TraceSourceError>>,
+    ) -> Result<T, TraceSourceError> {
         let Self { key, bound } = self;
         if bound.is_zero() {
             return job.await;
         }
         timeout(bound, job).await.unwrap_or_else(|_| {
-            Err(SourceError::TimedOut(format!(
+            Err(TraceSourceError::TimedOut(format!(
                 "a job of the query did not finish within {key} ({bound:?})"
             )))
         })

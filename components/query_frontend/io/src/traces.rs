@@ -9,23 +9,25 @@ use vivace_messages::{ask_error, block_error, http_status, lookup_error};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Operation, Querier, RequestMetrics};
+use vivace_querier::{Querier, QueryOperation, RequestMetrics};
 use vivace_query_frontend::limits::BEGINNINGS_MAX;
-use vivace_query_frontend::{Coverage, Extent, LivePolicy, Need, Recent, SourceError, TraceSource};
-use vivace_redaction::{Redaction, Redactions};
+use vivace_query_frontend::{
+    Coverage, LivePolicy, Recent, RecordExtent, RequiredCoverage, TraceSource, TraceSourceError,
+};
+use vivace_redaction::{Redactions, RunningRedaction};
 use vivace_shards::peer::Peers;
 
-use crate::queries::{Others, Queries, Workers};
+use crate::queries::{Others, ShardQueries, Workers};
 use crate::timeout::JobTimeout;
 
 /// Finds traces in all live data. All of it is asked: the number of partitions may have been another when a trace was written.
 pub struct Traces {
-    pub queries: Queries,
+    pub queries: ShardQueries,
     /// Looks into blocks.
     pub querier: Querier,
     pub redactions: Arc<Redactions>,
     /// What this process has taken in.
-    pub live: Arc<vivace_live_store::Shared>,
+    pub live: Arc<vivace_live_store::SharedLiveState>,
     pub policy: LivePolicy,
     /// Where this process is the querier too.
     pub requests: Option<RequestMetrics>,
@@ -38,7 +40,7 @@ impl Traces {
         shards: &Peers<Message>,
         caller: &Caller,
         trace_id: TraceId,
-    ) -> Result<Vec<Fragment>, SourceError> {
+    ) -> Result<Vec<Fragment>, TraceSourceError> {
         let asked = (0..shards.count()).map(|shard| {
             let found = shards.ask(shard, |reply| Message::FindTrace {
                 caller: caller.clone(),
@@ -61,13 +63,13 @@ impl Traces {
         others: &Others,
         caller: &Caller,
         trace: TraceId,
-    ) -> Result<Recent, SourceError> {
+    ) -> Result<Recent, TraceSourceError> {
         let blocks = self.querier.countable(&caller.tenant);
         let commits = blocks.map_err(|error| block_error(&error))?.commits;
         // Whether an outage fails the lookup depends on what blocks have.
-        let coverage = Coverage::new(caller.clone(), commits, Need::Nothing);
+        let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
         let stores = &others.live_stores;
-        let live = stores.live_data(&coverage, Extent::All).await?;
+        let live = stores.live_data(&coverage, RecordExtent::All).await?;
         let request = |live| Request::FindLive {
             caller: caller.clone(),
             live,
@@ -98,7 +100,7 @@ impl TraceSource for Traces {
         &'a self,
         caller: &'a Caller,
         trace_id: TraceId,
-    ) -> LocalBoxFuture<'a, Result<Recent, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
         async move {
             caller.whole_tenant()?;
             // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
@@ -119,7 +121,9 @@ impl TraceSource for Traces {
                     let mut lists = 1;
                     loop {
                         match self.of_live_stores(others, caller, trace_id).await {
-                            Err(SourceError::Outdated(_)) if lists < BEGINNINGS_MAX => lists += 1,
+                            Err(TraceSourceError::Outdated(_)) if lists < BEGINNINGS_MAX => {
+                                lists += 1
+                            }
                             found => break found?,
                         }
                     }
@@ -136,12 +140,12 @@ impl TraceSource for Traces {
         &'a self,
         caller: &'a Caller,
         lookup: &'a BlockLookup,
-    ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         async move {
             let found = match self.queries.workers() {
                 Workers::Shards { .. } => {
                     let timer = self.requests.as_ref();
-                    let timer = timer.map(|requests| requests.begin(Operation::TraceById));
+                    let timer = timer.map(|requests| requests.begin(QueryOperation::TraceById));
                     let found = self.querier.find_trace(caller, lookup);
                     let found = found.map(|found| found.map_err(|error| block_error(&error)));
                     let found = self.timeout.bound(found).await;
@@ -189,12 +193,16 @@ impl TraceSource for Traces {
 pub(crate) fn hidden(
     redactions: &Redactions,
     tenant: &str,
-) -> Result<Option<Arc<Redaction>>, SourceError> {
+) -> Result<Option<Arc<RunningRedaction>>, TraceSourceError> {
     let found = redactions.of(tenant);
-    found.map_err(|error| SourceError::Unavailable(error.to_string()))
+    found.map_err(|error| TraceSourceError::Unavailable(error.to_string()))
 }
 
-fn is_hidden(redactions: &Redactions, tenant: &str, trace: TraceId) -> Result<bool, SourceError> {
+fn is_hidden(
+    redactions: &Redactions,
+    tenant: &str,
+    trace: TraceId,
+) -> Result<bool, TraceSourceError> {
     let hidden = hidden(redactions, tenant)?;
     Ok(hidden.is_some_and(|hidden| hidden.traces.contains(&trace)))
 }

@@ -7,7 +7,7 @@ use vivace_shards::http::Response;
 
 use crate::error::QueryError;
 use crate::partial;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 #[derive(Default)]
 pub struct Missing {
@@ -50,8 +50,8 @@ impl Missing {
         }
         let text = format!("the result is incomplete: {}", self.messages().join("; "));
         Err(match self.gaps.has_live_data() {
-            true => SourceError::Unavailable(text).into(),
-            false => SourceError::Failed(text).into(),
+            true => TraceSourceError::Unavailable(text).into(),
+            false => TraceSourceError::Failed(text).into(),
         })
     }
 

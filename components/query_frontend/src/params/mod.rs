@@ -25,7 +25,7 @@ pub use search::{Page, RawSearch, SearchPlan, duration_param, is_constant_false,
 pub use strict::check_tag_filter;
 pub use tags::{Extent, RawTags, TagsPlan, What, plan_names, plan_values};
 pub use time::{Asked, Bounds};
-pub use trace::{Mode, TraceByIdParams, TraceFilter, parse_trace_by_id};
+pub use trace::{LookupMode, TraceByIdParams, TraceFilter, parse_trace_by_id};
 
 /// A parameter that could not be used. The text goes to the client as it is, with status 400.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -12,7 +12,7 @@ use super::{BadParameter, Pairs, value};
 
 /// Where to look for the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub enum LookupMode {
     /// Recent data and blocks.
     All,
     /// Recent data only (`ingesters`).
@@ -40,7 +40,7 @@ pub struct TraceByIdParams {
     /// The trace asked for.
     pub trace_id: TraceId,
     /// Which sources to ask.
-    pub mode: Mode,
+    pub mode: LookupMode,
     /// First block id of the shard, inclusive, as 16 bytes.
     pub block_start: u128,
     /// Last block id of the shard, inclusive.
@@ -60,7 +60,7 @@ impl TraceByIdParams {
     pub fn of(trace_id: TraceId) -> Self {
         Self {
             trace_id,
-            mode: Mode::All,
+            mode: LookupMode::All,
             block_start: 0,
             block_end: u128::MAX,
             start_seconds: 0,
@@ -83,7 +83,7 @@ pub fn parse_trace_by_id(
     let mut params = TraceByIdParams::of(trace_id);
     params.mode = parse_mode(query)?;
     params.external = match (params.mode, value(query, "external")) {
-        (Mode::Recent | Mode::Blocks, _) => false,
+        (LookupMode::Recent | LookupMode::Blocks, _) => false,
         (_, Some(text)) => boolean("external", text)?,
         (_, None) => true,
     };
@@ -91,7 +91,7 @@ pub fn parse_trace_by_id(
         params.filter = parse_filter(query, max_query_bytes)?;
     }
     // Recent data is not chosen by ids or times.
-    if params.mode == Mode::Recent {
+    if params.mode == LookupMode::Recent {
         return Ok(params);
     }
     if let Some(text) = value(query, "blockStart") {
@@ -204,13 +204,13 @@ fn of_trace(expr: &Expr) -> Option<&Field> {
     }
 }
 
-fn parse_mode(query: &Pairs) -> Result<Mode, BadParameter> {
+fn parse_mode(query: &Pairs) -> Result<LookupMode, BadParameter> {
     let text = value(query, "mode").unwrap_or("all");
     match text.to_ascii_lowercase().as_str() {
-        "all" => Ok(Mode::All),
-        "ingesters" => Ok(Mode::Recent),
-        "blocks" => Ok(Mode::Blocks),
-        "external" => Ok(Mode::External),
+        "all" => Ok(LookupMode::All),
+        "ingesters" => Ok(LookupMode::Recent),
+        "blocks" => Ok(LookupMode::Blocks),
+        "external" => Ok(LookupMode::External),
         _ => Err(BadParameter(format!("invalid value for mode {text}"))),
     }
 }
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn recent_mode_looks_at_no_other_parameter() {
         let params = parse_trace_by_id("0A", &query("mode=ingesters&start=abc"), false, 0);
-        assert_eq!(params.map(|p| p.mode), Ok(Mode::Recent));
+        assert_eq!(params.map(|p| p.mode), Ok(LookupMode::Recent));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use vivace_shards::{breathe, side};
 use super::runner::{Progress, Runner};
 use crate::error::QueryError;
 use crate::limits::{ANSWER_BYTES_PER_SAMPLE, SAMPLES_ON_THE_SHARD};
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 
 /// A metrics query under way.
 pub struct MetricsRun {
@@ -69,7 +69,7 @@ impl MetricsRun {
             let text = format!(
                 "not enough memory for a response of about {samples} samples: {over}; request fewer series, a longer step or a shorter range"
             );
-            QueryError::Source(SourceError::Busy(text))
+            QueryError::Source(TraceSourceError::Busy(text))
         })?;
         if samples <= SAMPLES_ON_THE_SHARD {
             return Ok((self.plan.finish(&self.merged), charge));
@@ -79,7 +79,7 @@ impl MetricsRun {
         let finished = side::blocking(move || (plan.finish(&merged), merged));
         let finished = self.runner.during(finished).await;
         let (outcome, merged) = finished.map_err(|error| {
-            QueryError::Source(SourceError::Unavailable(format!(
+            QueryError::Source(TraceSourceError::Unavailable(format!(
                 "failed to combine the series: {error}"
             )))
         })?;
@@ -91,5 +91,5 @@ impl MetricsRun {
 /// What a query finds does not fit into the shard's memory.
 pub fn no_memory(over: OverBudget) -> QueryError {
     let text = format!("not enough memory for the query results: {over}");
-    QueryError::Source(SourceError::Busy(text))
+    QueryError::Source(TraceSourceError::Busy(text))
 }

@@ -16,14 +16,14 @@ use vivace_shards::trace::{self, Span};
 
 use super::queue::{Permit, Queue, QueueTicket};
 use crate::error::QueryError;
-use crate::jobs::{Job, Jobs, Start};
+use crate::jobs::{FrontendJob, FrontendJobs, JobStarter};
 use crate::limits::{
     FIRST_JOBS_WAIT, FIRST_SEARCH_JOBS, MORE_JOBS, MORE_JOBS_IF_PRUNED, RETRY_AFTER,
     RETRY_AFTER_MAX, SLOW_SEARCH_JOBS, TRACED_JOBS,
 };
 use crate::metrics::QueueMetrics;
 use crate::partial::SharedGaps;
-use crate::source::SourceError;
+use crate::source::TraceSourceError;
 use crate::traced;
 
 /// What a query has done so far.
@@ -87,13 +87,13 @@ struct Waiting<T> {
     newest: u64,
     /// Of this job and of all that begin later.
     newest_left: u64,
-    start: Start<T>,
+    start: JobStarter<T>,
 }
 
 struct Done<T> {
     tenant: usize,
     newest: u64,
-    result: Result<(T, Cost), SourceError>,
+    result: Result<(T, Cost), TraceSourceError>,
 }
 
 /// The jobs of a query over one or several tenants, newest data first.
@@ -123,12 +123,12 @@ impl<T: 'static> Runner<T> {
     pub fn new(
         queue: &Queue,
         name: &str,
-        of_tenants: Vec<Jobs<T>>,
+        of_tenants: Vec<FrontendJobs<T>>,
         rules: Rules,
     ) -> Result<Self, QueryError> {
         let mut progress = Progress::default();
         let (mut lists, mut all_gaps) = (Vec::new(), Vec::new());
-        for Jobs {
+        for FrontendJobs {
             jobs,
             blocks,
             block_bytes,
@@ -292,7 +292,7 @@ impl<T: 'static> Runner<T> {
 }
 
 /// The jobs of all tenants, the last one first. A tenant's jobs keep their order; of several tenants the newest data comes first.
-fn in_order<T>(lists: Vec<Vec<Job<T>>>) -> Vec<Waiting<T>> {
+fn in_order<T>(lists: Vec<Vec<FrontendJob<T>>>) -> Vec<Waiting<T>> {
     let mut lists: Vec<_> = lists
         .into_iter()
         .map(|jobs| jobs.into_iter().peekable())
@@ -305,7 +305,8 @@ fn in_order<T>(lists: Vec<Vec<Job<T>>>) -> Vec<Waiting<T>> {
         else {
             break;
         };
-        let Some(Job { newest, run, .. }) = lists.get_mut(tenant).and_then(Iterator::next) else {
+        let Some(FrontendJob { newest, run, .. }) = lists.get_mut(tenant).and_then(Iterator::next)
+        else {
             break;
         };
         waiting.push(Waiting {
@@ -325,14 +326,14 @@ fn in_order<T>(lists: Vec<Vec<Job<T>>>) -> Vec<Waiting<T>> {
 }
 
 /// Runs a job, again if it failed in a way that may pass.
-async fn tries<T>(start: &Start<T>, rules: &Rules) -> Result<(T, Cost), SourceError> {
+async fn tries<T>(start: &JobStarter<T>, rules: &Rules) -> Result<(T, Cost), TraceSourceError> {
     let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
     let mut retries = 0;
     loop {
         let result = start().await;
         match &result {
             // Another try would look for the same blocks.
-            Err(SourceError::Outdated(_)) => return result,
+            Err(TraceSourceError::Outdated(_)) => return result,
             Err(error) if error.is_retryable() && retries < rules.retries => {}
             _ => {
                 rules.metrics.retried(retries);

@@ -10,7 +10,7 @@ use vivace_traceql::Static;
 use super::held::Held;
 use super::queue::{Permit, Queue, QueueTicket};
 use super::runner::{Rules, Runner};
-use crate::jobs::{Job, Jobs};
+use crate::jobs::{FrontendJob, FrontendJobs};
 use crate::metrics::Metrics;
 
 const MANY: usize = usize::MAX;
@@ -233,7 +233,7 @@ fn tags_stop_at_their_bounds() {
             let (steps, into) = (steps.clone(), std::rc::Rc::clone(&into));
             async move {
                 let metrics = Metrics::register("t").queue;
-                let jobs = steps.map(|step| Job {
+                let jobs = steps.map(|step| FrontendJob {
                     bytes: 1,
                     newest: 1,
                     run: Box::new(move || {
@@ -247,7 +247,7 @@ fn tags_stop_at_their_bounds() {
                     is_cautious: false,
                     metrics: metrics.clone(),
                 };
-                let jobs = Jobs {
+                let jobs = FrontendJobs {
                     jobs: jobs.into(),
                     blocks: 0,
                     block_bytes: 0,
@@ -290,7 +290,7 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
             async move {
                 let job = |newest: u64, traces: usize| {
                     let into = std::rc::Rc::clone(&into);
-                    Job {
+                    FrontendJob {
                         bytes: 1,
                         newest,
                         run: Box::new(move || {
@@ -319,7 +319,7 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                     is_cautious: true,
                     metrics: metrics.clone(),
                 };
-                let jobs = Jobs {
+                let jobs = FrontendJobs {
                     jobs,
                     blocks: 100,
                     block_bytes: 0,

@@ -79,7 +79,7 @@ impl QuerySource for Places {
         &'a self,
         _: &'a Caller,
         spec: Rc<SearchSpec>,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Vec<TraceResult>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError>> {
         let options = spec.question.options;
         let window = spec.question.window.clone();
         let units = match options.order {
@@ -87,7 +87,7 @@ impl QuerySource for Places {
             Order::Slowest => vec![self.whole().into_values().collect()],
             _ => self.0.borrow().clone(),
         };
-        let mut jobs: Vec<Job<Vec<TraceResult>>> = Vec::new();
+        let mut jobs: Vec<FrontendJob<Vec<TraceResult>>> = Vec::new();
         for (number, unit) in units.into_iter().enumerate() {
             let newest = unit.iter().map(|part| part.start).max().unwrap_or(0);
             let is_live = number < LIVE;
@@ -98,7 +98,7 @@ impl QuerySource for Places {
             found.retain(|one| options.from.is_none_or(|from| place(one) >= from));
             found.sort_by_key(place);
             found.truncate(options.limit as usize);
-            jobs.push(Job {
+            jobs.push(FrontendJob {
                 bytes: 1,
                 newest: if is_live { u64::MAX } else { newest },
                 run: Box::new(move || {
@@ -109,7 +109,7 @@ impl QuerySource for Places {
         }
         jobs.sort_by_key(|job| std::cmp::Reverse(job.newest));
         let blocks = jobs.len() as u32;
-        let jobs = Jobs {
+        let jobs = FrontendJobs {
             jobs,
             blocks,
             block_bytes: 0,
@@ -123,7 +123,7 @@ impl QuerySource for Places {
         _: &'a Caller,
         spec: Rc<SearchSpec>,
         found: Vec<TraceResult>,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, TraceSourceError>> {
         assert!(found.len() <= spec.question.options.limit as usize);
         let whole = self.whole();
         let number = |one: &TraceResult| u128::from_be_bytes(one.trace_id.0);
@@ -136,7 +136,7 @@ impl QuerySource for Places {
         &'a self,
         _: &'a Caller,
         _: MetricsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         other()
     }
 
@@ -144,7 +144,7 @@ impl QuerySource for Places {
         &'a self,
         _: &'a Caller,
         _: TagsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<FoundTags>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<FoundTags>, TraceSourceError>> {
         other()
     }
 
@@ -153,14 +153,14 @@ impl QuerySource for Places {
         _: &'a Query,
         _: TraceId,
         _: &'a [Fragment],
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, TraceSourceError>> {
         other()
     }
 }
 
 /// Only searches are tried.
-fn other<'a, T: 'a>() -> LocalBoxFuture<'a, Result<T, SourceError>> {
-    async { Err(SourceError::Failed("no search".into())) }.boxed_local()
+fn other<'a, T: 'a>() -> LocalBoxFuture<'a, Result<T, TraceSourceError>> {
+    async { Err(TraceSourceError::Failed("no search".into())) }.boxed_local()
 }
 
 struct Random(u64);

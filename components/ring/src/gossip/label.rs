@@ -4,7 +4,7 @@
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::message::Refused;
+use super::message::MessageError;
 
 const MAGIC: [u8; 5] = *b"VIVG\x01";
 
@@ -22,7 +22,7 @@ impl Label {
     pub async fn offer(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
-    ) -> Result<(), Refused> {
+    ) -> Result<(), MessageError> {
         self.say(stream).await?;
         self.hear(stream).await
     }
@@ -31,29 +31,31 @@ impl Label {
     pub async fn answer(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
-    ) -> Result<(), Refused> {
+    ) -> Result<(), MessageError> {
         self.hear(stream).await?;
         self.say(stream).await
     }
 
-    async fn say(&self, to: &mut (impl AsyncWrite + Unpin + ?Sized)) -> Result<(), Refused> {
+    async fn say(&self, to: &mut (impl AsyncWrite + Unpin + ?Sized)) -> Result<(), MessageError> {
         let length = [self.name.len() as u8];
         let words = [&MAGIC[..], &length, self.name.as_bytes()].concat();
         to.write_all(&words).await?;
         Ok(to.flush().await?)
     }
 
-    async fn hear(&self, from: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<(), Refused> {
+    async fn hear(&self, from: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<(), MessageError> {
         let mut head = [0; 6];
         from.read_exact(&mut head).await?;
         let [magic @ .., length] = head;
         if magic != MAGIC {
-            return Err(Refused::Stranger);
+            return Err(MessageError::Stranger);
         }
         let mut name = vec![0; usize::from(length)];
         from.read_exact(&mut name).await?;
         if !self.any && name != self.name.as_bytes() {
-            return Err(Refused::Label(String::from_utf8_lossy(&name).into_owned()));
+            return Err(MessageError::Label(
+                String::from_utf8_lossy(&name).into_owned(),
+            ));
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ pub enum Message {
 
 /// Why a message is not taken.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
+pub enum MessageError {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("not a message of this gossip protocol")]
@@ -91,7 +91,10 @@ pub enum Refused {
 }
 
 impl Message {
-    pub async fn write(self, to: &mut (impl AsyncWrite + Unpin + ?Sized)) -> Result<(), Refused> {
+    pub async fn write(
+        self,
+        to: &mut (impl AsyncWrite + Unpin + ?Sized),
+    ) -> Result<(), MessageError> {
         let (kind, content) = match self {
             Self::Packet(packet) => (0, packet),
             Self::Exchange(exchange) => (1, exchange.encode_to_vec()),
@@ -99,7 +102,7 @@ impl Message {
         let bytes = content.len();
         let limit = limit(kind)?;
         if bytes > limit {
-            return Err(Refused::TooLong { bytes, limit });
+            return Err(MessageError::TooLong { bytes, limit });
         }
         to.write_u8(kind).await?;
         to.write_u32_le(bytes as u32).await?;
@@ -107,12 +110,12 @@ impl Message {
         Ok(to.flush().await?)
     }
 
-    pub async fn read(from: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<Self, Refused> {
+    pub async fn read(from: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<Self, MessageError> {
         let kind = from.read_u8().await?;
         let limit = limit(kind)?;
         let bytes = from.read_u32_le().await? as usize;
         if bytes > limit {
-            return Err(Refused::TooLong { bytes, limit });
+            return Err(MessageError::TooLong { bytes, limit });
         }
         // Memory grows with what comes, not with what is announced.
         let mut content = Vec::new();
@@ -128,10 +131,10 @@ impl Message {
 }
 
 /// The most bytes that a message may have.
-fn limit(kind: u8) -> Result<usize, Refused> {
+fn limit(kind: u8) -> Result<usize, MessageError> {
     match kind {
         0 => Ok(PACKET_BYTES),
         1 => Ok(EXCHANGE_BYTES),
-        _ => Err(Refused::Stranger),
+        _ => Err(MessageError::Stranger),
     }
 }

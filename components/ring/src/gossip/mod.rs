@@ -26,7 +26,7 @@ use crate::desc::Desc;
 use crate::error::Error;
 use crate::limits::{CHANGES_WAITING, CLEANING, PACKETS_WAITING};
 use crate::metrics;
-use crate::settings::Settings;
+use crate::settings::RingSettings;
 use crate::store::Store;
 use crate::watched::Watched;
 use crate::world::World;
@@ -75,7 +75,7 @@ impl Silent {
     /// Listens, and looks for others. Runs until `ended` is true.
     pub fn start(
         self,
-        all: &Settings,
+        all: &RingSettings,
         world: &World,
         ended: &Arc<Watched<bool>>,
     ) -> Result<Arc<Gossip>, Error> {

@@ -19,7 +19,7 @@ use vivace_shards::net::{self, ListenOptions};
 use vivace_shards::tls::{self, KeyError, MinVersion, Pem, Protocol};
 
 use super::label::Label;
-use super::message::{Exchange, Message, Refused};
+use super::message::{Exchange, Message, MessageError};
 use crate::error::Error;
 use crate::limits::{CONNECTIONS, LABEL_BYTES};
 
@@ -69,7 +69,7 @@ impl Net {
     }
 
     /// Sends a packet. If it is lost, the protocol sends what matters again.
-    pub async fn send(&self, to: SocketAddr, packet: Vec<u8>) -> Result<(), Refused> {
+    pub async fn send(&self, to: SocketAddr, packet: Vec<u8>) -> Result<(), MessageError> {
         let writers = self.writers_to(to);
         let Ok(Ok(_turn)) = timeout(self.writer_timeout, writers.acquire()).await else {
             return Err(late("too many concurrent packets"));
@@ -92,7 +92,11 @@ impl Net {
     }
 
     /// Sends all values, and gets those of the other side.
-    pub async fn exchange(&self, with: SocketAddr, values: Exchange) -> Result<Exchange, Refused> {
+    pub async fn exchange(
+        &self,
+        with: SocketAddr,
+        values: Exchange,
+    ) -> Result<Exchange, MessageError> {
         let mut stream = self.connect(with, self.stream).await?;
         // The time is for each side of a long exchange.
         let write = Message::Exchange(values).write(&mut *stream);
@@ -101,12 +105,16 @@ impl Net {
         let answer = timeout(self.stream, Message::read(&mut *stream)).await;
         match answer.map_err(|_| late("timed out waiting for the response"))?? {
             Message::Exchange(values) => Ok(values),
-            Message::Packet(_) => Err(Refused::Stranger),
+            Message::Packet(_) => Err(MessageError::Stranger),
         }
     }
 
     /// Connects to a member of this cluster.
-    async fn connect(&self, to: SocketAddr, time: Duration) -> Result<Box<dyn Stream>, Refused> {
+    async fn connect(
+        &self,
+        to: SocketAddr,
+        time: Duration,
+    ) -> Result<Box<dyn Stream>, MessageError> {
         let connect = async {
             let stream = TcpStream::connect(to).await?;
             stream.set_nodelay(true)?;
@@ -174,7 +182,7 @@ impl Net {
         stream: TcpStream,
         packet: impl Fn(Vec<u8>),
         exchange: impl Fn(Exchange) -> Option<Exchange>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), MessageError> {
         // Whoever has nothing to say soon makes room for others.
         let begin = async {
             let mut stream: Box<dyn Stream> = match &self.tls {
@@ -185,7 +193,7 @@ impl Net {
                 }
             };
             self.label.answer(&mut *stream).await?;
-            Ok::<_, Refused>(stream)
+            Ok::<_, MessageError>(stream)
         };
         let begun = timeout(self.stream, begin).await;
         let mut stream = begun.map_err(|_| late("handshake timed out"))??;
@@ -201,7 +209,7 @@ impl Net {
     }
 }
 
-fn late(what: &str) -> Refused {
+fn late(what: &str) -> MessageError {
     std::io::Error::new(std::io::ErrorKind::TimedOut, what).into()
 }
 

@@ -44,9 +44,15 @@ fn a_partition_from_its_creation_to_its_end() {
     assert_eq!(settle(&mut ring, 3, end), [], "only others delete it");
     assert_eq!(settle(&mut ring, 1, end), to(Deleted));
     for to in [Pending, Active, Inactive] {
-        assert_eq!(change(&mut ring, 3, to, end), Err(Refused::Missing));
+        assert_eq!(
+            change(&mut ring, 3, to, end),
+            Err(PartitionChangeError::Missing)
+        );
     }
-    assert_eq!(own(&mut ring, "a-3", 3, end), Err(Refused::Missing));
+    assert_eq!(
+        own(&mut ring, "a-3", 3, end),
+        Err(PartitionChangeError::Missing)
+    );
 
     // In the same second it begins anew, and the deletion no longer counts.
     let deleted = ring.clone();
@@ -75,12 +81,15 @@ fn transitions_by_hand() {
             match (from == to, allowed.contains(&(from, to))) {
                 (true, _) => assert_eq!(changed, Ok(false)),
                 (_, true) => assert_eq!((changed, state(&ring, 0)), (Ok(true), to)),
-                _ => assert_eq!(changed, Err(Refused::Transition { from, to })),
+                _ => assert_eq!(changed, Err(PartitionChangeError::Transition { from, to })),
             }
         }
     }
     let mut ring = PartitionRingDesc::default();
-    assert_eq!(change(&mut ring, 0, Deleted, 5), Err(Refused::Missing));
+    assert_eq!(
+        change(&mut ring, 0, Deleted, 5),
+        Err(PartitionChangeError::Missing)
+    );
 }
 
 #[test]
@@ -92,7 +101,7 @@ fn nothing_changes_a_locked_partition() {
     assert_eq!(lock(&mut ring, 0, true, 2), Ok(false));
     assert_eq!(settle(&mut ring, 0, 1000), []);
     let refused = change(&mut ring, 0, PartitionState::Inactive, 1000);
-    assert_eq!(refused, Err(Refused::Locked));
+    assert_eq!(refused, Err(PartitionChangeError::Locked));
     assert_eq!(
         change(&mut ring, 0, PartitionState::Pending, 1000),
         Ok(false)

@@ -15,11 +15,11 @@ use crate::error::Error;
 use crate::gossip::{Gossip, Member};
 use crate::instances::Instances;
 use crate::keyed::Keyed;
-use crate::lifecycle::{self, Refused, Rules};
+use crate::lifecycle::{self, PartitionChangeError, Rules};
 use crate::limits::{MAX_BACKOFF, READ_PAUSE};
 use crate::metrics;
 use crate::partition_ring::PartitionRing;
-use crate::settings::{Settings, Stores, heartbeat_period};
+use crate::settings::{RingSettings, Stores, heartbeat_period};
 use crate::watched::Watched;
 use crate::world::{World, now};
 pub use distributors::Distributors;
@@ -51,7 +51,7 @@ impl Shared {
     /// Runs until `ended` is true.
     pub fn start(
         world: World,
-        settings: &Settings,
+        settings: &RingSettings,
         ended: &Arc<Watched<bool>>,
     ) -> Result<Arc<Self>, Error> {
         let mut stores = Stores::new(settings);
@@ -214,7 +214,7 @@ impl Shared {
     async fn by_hand(
         &self,
         partition: u32,
-        mut change: impl FnMut(&mut PartitionRingDesc, i64) -> Result<bool, Refused> + Send,
+        mut change: impl FnMut(&mut PartitionRingDesc, i64) -> Result<bool, PartitionChangeError> + Send,
     ) -> Result<bool, Error> {
         let changed = self.partitions.change(|ring| {
             let changed = change(ring, now());

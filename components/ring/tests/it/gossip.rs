@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use vivace_config::blocks::ring::KvStoreKind::Memberlist;
 use vivace_config::types::Duration as Pause;
-use vivace_ring::{InstanceState, PartitionState, Rings, Settings};
+use vivace_ring::{InstanceState, PartitionState, RingSettings, Rings};
 use vivace_shards::dns::TestServer;
 use vivace_testkit::asynchronous::eventually;
 use vivace_testkit::{free_address, has_ipv6};
@@ -349,7 +349,7 @@ struct Cable(Arc<AtomicBool>);
 
 impl Cable {
     /// Sets the address of a member that is not started yet.
-    async fn new(settings: &mut Settings) -> Result<Self> {
+    async fn new(settings: &mut RingSettings) -> Result<Self> {
         let free = free_address()?;
         settings.memberlist.bind_port = free.port();
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -459,7 +459,7 @@ async fn tls_between_members() -> Result {
         assert!(ids(&rings).is_empty());
     }
 
-    type Change = fn(&mut Settings);
+    type Change = fn(&mut RingSettings);
     let refused: [(&str, Change); 3] = [
         ("memberlist.tls_cert_path: ", |settings| {
             settings.memberlist.tls.client.tls_cert_path.clear()

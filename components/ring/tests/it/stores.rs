@@ -2,7 +2,7 @@
 
 use vivace_config::blocks::ring::{KvStore, KvStoreKind};
 use vivace_config::types::{Csv, Secret, millis};
-use vivace_ring::{PartitionState, Refused, Rings, Settings};
+use vivace_ring::{PartitionChangeError, PartitionState, RingSettings, Rings};
 use vivace_testkit::asynchronous::eventually;
 use vivace_testkit::tls::{Authority, Mount};
 
@@ -11,7 +11,7 @@ use crate::support::{self, consul};
 use crate::support::{Result, ids, live_store, settings};
 
 /// Two processes register, own, change and leave. Changes at the same time do not get lost.
-async fn works(settings: Settings) -> Result {
+async fn works(settings: RingSettings) -> Result {
     let [one, two] = [Rings::start(settings.clone())?, Rings::start(settings)?];
     for rings in [&one, &two] {
         rings.joined().await?;
@@ -37,7 +37,7 @@ async fn works(settings: Settings) -> Result {
     let locked = matches!(
         refused,
         Err(vivace_ring::Error::Refused {
-            source: Refused::Locked,
+            source: PartitionChangeError::Locked,
             ..
         })
     );
@@ -49,7 +49,7 @@ async fn works(settings: Settings) -> Result {
     .await
 }
 
-fn of(change: impl Fn(&mut KvStore), store: KvStoreKind) -> Settings {
+fn of(change: impl Fn(&mut KvStore), store: KvStoreKind) -> RingSettings {
     let mut settings = settings(store, &[]);
     change(&mut settings.ring.kvstore);
     change(&mut settings.partition_ring.kvstore);

@@ -8,7 +8,7 @@ use vivace_model::{SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::{
     self, Caller, JobOutput, QueryJob, SearchQuestion, Source, TraceSet,
 };
-use vivace_sampler::{Decision, Pinning};
+use vivace_sampler::{ExplainedDecision, Pinning};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
@@ -176,7 +176,7 @@ async fn explain(partition: &Partition, tenant: &str, id: TraceId) -> Option<Str
     let _ = wait_until(async || is_read()).await;
     partition.resolve_trace(tenant, id).await;
     let decision = sampler.borrow().explain(tenant, id);
-    let decision = decision.or_else(|| (!is_read()).then_some(Decision::UNDECIDED))?;
+    let decision = decision.or_else(|| (!is_read()).then_some(ExplainedDecision::UNDECIDED))?;
     Some(decision.to_json(id).to_string())
 }
 

@@ -13,7 +13,7 @@ use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
 use vivace_querier_io::addresses_of;
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{Connections, FromSamplers, RecentRange, Samplers};
 use vivace_shards::dns::host_of;
 use vivace_shards::time::timeout;
@@ -302,7 +302,7 @@ impl Samplers for SamplerClient {
         &'a self,
         job: &'a QueryJob,
         range: &'a RecentRange,
-    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, TraceSourceError>> {
         self.run_range(job, range).boxed_local()
     }
 

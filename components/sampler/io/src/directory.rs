@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use vivace_kafka::{Commit, Error, Kafka};
+use vivace_kafka::{CommittedOffset, Error, Kafka};
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, timeout, unix_nanos};
 
@@ -19,12 +19,12 @@ pub struct Heartbeat {
 }
 
 impl Heartbeat {
-    pub fn commit(address: &str, offset: u64) -> Commit {
+    pub fn commit(address: &str, offset: u64) -> CommittedOffset {
         let metadata = format!("{address} {}", unix_nanos() / 1_000_000_000);
-        Commit { offset, metadata }
+        CommittedOffset { offset, metadata }
     }
 
-    fn of(commit: &Commit) -> Option<Self> {
+    fn of(commit: &CommittedOffset) -> Option<Self> {
         let mut fields = commit.metadata.split(' ');
         Some(Self {
             address: fields.next()?.to_owned(),
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn the_metadata_of_a_commit_is_read_if_a_sampler_wrote_it() {
         let of = |metadata: &str| {
-            Heartbeat::of(&Commit {
+            Heartbeat::of(&CommittedOffset {
                 offset: 1,
                 metadata: metadata.to_owned(),
             })

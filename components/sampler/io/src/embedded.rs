@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering::Release;
 
 use vivace_config::Config;
 use vivace_follower::Retrier;
-use vivace_ingest_log::{self as log, Handle, Service};
+use vivace_ingest_log::{self as log, Handle, LogService};
 use vivace_live_store_io::embedded_settings;
-use vivace_sampler::{Position, Step};
+use vivace_sampler::{Step, StepPosition};
 use vivace_shards::event::Lock;
 use vivace_shards::{BoxError, Class, breathe, disk, shard_id, spawn};
 
@@ -101,14 +101,14 @@ impl EmbeddedLogs {
         if self.open.borrow().is_some() || context.stop.is_set() {
             return Ok(());
         }
-        let start = async |config: log::Config, shared: &log::Shared| {
+        let start = async |config: log::Config, shared: &log::SharedLogState| {
             let own = context.shared.clone();
             let is_owned = move |partition: &u32| own.shard_of(*partition) == shard_id();
-            let deps = log::Deps {
+            let deps = log::LogDeps {
                 shared: shared.clone(),
                 owned: Rc::new(move |count| (0..count).filter(&is_owned).collect()),
             };
-            Service::start(config, deps).await
+            LogService::start(config, deps).await
         };
         let adaptive = start(self.adaptive.clone(), &context.shared.adaptive_log).await?;
         let count = adaptive.partitions();
@@ -205,10 +205,10 @@ impl Logs for OfPartition {
         self.adaptive.end_offset(self.number).ok()
     }
 
-    fn position(&self) -> Position {
-        Position {
+    fn position(&self) -> StepPosition {
+        StepPosition {
             log: self.adaptive.log_id(),
-            ..Position::default()
+            ..StepPosition::default()
         }
     }
 

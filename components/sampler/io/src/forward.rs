@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_follower::Retrier;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_redaction::Redactions;
-use vivace_sampler::{Copier, Part, Record, Rows, Sampled, Selection, Step};
+use vivace_sampler::{AdaptiveRecord, Copier, RowSelection, Rows, Sampled, Step, TenantStep};
 use vivace_shards::breathe;
 
 use crate::destination::SpanDestination;
@@ -24,7 +24,7 @@ pub struct KeptSpanSender<'f> {
 
 impl KeptSpanSender<'_> {
     /// `records`: those of the step.
-    pub async fn step(&self, step: &Step, records: Vec<Record>) {
+    pub async fn step(&self, step: &Step, records: Vec<AdaptiveRecord>) {
         let mut of_tenants: BTreeMap<&str, Vec<&SpanBatch>> = BTreeMap::new();
         for record in &records {
             of_tenants
@@ -62,7 +62,7 @@ impl KeptSpanSender<'_> {
     }
 
     /// Those of the traces that were dropped before.
-    async fn earlier_spans(&self, part: &Part, floor: u64) {
+    async fn earlier_spans(&self, part: &TenantStep, floor: u64) {
         let mut offsets = BTreeSet::new();
         for id in part.sampled.iter().flat_map(Sampled::brought_back) {
             let all = self
@@ -94,7 +94,7 @@ impl KeptSpanSender<'_> {
 
     async fn copy<'p>(
         &self,
-        part: &'p Part,
+        part: &'p TenantStep,
         rows: Rows,
         batches: Vec<&SpanBatch>,
         copies: &mut Vec<(&'p str, SpanBatch)>,
@@ -113,7 +113,8 @@ impl KeptSpanSender<'_> {
                 .as_ref()
                 .is_some_and(|own| own.traces.contains(id))
         };
-        let mut selection = Selection::new(part, rows, batches.into_iter(), &partitions, is_hidden);
+        let mut selection =
+            RowSelection::new(part, rows, batches.into_iter(), &partitions, is_hidden);
         loop {
             let next = selection.next(&mut self.copier.borrow_mut());
             match next {

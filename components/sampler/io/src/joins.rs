@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use vivace_model::TraceId;
 use vivace_pause::Pause;
 use vivace_sampler::limits::STEP_BYTES;
-use vivace_sampler::{Joiner, RecentRecords, Record, Unresolved};
+use vivace_sampler::{AdaptiveRecord, Joiner, RecentRecords, Unresolved};
 use vivace_shards::breathe;
 use vivace_shards::memory::{self, Charge, Kind};
 
@@ -22,7 +22,7 @@ impl RecentRecords for Records<'_> {
         (self.recent.store).offsets_of(tenant, self.recent.partition, id)
     }
 
-    async fn read(&self, offsets: &mut &[u64]) -> Vec<Record> {
+    async fn read(&self, offsets: &mut &[u64]) -> Vec<AdaptiveRecord> {
         self.recent.read(offsets, STEP_BYTES / 4).await
     }
 
@@ -37,7 +37,7 @@ impl RecentRecords for Records<'_> {
 
 impl Partition {
     /// Evaluates the structural and aggregate queries that the votes of a step depend on.
-    pub async fn resolve_due(&self, joiner: &mut Joiner, due: &[Record]) {
+    pub async fn resolve_due(&self, joiner: &mut Joiner, due: &[AdaptiveRecord]) {
         let unresolved = self.sampler.borrow().unresolved(due);
         self.resolve(joiner, unresolved, due).await;
     }
@@ -48,7 +48,12 @@ impl Partition {
         self.resolve(&mut Joiner::default(), unresolved, &[]).await;
     }
 
-    async fn resolve(&self, joiner: &mut Joiner, unresolved: Option<Unresolved>, due: &[Record]) {
+    async fn resolve(
+        &self,
+        joiner: &mut Joiner,
+        unresolved: Option<Unresolved>,
+        due: &[AdaptiveRecord],
+    ) {
         let Some(mut unresolved) = unresolved else {
             return;
         };

@@ -9,12 +9,12 @@ use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 use vivace_boxed::boxed;
 use vivace_distributor::{PushError, Pushed};
-use vivace_follower::Health;
+use vivace_follower::HealthReporter;
 use vivace_ingest_log::Handle;
 use vivace_model::SpanBatch;
 use vivace_protocol::record::Header;
 use vivace_querier::Querier;
-use vivace_sampler::{Copier, Sampler, Settings};
+use vivace_sampler::{Copier, Sampler, SamplerSettings};
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::timeout;
@@ -36,7 +36,7 @@ pub struct SamplerResources {
     pub limits: Rc<ShardLimits>,
     /// The settings and the counters of the live store, which the recent store is one of.
     pub store: vivace_live_store::Config,
-    pub live_store: Arc<vivace_live_store::Shared>,
+    pub live_store: Arc<vivace_live_store::SharedLiveState>,
     /// Runs the search of a redaction.
     pub querier: Querier,
     /// For summaries, keeps and the index of recent spans, of all partitions of this shard.
@@ -66,7 +66,7 @@ impl Context {
     pub fn sampler(&self, all: u32, own: u32) -> Sampler {
         crate::destination::oversized_spans();
         let config = &self.shared.config.adaptive_traces;
-        let settings = Settings {
+        let settings = SamplerSettings {
             recent: config.recent.as_std(),
             recent_bytes: config.recent_bytes.0.div_ceil(own.max(1).into()),
             memory_bytes: self.memory_bytes(),
@@ -130,7 +130,7 @@ impl ShardSamplers {
     pub fn in_cluster(
         deps: SamplerResources,
         member: topic::ClusterSampler,
-        health: impl Fn() -> Health + 'static,
+        health: impl Fn() -> HealthReporter + 'static,
     ) -> Result<Self, BoxError> {
         let node = Self::new(deps, None);
         let tasks = topic::start(&node.context, member, health)?;

@@ -7,12 +7,12 @@ use std::rc::Rc;
 use bytes::Bytes;
 use vivace_distributor::{PushError, Pushed};
 use vivace_follower::{Retrier, Verification, records_lost};
-use vivace_ingest_log::{Error as LogError, Handle, Reader, Tail};
+use vivace_ingest_log::{Error as LogError, Handle, IngestLogReader, Tail};
 use vivace_live_store::{Admission, RecordSource, Store, TraceLimits};
 use vivace_live_store_io::{LogReader, LogRecords, UnderWay, push_error};
 use vivace_model::SpanBatch;
 use vivace_protocol::record::{self, Header};
-use vivace_sampler::Record;
+use vivace_sampler::AdaptiveRecord;
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::{Instant, unix_nanos};
@@ -29,7 +29,7 @@ const READ: &str = "read the adaptive log";
 /// What comes next in the log.
 pub enum Next {
     /// With the time when it was received, in Unix nanoseconds.
-    Record(Record, u64),
+    Record(AdaptiveRecord, u64),
     /// There is no record below this offset.
     Gap(u64),
 }
@@ -57,7 +57,7 @@ pub struct Arrivals {
     /// Bytes of batches that the sampler has not read yet.
     pub unread: Cell<u64>,
     /// Some of those, which saves reading and verifying them.
-    fresh: RefCell<VecDeque<(Record, u64, Charge)>>,
+    fresh: RefCell<VecDeque<(AdaptiveRecord, u64, Charge)>>,
     fresh_bytes: Cell<u64>,
 }
 
@@ -86,7 +86,7 @@ impl Tail for Arrivals {
         {
             let tenant = header.tenant;
             let fresh = (
-                Record {
+                AdaptiveRecord {
                     offset,
                     tenant,
                     batch,
@@ -233,7 +233,7 @@ impl RecentStore {
     }
 
     /// What is at an offset or behind it. None: the end. `reader` is kept from call to call.
-    pub async fn next(&self, offset: u64, reader: &mut Option<Reader>) -> Option<Next> {
+    pub async fn next(&self, offset: u64, reader: &mut Option<IngestLogReader>) -> Option<Next> {
         let end = self.end();
         if offset >= end {
             self.arrivals.unread.set(0);
@@ -263,9 +263,9 @@ impl RecentStore {
     async fn entry(
         &self,
         offset: u64,
-        reader: &mut Option<Reader>,
+        reader: &mut Option<IngestLogReader>,
     ) -> Result<Option<(u64, Bytes)>, LogError> {
-        let is_near = |reader: &Reader| {
+        let is_near = |reader: &IngestLogReader| {
             (reader.next_offset()..=reader.next_offset() + SMALL_GAP).contains(&offset)
         };
         let reader = match reader {
@@ -294,7 +294,7 @@ impl RecentStore {
                 },
                 batch,
             )) => Next::Record(
-                Record {
+                AdaptiveRecord {
                     offset,
                     tenant,
                     batch,
@@ -310,7 +310,7 @@ impl RecentStore {
 
     /// Reads records from the front of some ascending offsets, and takes those offsets off. It stops at about `max_bytes`, and
     /// leaves out what is gone.
-    pub async fn read(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<Record> {
+    pub async fn read(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<AdaptiveRecord> {
         // A record shares its memory with its neighbours, so few out of many are copied.
         let is_sparse = offsets.first().zip(offsets.last());
         let is_sparse =
@@ -319,13 +319,18 @@ impl RecentStore {
     }
 
     /// The same for records that are held for long: they keep no others in memory, however large those are.
-    pub async fn read_owned(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<Record> {
+    pub async fn read_owned(&self, offsets: &mut &[u64], max_bytes: u64) -> Vec<AdaptiveRecord> {
         let ends = offsets.first().zip(offsets.last());
         let has_gaps = ends.is_some_and(|(first, last)| last - first >= offsets.len() as u64);
         self.read_with(offsets, max_bytes, has_gaps).await
     }
 
-    async fn read_with(&self, offsets: &mut &[u64], max_bytes: u64, copies: bool) -> Vec<Record> {
+    async fn read_with(
+        &self,
+        offsets: &mut &[u64],
+        max_bytes: u64,
+        copies: bool,
+    ) -> Vec<AdaptiveRecord> {
         let (mut records, mut bytes, mut reader) = (Vec::new(), 0, None);
         while bytes < max_bytes
             && let Some(&offset) = offsets.split_off_first()
@@ -349,7 +354,7 @@ impl RecentStore {
     }
 
     /// The next part of some records, of a size that a step may have.
-    pub async fn read_part(&self, offsets: &mut &[u64]) -> Option<Vec<Record>> {
+    pub async fn read_part(&self, offsets: &mut &[u64]) -> Option<Vec<AdaptiveRecord>> {
         match offsets.is_empty() {
             true => None,
             false => Some(self.read(offsets, STEP_BYTES).await),
@@ -357,7 +362,7 @@ impl RecentStore {
     }
 
     /// Records that were acknowledged and not decided yet.
-    pub async fn read_due(&self, offsets: &[u64]) -> Vec<Record> {
+    pub async fn read_due(&self, offsets: &[u64]) -> Vec<AdaptiveRecord> {
         let records = self.read(&mut &*offsets, u64::MAX).await;
         if records.len() < offsets.len() {
             let lost = (offsets.len() - records.len()) as u64;

@@ -8,9 +8,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
-use vivace_ingest_log::Reader;
+use vivace_ingest_log::IngestLogReader;
 use vivace_sampler::limits::STEP_BYTES;
-use vivace_sampler::{ActiveSet, Due, Joiner, PartitionMetrics, Position, Record, Sampler, Step};
+use vivace_sampler::{
+    ActiveSet, AdaptiveRecord, DueRecords, Joiner, PartitionMetrics, Sampler, Step, StepPosition,
+};
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
@@ -32,7 +34,7 @@ pub trait Logs {
     async fn end(&self) -> Option<u64>;
 
     /// Of the adaptive log.
-    fn position(&self) -> Position;
+    fn position(&self) -> StepPosition;
 
     /// Makes a step durable, and returns its offset. Fails if another writer's step counts instead.
     async fn append(&mut self, step: &Step) -> Result<u64, BoxError>;
@@ -155,9 +157,9 @@ pub struct Session<'s, L> {
     logs: L,
     marks: Marks,
     wall: Wall,
-    reader: Option<Reader>,
+    reader: Option<IngestLogReader>,
     /// Read, and waiting for a step that was due before it came.
-    next: Option<(Record, u64)>,
+    next: Option<(AdaptiveRecord, u64)>,
     /// An end of the log, and the wall clock before it was asked for.
     confirmation: Option<(u64, u64)>,
     confirmed: Option<Instant>,
@@ -232,14 +234,14 @@ impl<'s, L: Logs> Session<'s, L> {
                 self.step(&due).await?;
                 self.forget().await;
             } else if self.has_news() {
-                self.step(&Due::default()).await?;
+                self.step(&DueRecords::default()).await?;
             } else if !has_more {
                 let is_idle = self.next_step().is_none();
                 let _ = timeout(if is_idle { IDLE_PAUSE } else { BUSY_PAUSE }, stop.wait()).await;
             }
         }
         match self.open {
-            Some(_) => self.step(&Due::default()).await,
+            Some(_) => self.step(&DueRecords::default()).await,
             None => Ok(()),
         }
     }
@@ -395,7 +397,7 @@ impl<'s, L: Logs> Session<'s, L> {
         self.charge = memory::charge(bytes + sampler.borrow().stats().bytes(), Kind::LiveData);
     }
 
-    async fn step(&mut self, due: &Due) -> Result<(), BoxError> {
+    async fn step(&mut self, due: &DueRecords) -> Result<(), BoxError> {
         let records = self.partition.recent.read_due(&due.offsets).await;
         let bytes = records
             .iter()
@@ -451,9 +453,13 @@ impl<'s, L: Logs> Session<'s, L> {
     }
 
     /// Makes a step durable, and forwards it.
-    async fn carry_out(&mut self, mut step: Step, records: Vec<Record>) -> Result<(), BoxError> {
+    async fn carry_out(
+        &mut self,
+        mut step: Step,
+        records: Vec<AdaptiveRecord>,
+    ) -> Result<(), BoxError> {
         let since = self.partition.sampler.borrow().index_since();
-        step.position = Position {
+        step.position = StepPosition {
             index_from: self.marks.first_since(since),
             ..self.logs.position()
         };

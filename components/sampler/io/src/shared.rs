@@ -10,7 +10,7 @@ use vivace_anomaly::Detectors;
 use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_otlp_client::Exporter;
-use vivace_policy_store::Policies;
+use vivace_policy_store::PolicyStore;
 use vivace_redaction::Redactions;
 use vivace_sampler::Learning;
 use vivace_shards::BoxError;
@@ -27,15 +27,15 @@ use crate::topic::SamplingTopics;
 
 pub struct SamplingState {
     pub(crate) config: Arc<Config>,
-    pub(crate) policies: Policies,
+    pub(crate) policies: PolicyStore,
     pub(crate) redactions: Arc<Redactions>,
     pub(crate) learning: Learning,
     pub(crate) anomalies: crate::anomaly::Flags,
     /// None: the logs are embedded.
     pub topics: Option<SamplingTopics>,
-    forward: Option<vivace_otlp_client::Settings>,
-    pub(crate) adaptive_log: vivace_ingest_log::Shared,
-    pub(crate) decision_log: vivace_ingest_log::Shared,
+    forward: Option<vivace_otlp_client::ExporterSettings>,
+    pub(crate) adaptive_log: vivace_ingest_log::SharedLogState,
+    pub(crate) decision_log: vivace_ingest_log::SharedLogState,
     /// Of the embedded adaptive log. 0: no shard has opened it.
     pub(crate) partitions: AtomicU32,
     /// Of a cluster's sampler, once it has restored a partition.
@@ -52,7 +52,7 @@ impl SamplingState {
     /// `forwards`: this process is a sampler or a sampler gateway, so the certificates of `forward` are read.
     pub fn new(
         config: Arc<Config>,
-        (policies, redactions): (Policies, Arc<Redactions>),
+        (policies, redactions): (PolicyStore, Arc<Redactions>),
         topics: Option<SamplingTopics>,
         forwards: bool,
         shards: usize,
@@ -64,7 +64,7 @@ impl SamplingState {
             .unzip();
         Ok(Arc::new(Self {
             forward: match forwards {
-                true => vivace_otlp_client::Settings::new(&config.adaptive_traces.forward)?,
+                true => vivace_otlp_client::ExporterSettings::new(&config.adaptive_traces.forward)?,
                 false => None,
             },
             config,
@@ -73,8 +73,8 @@ impl SamplingState {
             learning: Learning::new(Arc::new(Detectors::new(anomaly_bytes))),
             anomalies: Default::default(),
             topics,
-            adaptive_log: vivace_ingest_log::Shared::new(),
-            decision_log: vivace_ingest_log::Shared::new(),
+            adaptive_log: vivace_ingest_log::SharedLogState::new(),
+            decision_log: vivace_ingest_log::SharedLogState::new(),
             partitions: AtomicU32::new(0),
             counts: OnceCell::new(),
             neighbour_readers: Semaphore::new(NEIGHBOUR_READERS),
@@ -87,7 +87,8 @@ impl SamplingState {
 
     /// What is wrong with `adaptive_traces.forward`, and whether that is a missing file.
     pub fn problem(config: &Config) -> Option<(String, bool)> {
-        let error = vivace_otlp_client::Settings::new(&config.adaptive_traces.forward).err()?;
+        let error =
+            vivace_otlp_client::ExporterSettings::new(&config.adaptive_traces.forward).err()?;
         Some((error.to_string(), error.is_missing_file))
     }
 
@@ -114,7 +115,7 @@ impl SamplingState {
         &self.config
     }
 
-    pub fn policies(&self) -> &Policies {
+    pub fn policies(&self) -> &PolicyStore {
         &self.policies
     }
 

@@ -14,14 +14,14 @@ pub struct Estimate {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub struct Estimates {
+pub struct PreviewEstimates {
     pub traces: Estimate,
     pub spans: Estimate,
     /// As OTLP.
     pub bytes: Estimate,
 }
 
-impl Estimates {
+impl PreviewEstimates {
     fn of(each: impl Fn(usize) -> Estimate) -> Self {
         Self {
             traces: each(0),
@@ -102,13 +102,13 @@ impl Scale {
         }
     }
 
-    pub fn totals(&self, sum: &Sum) -> Estimates {
-        Estimates::of(|unit| self.estimate(sum, unit))
+    pub fn totals(&self, sum: &Sum) -> PreviewEstimates {
+        PreviewEstimates::of(|unit| self.estimate(sum, unit))
     }
 
     /// As parts of the input. `rest` has the other traces of the sample.
-    pub fn shares(&self, part: &Sum, rest: &Sum) -> Estimates {
-        Estimates::of(|unit| {
+    pub fn shares(&self, part: &Sum, rest: &Sum) -> PreviewEstimates {
+        PreviewEstimates::of(|unit| {
             let (part, rest) = (self.estimate(part, unit), self.estimate(rest, unit));
             let share = |part: f64, rest: f64| part / (part + rest).max(1.0);
             Estimate {

@@ -19,21 +19,21 @@ use vivace_sampling::{PolicySet, Problem};
 use xxhash_rust::xxh64::xxh64;
 
 use self::estimate::Size;
-pub use self::estimate::{Estimate, Estimates};
+pub use self::estimate::{Estimate, PreviewEstimates};
 use self::profile::Profile;
 pub use self::recommend::{Recommendation, recommend};
-pub use self::report::Report;
+pub use self::report::PreviewReport;
 use self::side::{Seen, Side};
 use crate::limits::PREVIEW_VOTES;
 
 /// The traces whose rank is at most `highest`. Ranks are independent of the randomness that policies use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample {
+pub struct PreviewSample {
     pub seed: u64,
     pub highest: u64,
 }
 
-impl Sample {
+impl PreviewSample {
     /// With one seed, previews of different sets look at the same traces.
     pub const SEED: u64 = 0x0070_7265_7669_6577;
 
@@ -58,7 +58,7 @@ impl Sample {
 
 /// What the spans of a trace don't tell.
 #[derive(Clone, Copy, Debug)]
-pub struct Arrival {
+pub struct TraceArrival {
     pub id: TraceId,
     /// Unix seconds, for rate limits.
     pub second: u64,
@@ -78,7 +78,7 @@ pub struct Layout {
 }
 
 struct Trace {
-    arrival: Arrival,
+    arrival: TraceArrival,
     size: Size,
     /// Its position in the profile.
     root: Option<u16>,
@@ -112,7 +112,7 @@ impl Trace {
 pub struct Preview {
     /// The draft, then the current set if it differs.
     sides: Vec<Side>,
-    sample: Sample,
+    sample: PreviewSample,
     max_traces: usize,
     /// By second and partition, so that no step of the work has to look at all of them.
     traces: BTreeMap<(u64, u32), Vec<Trace>>,
@@ -144,7 +144,7 @@ impl Preview {
         let votes = draft.policies.len().pow(2).max(1);
         Ok(Self {
             sides,
-            sample: Sample::with_rate(Sample::SEED, 1.0),
+            sample: PreviewSample::with_rate(PreviewSample::SEED, 1.0),
             max_traces: max_traces.min(PREVIEW_VOTES / votes).max(1),
             traces: BTreeMap::new(),
             count: 0,
@@ -156,7 +156,7 @@ impl Preview {
     }
 
     /// It shrinks as traces are added. Others are ignored, so a caller need not fetch them.
-    pub fn sample(&self) -> Sample {
+    pub fn sample(&self) -> PreviewSample {
         self.sample
     }
 
@@ -165,9 +165,9 @@ impl Preview {
     }
 
     /// The seed can change only before the first trace.
-    pub fn lower_sample(&mut self, sample: Sample) {
+    pub fn lower_sample(&mut self, sample: PreviewSample) {
         debug_assert!(sample.seed == self.sample.seed || self.traces.is_empty());
-        self.sample = Sample {
+        self.sample = PreviewSample {
             highest: sample.highest.min(self.sample.highest),
             ..sample
         };
@@ -184,9 +184,9 @@ impl Preview {
 
     /// Adds traces, each only once, with batches that have all of their spans.
     #[boxed]
-    pub async fn add(&mut self, batches: &[SpanBatch], arrivals: &[Arrival], pause: Pause) {
+    pub async fn add(&mut self, batches: &[SpanBatch], arrivals: &[TraceArrival], pause: Pause) {
         let wanted = arrivals.iter().filter(|one| self.sample.contains(one.id));
-        let trace = |arrival: &Arrival| Trace {
+        let trace = |arrival: &TraceArrival| Trace {
             arrival: *arrival,
             size: [1.0, 0.0, 0.0],
             root: None,
@@ -269,7 +269,7 @@ impl Preview {
 
     /// Evaluates the traces that arrived from a Unix second on.
     #[boxed]
-    pub async fn finish(mut self, since: u64, layout: Layout, pause: Pause) -> Report {
+    pub async fn finish(mut self, since: u64, layout: Layout, pause: Pause) -> PreviewReport {
         self.traces = self.traces.split_off(&(since, 0));
         self.thin(pause).await;
         replay::run(self, layout, pause).await

@@ -7,7 +7,7 @@ use vivace_sampling::operations::quoted;
 use vivace_sampling::{Code, Mode, Policy, PolicySet, default_policies};
 
 use super::profile::Root;
-use super::report::{PolicyReport, Report};
+use super::report::{PolicyReport, PreviewReport};
 use crate::limits::{CONCLUSIVE_TRACES, RECOMMENDED_CONDITIONS};
 
 /// What a first set keeps, and what a set that keeps too much is lowered to.
@@ -52,13 +52,18 @@ type Proposal = Option<(String, Vec<Value>)>;
 
 struct Facts<'f> {
     set: &'f PolicySet,
-    report: &'f Report,
+    report: &'f PreviewReport,
     traces_per_second: f64,
     now: u64,
 }
 
 /// `report`: a preview of `set` over so many seconds. `now`: Unix seconds. Each result is valid for the set by itself.
-pub fn recommend(set: &PolicySet, report: &Report, seconds: f64, now: u64) -> Vec<Recommendation> {
+pub fn recommend(
+    set: &PolicySet,
+    report: &PreviewReport,
+    seconds: f64,
+    now: u64,
+) -> Vec<Recommendation> {
     let facts = Facts {
         set,
         report,
@@ -329,7 +334,7 @@ impl Facts<'_> {
     }
 
     fn volume(&self) -> Proposal {
-        let Report { input, kept, .. } = self.report;
+        let PreviewReport { input, kept, .. } = self.report;
         let share = kept.traces.value / input.traces.value.max(1.0);
         if !self.is_conclusive() || share <= HIGH_SHARE || self.traces_per_second <= HIGH_RATE {
             return None;
@@ -370,7 +375,7 @@ impl Facts<'_> {
             "diversity",
             "anomaly",
         ];
-        let Report { input, kept, .. } = self.report;
+        let PreviewReport { input, kept, .. } = self.report;
         let bytes = |own: &PolicyReport| own.unique.bytes.value / kept.bytes.value.max(1.0);
         let traces = |own: &PolicyReport| own.alone.traces.value / input.traces.value.max(1.0);
         let (policy, own) = self.enforced().find(|(policy, own)| {

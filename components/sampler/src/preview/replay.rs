@@ -9,7 +9,7 @@ use vivace_sampling::{
     Ballot, Candidate, Charge, Learned, Learner, Limiter, Mode, NO_POLICY, Rules, Verdict,
 };
 
-use super::report::{Counter, Report};
+use super::report::{Counter, PreviewReport};
 use super::{Layout, Preview, Trace};
 use crate::limits::{PREVIEW_SCRATCH_TRACES, PREVIEW_STEP_SECONDS, PREVIEW_STEP_TRACES};
 
@@ -238,7 +238,7 @@ impl Lane<'_> {
     }
 }
 
-pub async fn run(preview: Preview, layout: Layout, pause: Pause) -> Report {
+pub async fn run(preview: Preview, layout: Layout, pause: Pause) -> PreviewReport {
     let Preview {
         sides,
         sample,

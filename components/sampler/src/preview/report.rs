@@ -7,7 +7,7 @@ use vivace_model::TraceId;
 use vivace_sampling::{Learned, Limiter, Mode, Summary};
 
 use super::Trace;
-use super::estimate::{Estimates, Scale, Sum};
+use super::estimate::{PreviewEstimates, Scale, Sum};
 use super::profile::Profile;
 use super::replay::Decided;
 use super::side::Side;
@@ -15,12 +15,12 @@ use crate::limits::PREVIEW_EXAMPLES;
 
 /// Totals are estimates for all traffic.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub struct PreviewReport {
     pub evaluated_traces: u64,
     pub sample_rate: f64,
-    pub input: Estimates,
-    pub kept: Estimates,
-    pub keep_rate: Estimates,
+    pub input: PreviewEstimates,
+    pub kept: PreviewEstimates,
+    pub keep_rate: PreviewEstimates,
     /// In the order of the set.
     pub policies: Vec<PolicyReport>,
     pub current: Current,
@@ -34,7 +34,7 @@ pub struct Report {
 
 #[derive(Debug, Serialize)]
 pub struct Current {
-    pub kept: Estimates,
+    pub kept: PreviewEstimates,
 }
 
 /// Traces that the draft keeps and the current set drops, and the reverse.
@@ -47,7 +47,7 @@ pub struct Diff {
 #[derive(Debug, Serialize)]
 pub struct Change {
     #[serde(flatten)]
-    pub totals: Estimates,
+    pub totals: PreviewEstimates,
     pub examples: Vec<String>,
 }
 
@@ -61,15 +61,15 @@ pub struct PolicyReport {
     /// `keep` or `drop`.
     pub action: &'static str,
     /// Its vote is above 0.
-    pub matched: Estimates,
+    pub matched: PreviewEstimates,
     /// What it keeps as the only keeping policy.
-    pub alone: Estimates,
+    pub alone: PreviewEstimates,
     /// What the set keeps with it, and not without.
-    pub unique: Estimates,
+    pub unique: PreviewEstimates,
     /// What the set keeps under its name.
-    pub won: Estimates,
+    pub won: PreviewEstimates,
     /// It abstains, because a condition has failed.
-    pub errors: Estimates,
+    pub errors: PreviewEstimates,
     /// Of `unique`.
     pub examples: Vec<String>,
 }
@@ -275,7 +275,7 @@ impl Counter {
     }
 
     /// `traffic`: see `Preview::note_traffic`.
-    pub fn finish(mut self, (spans, squares): (f64, f64)) -> Report {
+    pub fn finish(mut self, (spans, squares): (f64, f64)) -> PreviewReport {
         let typical = squares / spans.max(1.0);
         let scale = Scale {
             rate: self.rate,
@@ -299,7 +299,7 @@ impl Counter {
             totals: scale.totals(&class.sum),
             examples: class.examples(),
         };
-        Report {
+        PreviewReport {
             evaluated_traces: self.evaluated,
             sample_rate: self.rate,
             input: scale.totals(&self.input),

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use serde_json::{Value, json};
-use vivace_sampler::Settings;
+use vivace_sampler::SamplerSettings;
 
 use crate::support::Attribute::Text;
 use crate::support::Stamp::{Missing, Weightless};
@@ -92,7 +92,7 @@ fn case_05_more_traces_than_num_traces() {
         (4, true, Missing),
     ] {
         let mut driver = Driver::with(
-            Settings {
+            SamplerSettings {
                 memory_bytes: mib << 20,
                 ..settings()
             },
@@ -182,7 +182,7 @@ fn check_rates(document: &Value, flows: &[(Vec<Span>, f64)]) {
             for log in &logs {
                 let share = 1.0 / f64::from(partitions);
                 let mut driver = Driver::with(
-                    Settings {
+                    SamplerSettings {
                         share,
                         ..settings()
                     },

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use vivace_model::TraceId;
-use vivace_sampler::{ActiveSet, Decision};
+use vivace_sampler::{ActiveSet, ExplainedDecision};
 use vivace_sampling::PolicySet;
 
 use crate::support::*;
@@ -107,7 +107,7 @@ fn a_decision_is_explained_while_anything_is_known_of_it() {
 #[test]
 fn a_trace_that_is_not_read_yet_is_undecided() {
     let expected = json!({"trace_id": "b24891917b121dc54e5a3a26d18a669a", "decision": "undecided"});
-    assert_eq!(Decision::UNDECIDED.to_json(LUCKY), expected);
+    assert_eq!(ExplainedDecision::UNDECIDED.to_json(LUCKY), expected);
 }
 
 #[test]

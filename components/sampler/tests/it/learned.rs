@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use serde_json::{Value, json};
-use vivace_sampler::{Learning, Settings};
+use vivace_sampler::{Learning, SamplerSettings};
 
 use crate::support::Attribute::{Number, Text};
 use crate::support::*;
@@ -24,7 +24,7 @@ fn keep(percentage: u32) -> Value {
 /// Runs the samplers of one process side by side.
 fn run(spans: &[Span], partitions: u32, document: &Value) -> Vec<Stamp> {
     let (logs, learning) = (Log::partitions(spans, partitions), Learning::default());
-    let settings = Settings {
+    let settings = SamplerSettings {
         share: 1.0 / f64::from(partitions),
         ..settings()
     };
@@ -332,7 +332,7 @@ fn a_million_names_take_bounded_memory_and_leave_room_for_new_operations() {
     };
     let spans = roots(2000, 500, |number, span| span.named(name(number) as u32));
     let log = Log::of(&spans);
-    let settings = Settings {
+    let settings = SamplerSettings {
         recent: std::time::Duration::from_secs(10),
         ..settings()
     };

@@ -5,15 +5,15 @@ use std::hint::black_box;
 use fastrand::Rng;
 use serde_json::json;
 use vivace_sampler::limits::STEP_TENANTS;
-use vivace_sampler::{Sampler, Settings};
+use vivace_sampler::{Sampler, SamplerSettings};
 
 use crate::support::*;
 
 /// What one record of one trace adds to `Sampler::bytes`, at most: a summary, a keep, its place in the queue and in the index.
 const TRACE_BYTES: u64 = 300;
 
-fn with_memory(memory_bytes: u64) -> Settings {
-    Settings {
+fn with_memory(memory_bytes: u64) -> SamplerSettings {
+    SamplerSettings {
         memory_bytes,
         ..settings()
     }

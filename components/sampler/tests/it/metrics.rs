@@ -1,7 +1,7 @@
 //! The metrics. They belong to the process, so each test runs in its own.
 
 use fastrand::Rng;
-use vivace_sampler::{PartitionMetrics, Settings};
+use vivace_sampler::{PartitionMetrics, SamplerSettings};
 use vivace_testkit::{Result, child};
 
 use crate::cases::{ids_that_count_up, late_retry};
@@ -102,7 +102,7 @@ fn limits_early_decisions_and_tenants_without_policies_are_shown() -> Result {
         spans.push(span(LUCKY, 0).of(1));
         let log = Log::of(&spans);
         let mut driver = Driver::with(
-            Settings {
+            SamplerSettings {
                 memory_bytes: 1 << 20,
                 ..settings()
             },

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use serde_json::json;
-use vivace_sampler::{Outcome, Pinning, Settings};
+use vivace_sampler::{Pinning, SamplerSettings, TraceOutcome};
 
 use crate::support::Stamp::{Missing, Weightless};
 use crate::support::*;
@@ -22,7 +22,7 @@ fn a_pin_brings_back_a_dropped_trace_and_later_spans_follow() {
     assert_eq!(driver.pin(TENANT, UNLUCKY), Pinning::Stored);
     driver.run_until(1_000_000).restart();
     let decision = driver.sampler.explain(TENANT, UNLUCKY).unwrap();
-    assert_eq!(decision.outcome, Outcome::Keep);
+    assert_eq!(decision.outcome, TraceOutcome::Keep);
     let json = decision.to_json(UNLUCKY);
     assert_eq!(
         [&json["pinned"], &json["policy"], &json["probability"]],
@@ -86,7 +86,7 @@ fn a_trace_that_was_dropped_can_be_pinned_after_the_policies_are_removed() {
 fn pins_take_a_part_of_the_memory_and_expire() {
     let spans: Vec<Span> = (1..=4000).map(|at| span(id(at), at as u64 * 100)).collect();
     let log = Log::of(&spans);
-    let settings = Settings {
+    let settings = SamplerSettings {
         memory_bytes: 1 << 20,
         ..settings()
     };

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_pause::{block_on, never};
-use vivace_sampler::{Arrival, Estimate, Layout, Preview, Report, Sample, Settings};
+use vivace_sampler::{
+    Estimate, Layout, Preview, PreviewReport, PreviewSample, SamplerSettings, TraceArrival,
+};
 use vivace_sampling::PolicySet;
 
 use crate::support::Attribute::Text;
@@ -44,7 +46,7 @@ fn traffic(seed: u64, traces: usize) -> Vec<Span> {
 /// What a query frontend collects: all batches, and each trace once.
 struct Recent {
     batches: Vec<SpanBatch>,
-    arrivals: Vec<Arrival>,
+    arrivals: Vec<TraceArrival>,
     traffic: (f64, f64),
     layout: Layout,
 }
@@ -56,7 +58,7 @@ impl Recent {
 
     fn in_partitions(spans: &[Span], partitions: u32) -> Self {
         let traces = || spans.chunk_by(|a, b| a.trace == b.trace);
-        let arrival = |spans: &[Span]| Arrival {
+        let arrival = |spans: &[Span]| TraceArrival {
             id: spans[0].trace,
             second: START / SECOND + spans[0].at / 1000,
             partition: Partitions::new(partitions).of_trace(TENANT, spans[0].trace),
@@ -76,10 +78,16 @@ impl Recent {
         }
     }
 
-    fn preview(&self, draft: &Value, current: &Value, seed: u64, max_traces: usize) -> Report {
+    fn preview(
+        &self,
+        draft: &Value,
+        current: &Value,
+        seed: u64,
+        max_traces: usize,
+    ) -> PreviewReport {
         let preview = Preview::new(&parse(draft), &parse(current), START / SECOND, max_traces);
         let mut preview = preview.unwrap();
-        preview.lower_sample(Sample::with_rate(seed, 1.0));
+        preview.lower_sample(PreviewSample::with_rate(seed, 1.0));
         preview.note_traffic(self.traffic.0, self.traffic.1);
         for arrivals in self.arrivals.chunks(self.arrivals.len().div_ceil(2)) {
             block_on(preview.add(&self.batches, arrivals, never));
@@ -88,8 +96,8 @@ impl Recent {
         block_on(preview.finish(0, self.layout, never))
     }
 
-    fn whole(&self, draft: &Value, current: &Value) -> Report {
-        self.preview(draft, current, Sample::SEED, self.arrivals.len())
+    fn whole(&self, draft: &Value, current: &Value) -> PreviewReport {
+        self.preview(draft, current, PreviewSample::SEED, self.arrivals.len())
     }
 }
 
@@ -228,7 +236,7 @@ fn the_intervals_of_a_sample_cover_the_full_evaluation() {
         floor(5.0),
     ]);
     let current = set_of(&[floor(10.0)]);
-    let numbers = |report: Report| {
+    let numbers = |report: PreviewReport| {
         let mut all = Vec::new();
         estimates(String::new(), &json!(report), &mut all);
         all
@@ -269,7 +277,7 @@ fn limits_head_sampling_and_learned_rates_are_within_the_interval_of_the_sampler
     for policies in [vec![errors(), limited], default] {
         let (document, kept) = (set_of(&policies), sampled(&spans, &log, &policies).0);
         for max_traces in [6000, 1500] {
-            let report = recent.preview(&document, &document, Sample::SEED, max_traces);
+            let report = recent.preview(&document, &document, PreviewSample::SEED, max_traces);
             assert!(
                 covers(report.kept.traces, kept.len() as f64),
                 "{} {report:?}",
@@ -302,7 +310,7 @@ fn a_limit_over_partitions_and_bursts_is_within_the_interval_of_the_samplers() {
         let document = set_of(&[with(always(), "limit", json!({"traces_per_second": rate}))]);
         let mut stamps = vec![Stamp::Missing; spans.len()];
         for log in &logs {
-            let settings = Settings {
+            let settings = SamplerSettings {
                 share: 1.0 / f64::from(PARTITIONS),
                 ..settings()
             };
@@ -333,7 +341,7 @@ fn diversity_is_not_scaled_up_with_the_sample() {
     let document = set_of(&[policy("diversity", json!({"attributes": ["shape"]}))]);
     let whole = recent.whole(&document, &document);
     assert_eq!(whole.kept.traces, exactly(SHAPES));
-    let report = recent.preview(&document, &document, Sample::SEED, 2500);
+    let report = recent.preview(&document, &document, PreviewSample::SEED, 2500);
     let own = &report.policies[0];
     for estimate in [
         &report.kept,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId};
 use vivace_pause::{block_on, never};
-use vivace_sampler::{Arrival, Layout, Preview, Recommendation, Report, recommend};
+use vivace_sampler::{Layout, Preview, PreviewReport, Recommendation, TraceArrival, recommend};
 use vivace_sampling::{Policy, PolicySet};
 use vivace_testkit::span_row;
 
@@ -14,7 +14,7 @@ const NOW: u64 = START / SECOND;
 const CART: &str = "cart \"eu\\1\"";
 
 /// Of 100 traces, 20 are probes, 2 fail, and 1 has a rare operation. `web` takes up to 100 ms, the cart up to 1 s; one trace in 1,000 takes a minute.
-fn shop(traces: u64) -> (SpanBatch, Vec<Arrival>) {
+fn shop(traces: u64) -> (SpanBatch, Vec<TraceArrival>) {
     let (mut random, mut builder) = (fastrand::Rng::with_seed(1), SpanBatchBuilder::new());
     let mut arrivals = Vec::new();
     for number in 0..traces {
@@ -46,7 +46,7 @@ fn shop(traces: u64) -> (SpanBatch, Vec<Arrival>) {
             ..span_row(id, SpanId([1; 8]), resource, scope.unwrap())
         };
         builder.end_span(row).unwrap();
-        arrivals.push(Arrival {
+        arrivals.push(TraceArrival {
             id,
             second: NOW + number / 100,
             partition: 0,
@@ -63,7 +63,7 @@ fn set(policies: &[Value]) -> PolicySet {
     PolicySet::from_value(&set_of(&policies)).unwrap().set
 }
 
-fn preview(set: &PolicySet, traces: u64) -> Report {
+fn preview(set: &PolicySet, traces: u64) -> PreviewReport {
     let (mut preview, (batch, arrivals)) =
         (Preview::new(set, set, NOW, 10_000).unwrap(), shop(traces));
     block_on(preview.add(&[batch], &arrivals, never));

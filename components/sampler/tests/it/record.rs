@@ -1,7 +1,7 @@
 //! The record of a step in the decision log.
 
 use fastrand::Rng;
-use vivace_sampler::{Keep, Part, Position, Sampled, Sampler, Step, StepError};
+use vivace_sampler::{KeptTrace, Sampled, Sampler, Step, StepError, StepPosition, TenantStep};
 use vivace_sampling::{Annotate, Threshold};
 
 use crate::support::*;
@@ -25,7 +25,7 @@ const FORMAT_1: &[u8] = b"VIVD\x01\x00\
     \x48\x05";
 
 fn fixture() -> Step {
-    let keep = |id, threshold, policy, is_revised| Keep {
+    let keep = |id, threshold, policy, is_revised| KeptTrace {
         id,
         threshold: Threshold::parse(threshold).unwrap(),
         policy,
@@ -45,20 +45,20 @@ fn fixture() -> Step {
         floor: 100,
         done: 300,
         parts: vec![
-            Part {
+            TenantStep {
                 tenant: "shop".to_owned(),
                 from: 200,
                 to: 300,
                 sampled: Some(sampled),
             },
-            Part {
+            TenantStep {
                 tenant: "plain".to_owned(),
                 from: 250,
                 to: 310,
                 sampled: None,
             },
         ],
-        position: Position {
+        position: StepPosition {
             log: 42,
             checkpoints: vec![(309, 0xbeef)],
             index_from: 5,
@@ -85,7 +85,7 @@ fn format_1_with_pins_is_read_and_written() {
     };
     let step = Step {
         number: 1,
-        parts: vec![Part {
+        parts: vec![TenantStep {
             tenant: "a".to_owned(),
             from: 0,
             to: 0,
@@ -145,7 +145,7 @@ fn random_sampled(random: &mut Rng) -> Sampled {
     let policies: Vec<String> = (0..random.usize(1..4))
         .map(|length| "é".repeat(length))
         .collect();
-    let keeps = (0..random.usize(..4)).map(|_| Keep {
+    let keeps = (0..random.usize(..4)).map(|_| KeptTrace {
         id: random_id(random),
         threshold: Threshold::from_u64(number(random) >> 8).unwrap(),
         policy: random.u32(..policies.len() as u32),
@@ -166,7 +166,7 @@ fn random_sampled(random: &mut Rng) -> Sampled {
 }
 
 fn random_step(random: &mut Rng) -> Step {
-    let parts = (0..random.u32(..3)).map(|tenant| Part {
+    let parts = (0..random.u32(..3)).map(|tenant| TenantStep {
         tenant: tenant_name(tenant),
         from: number(random),
         to: number(random),
@@ -179,7 +179,7 @@ fn random_step(random: &mut Rng) -> Step {
         floor: random.u64(..=done),
         done,
         parts,
-        position: Position {
+        position: StepPosition {
             log: number(random),
             checkpoints: (0..random.u32(..3))
                 .map(|_| (number(random), number(random)))

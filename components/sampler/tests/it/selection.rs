@@ -3,7 +3,7 @@
 use serde_json::json;
 use vivace_model::{Partitions, SpanBatch};
 use vivace_sampler::limits::BATCH_BYTES;
-use vivace_sampler::{Copier, Rows, Selection};
+use vivace_sampler::{Copier, RowSelection, Rows};
 use vivace_sampling::TraceState;
 
 use crate::support::*;
@@ -14,7 +14,7 @@ fn redacted(driver: &Driver<'_>, log: &Log) -> Vec<SpanBatch> {
     let batches = log.records[..part.to as usize]
         .iter()
         .map(|record| &record.batch);
-    let mut selection = Selection::new(part, Rows::Due, batches, &Partitions::new(1), |id| {
+    let mut selection = RowSelection::new(part, Rows::Due, batches, &Partitions::new(1), |id| {
         *id == LUCKY
     });
     let copier = &mut Copier::default();

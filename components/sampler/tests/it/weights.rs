@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use serde_json::{Value, json};
-use vivace_sampler::Settings;
+use vivace_sampler::SamplerSettings;
 
 use crate::support::Attribute::{Number, Text, True};
 use crate::support::*;
@@ -231,7 +231,7 @@ fn run(seeds: u64, traces: usize) -> Vec<(String, bool, Vec<Count>)> {
         let log = Log::of(&traffic.spans);
         let mut counts = Vec::new();
         for (number, (name, document)) in documents().into_iter().enumerate() {
-            let mut driver = Driver::with(Settings { seed, ..settings() }, &log, &document);
+            let mut driver = Driver::with(SamplerSettings { seed, ..settings() }, &log, &document);
             if name == "stacked limits" {
                 driver.run_until(25_000).crash = Some(Crash::Forwarding(1));
             }

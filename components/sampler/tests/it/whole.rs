@@ -6,7 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use serde_json::{Value, json};
 use vivace_model::TraceId;
-use vivace_sampler::{Keep, Part, Settings, Step};
+use vivace_sampler::{KeptTrace, SamplerSettings, Step, TenantStep};
 use vivace_sampling::Threshold;
 
 use crate::support::*;
@@ -106,8 +106,8 @@ struct World<'w> {
 /// What a step has done with the due spans of a trace.
 struct Decided<'w> {
     step: &'w Step,
-    part: &'w Part,
-    keep: Option<&'w Keep>,
+    part: &'w TenantStep,
+    keep: Option<&'w KeptTrace>,
     tenant: u32,
     id: TraceId,
     spans: Vec<usize>,
@@ -377,12 +377,12 @@ fn a_kept_trace_has_each_span_once_with_the_threshold_that_was_used() -> vivace_
         let log = Log::of(&spans);
         let is_ample = random.bool();
         let settings = match is_ample {
-            true => Settings {
+            true => SamplerSettings {
                 recent: Duration::from_secs(600),
                 seed,
                 ..settings()
             },
-            false => Settings {
+            false => SamplerSettings {
                 recent: Duration::from_secs(random.choice([0, 20, 300]).unwrap()),
                 recent_bytes: random.choice([0, 0, 50_000]).unwrap(),
                 memory_bytes: random.choice([0, 8 << 10, 32 << 10, 128 << 10]).unwrap(),

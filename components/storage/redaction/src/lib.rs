@@ -19,7 +19,7 @@ pub use self::stored::change;
 
 /// A redaction under way.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Redaction {
+pub struct RunningRedaction {
     pub batch: String,
     /// Empty once they are in no block: what is left of them is in files of the ingest log, which are overwritten.
     pub traces: TraceSet,
@@ -30,7 +30,7 @@ pub struct Redaction {
 }
 
 /// By tenant.
-pub type ByTenant = BTreeMap<String, Arc<Redaction>>;
+pub type ByTenant = BTreeMap<String, Arc<RunningRedaction>>;
 
 #[derive(Clone, Copy, Debug, Error)]
 #[error("the pending redactions have not been loaded from the object store; retry shortly")]
@@ -53,7 +53,7 @@ pub const VALID_FOR: Duration = Duration::from_secs(15);
 
 impl Redactions {
     /// What must not be shown of a tenant.
-    pub fn of(&self, tenant: &str) -> Result<Option<Arc<Redaction>>, NotRead> {
+    pub fn of(&self, tenant: &str) -> Result<Option<Arc<RunningRedaction>>, NotRead> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = known.as_ref().ok_or(NotRead)?;
         if known.until.is_some_and(|until| Instant::now() > until) {
@@ -87,7 +87,7 @@ impl Redactions {
     }
 }
 
-impl Redaction {
+impl RunningRedaction {
     /// Whether all of their spans that were in the ingest log are in blocks that are listed.
     pub fn is_in_blocks(&self, commits: &Commits) -> bool {
         if commits.unknown {
@@ -164,17 +164,17 @@ mod tests {
 
     #[test]
     fn unknown_commits_do_not_say_that_live_data_is_in_blocks() {
-        let redaction = Redaction {
+        let redaction = RunningRedaction {
             log: 7,
             until: BTreeMap::from([(0, 5)]),
-            ..Redaction::default()
+            ..RunningRedaction::default()
         };
         let unknown = Commits {
             unknown: true,
             ..Commits::default()
         };
         assert!(!redaction.is_in_blocks(&unknown));
-        assert!(Redaction::default().is_in_blocks(&unknown));
+        assert!(RunningRedaction::default().is_in_blocks(&unknown));
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
         let batch = batch(20);
         let ids: Vec<TraceId> = batch.view().trace_runs().map(|(id, _)| id).collect();
         assert!(ids.len() > 5);
-        let mut redaction = Redaction::default();
+        let mut redaction = RunningRedaction::default();
         assert_eq!(
             redaction.removed_from(&batch).unwrap().as_bytes(),
             batch.as_bytes()

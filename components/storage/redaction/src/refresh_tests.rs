@@ -10,7 +10,7 @@ use vivace_shards::{BoxError, Class, spawn};
 use vivace_storage::Storage;
 use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
 
-use crate::{READ_EVERY, Redaction, Redactions, VALID_FOR, change};
+use crate::{READ_EVERY, Redactions, RunningRedaction, VALID_FOR, change};
 
 const KEY: &str = "vivace_redactions.json";
 const MOMENT: Duration = Duration::from_secs(1);
@@ -27,9 +27,9 @@ where
 }
 
 async fn redact(storage: &Storage, tenant: &str) -> Result<(), BoxError> {
-    let redaction = Arc::new(Redaction {
+    let redaction = Arc::new(RunningRedaction {
         traces: [TraceId([1; 16])].into_iter().collect(),
-        ..Redaction::default()
+        ..RunningRedaction::default()
     });
     let add = |all: &mut crate::ByTenant| drop(all.insert(tenant.into(), Arc::clone(&redaction)));
     change(storage, add).await.map(drop)

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use vivace_model::TraceId;
 use vivace_shards::{BoxError, side};
-use vivace_storage::{ConflictRetry, Modification, ModifyError, Storage, Version};
+use vivace_storage::{ConflictRetry, Modification, ModifyError, ObjectVersion, Storage};
 
-use super::{ByTenant, Redaction};
+use super::{ByTenant, RunningRedaction};
 
 /// Beside the folders of tenants.
 const KEY: &str = "vivace_redactions.json";
@@ -65,7 +65,7 @@ pub async fn change(storage: &Storage, what: impl Fn(&mut ByTenant)) -> Result<B
     }
 }
 
-async fn read_versioned(storage: &Storage) -> Result<(ByTenant, Option<Version>), BoxError> {
+async fn read_versioned(storage: &Storage) -> Result<(ByTenant, Option<ObjectVersion>), BoxError> {
     let read = storage.read_document::<_, BoxError>(KEY, |bytes| (parse(&bytes), bytes));
     let Some(((parsed, bytes), version)) = read.await? else {
         return Ok((ByTenant::new(), None));
@@ -91,7 +91,7 @@ async fn read_versioned(storage: &Storage) -> Result<(ByTenant, Option<Version>)
 }
 
 fn print(all: &ByTenant) -> Result<Bytes, serde_json::Error> {
-    let entry = |(tenant, redaction): (&String, &Arc<Redaction>)| {
+    let entry = |(tenant, redaction): (&String, &Arc<RunningRedaction>)| {
         let ids: Vec<u8> = redaction.traces.iter().flat_map(|id| id.0).collect();
         Entry {
             tenant: tenant.clone(),
@@ -115,7 +115,7 @@ fn parse(text: &[u8]) -> Result<ByTenant, String> {
         if !rest.is_empty() {
             return Err("truncated trace ID".to_owned());
         }
-        let redaction = Redaction {
+        let redaction = RunningRedaction {
             batch: entry.batch,
             traces: ids.iter().map(|id| TraceId(*id)).collect(),
             log: entry.log,
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read() {
-        let redaction = Redaction {
+        let redaction = RunningRedaction {
             batch: "b".to_owned(),
             traces: [TraceId([1; 16]), TraceId([2; 16])].into_iter().collect(),
             log: u64::MAX,

@@ -12,8 +12,8 @@ use vivace_boxed::boxed;
 pub(crate) use support::Fencing;
 use support::Support;
 pub(crate) use version::BORDER;
+pub use version::ObjectVersion;
 use version::Spelling;
-pub use version::Version;
 
 use crate::error::Error;
 #[cfg(feature = "sim")]
@@ -36,15 +36,15 @@ pub enum Created {
 
 /// The result of [`Storage::get_if_changed`] and [`Storage::poll_document`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fetched<T = Bytes> {
+pub enum ConditionalGet<T = Bytes> {
     Unchanged,
-    Changed(T, Version),
+    Changed(T, ObjectVersion),
     Absent,
 }
 
 enum Written {
-    Fenced(Version),
-    Unfenced(Version),
+    Fenced(ObjectVersion),
+    Unfenced(ObjectVersion),
     /// The condition does not hold.
     No,
 }
@@ -57,7 +57,7 @@ impl Storage {
 
     /// Reads a whole object of at most 512 MiB, with its version; none if there is none.
     #[boxed]
-    pub async fn get_versioned(&self, key: &str) -> Result<Option<(Bytes, Version)>, Error> {
+    pub async fn get_versioned(&self, key: &str) -> Result<Option<(Bytes, ObjectVersion)>, Error> {
         self.check(key)?;
         let read = match &self.0 {
             Backend::Local(local) => local.get_versioned(key).await,
@@ -77,16 +77,16 @@ impl Storage {
     pub async fn get_if_changed(
         &self,
         key: &str,
-        known: Option<&Version>,
-    ) -> Result<Fetched, Error> {
+        known: Option<&ObjectVersion>,
+    ) -> Result<ConditionalGet, Error> {
         self.check(key)?;
         let is_unchanged = match (&self.0, known) {
             (Backend::Local(local), Some(known)) => local.has_version(key, known).await?,
             (Backend::Remote(remote), Some(known)) => match remote.get_unless(key, known).await {
                 Ok(None) => true,
                 Ok(Some((_, version))) if version.is_same_write(known) => true,
-                Ok(Some((bytes, version))) => return Ok(Fetched::Changed(bytes, version)),
-                Err(error) if error.is_not_found() => return Ok(Fetched::Absent),
+                Ok(Some((bytes, version))) => return Ok(ConditionalGet::Changed(bytes, version)),
+                Err(error) if error.is_not_found() => return Ok(ConditionalGet::Absent),
                 // The store has no conditional reads.
                 Err(Error::Refused { .. }) => false,
                 Err(error) => return Err(error),
@@ -94,12 +94,12 @@ impl Storage {
             _ => false,
         };
         if is_unchanged {
-            return Ok(Fetched::Unchanged);
+            return Ok(ConditionalGet::Unchanged);
         }
         Ok(match self.get_versioned(key).await? {
-            Some((_, version)) if Some(&version) == known => Fetched::Unchanged,
-            Some((bytes, version)) => Fetched::Changed(bytes, version),
-            None => Fetched::Absent,
+            Some((_, version)) if Some(&version) == known => ConditionalGet::Unchanged,
+            Some((bytes, version)) => ConditionalGet::Changed(bytes, version),
+            None => ConditionalGet::Absent,
         })
     }
 
@@ -123,8 +123,8 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        version: Option<&Version>,
-    ) -> Result<Option<Version>, Error> {
+        version: Option<&ObjectVersion>,
+    ) -> Result<Option<ObjectVersion>, Error> {
         Ok(match self.write_if(key, bytes, version).await? {
             Written::Fenced(version) | Written::Unfenced(version) => Some(version),
             Written::No => None,
@@ -135,7 +135,7 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        expected: Option<&Version>,
+        expected: Option<&ObjectVersion>,
     ) -> Result<Written, Error> {
         self.check(key)?;
         let support = self.1.support(expected);
@@ -168,7 +168,7 @@ impl Storage {
     }
 
     /// Whether the condition holds now.
-    async fn holds(&self, key: &str, expected: Option<&Version>) -> Result<bool, Error> {
+    async fn holds(&self, key: &str, expected: Option<&ObjectVersion>) -> Result<bool, Error> {
         let Some(expected) = expected else {
             return Ok(self.head(key).await?.is_none());
         };
@@ -181,10 +181,10 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        expected: Option<&Version>,
-        mut written: Version,
+        expected: Option<&ObjectVersion>,
+        mut written: ObjectVersion,
     ) -> Result<Written, Error> {
-        let wrong = expected.map(|_| Version::impossible().spelled(self.1.spelling()));
+        let wrong = expected.map(|_| ObjectVersion::impossible().spelled(self.1.spelling()));
         // Twice: somebody may have deleted the object just before the first.
         for _ in 0..2 {
             match self.send_if(key, bytes.clone(), wrong.as_ref()).await {
@@ -202,7 +202,12 @@ impl Storage {
     }
 
     /// The store says that the object has changed. If it has not, the store wants its ETag in another form.
-    async fn respell(&self, key: &str, bytes: Bytes, expected: &Version) -> Result<Written, Error> {
+    async fn respell(
+        &self,
+        key: &str,
+        bytes: Bytes,
+        expected: &ObjectVersion,
+    ) -> Result<Written, Error> {
         let mut tried = expected.spelled(self.1.spelling());
         for spelling in [Spelling::Strong, Spelling::Unquoted] {
             let spelled = expected.spelled(spelling);
@@ -227,7 +232,7 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        expected: Option<&Version>,
+        expected: Option<&ObjectVersion>,
         cause: &str,
     ) -> Result<Written, Error> {
         if !self.holds(key, expected).await? {
@@ -251,8 +256,8 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        version: Option<&Version>,
-    ) -> Result<Option<Version>, Error> {
+        version: Option<&ObjectVersion>,
+    ) -> Result<Option<ObjectVersion>, Error> {
         match &self.0 {
             Backend::Local(local) => local.put_if(key, bytes, version).await,
             Backend::Remote(remote) => remote.put_if(key, bytes, version).await,

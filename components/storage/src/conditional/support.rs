@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::version::{Spelling, Version};
+use super::version::{ObjectVersion, Spelling};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Support {
@@ -27,7 +27,7 @@ struct State {
 }
 
 impl State {
-    fn of(&mut self, expected: Option<&Version>) -> &mut Support {
+    fn of(&mut self, expected: Option<&ObjectVersion>) -> &mut Support {
         match expected {
             None => &mut self.create,
             Some(_) => &mut self.update,
@@ -50,11 +50,11 @@ impl Fencing {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn support(&self, expected: Option<&Version>) -> Support {
+    pub(super) fn support(&self, expected: Option<&ObjectVersion>) -> Support {
         *self.state().of(expected)
     }
 
-    pub(super) fn set_enforced(&self, expected: Option<&Version>) {
+    pub(super) fn set_enforced(&self, expected: Option<&ObjectVersion>) {
         *self.state().of(expected) = Support::Enforced;
     }
 
@@ -64,7 +64,7 @@ impl Fencing {
     }
 
     /// Logs it the first time.
-    pub(super) fn set_missing(&self, expected: Option<&Version>, store: &str, cause: &str) {
+    pub(super) fn set_missing(&self, expected: Option<&ObjectVersion>, store: &str, cause: &str) {
         let mut state = self.state();
         let is_logged = [state.create, state.update].contains(&Support::Missing);
         *state.of(expected) = Support::Missing;

@@ -7,7 +7,7 @@ pub(crate) const BORDER: char = '\n';
 
 /// Tells the states of an object apart. A text of the store's; equal versions are the same write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Version(Arc<str>);
+pub struct ObjectVersion(Arc<str>);
 
 /// How an ETag is sent in `If-Match`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) enum Spelling {
     Unquoted,
 }
 
-impl Version {
+impl ObjectVersion {
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -56,7 +56,7 @@ impl Version {
     }
 }
 
-impl From<String> for Version {
+impl From<String> for ObjectVersion {
     fn from(text: String) -> Self {
         Self(text.into())
     }
@@ -76,7 +76,7 @@ mod tests {
             ("\"a\"\nnull", "\"b\"\nnull", false),
             ("\"a\"\n", "\"b\"\n", false),
         ] {
-            let [one, other] = [one, other].map(|text| Version::from(text.to_owned()));
+            let [one, other] = [one, other].map(|text| ObjectVersion::from(text.to_owned()));
             assert_eq!(one.is_same_write(&other), is_same, "{one:?} {other:?}");
         }
     }

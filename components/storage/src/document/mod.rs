@@ -15,7 +15,7 @@ use vivace_shards::time::timeout;
 pub use self::update::{
     ConflictRetry, DocumentUpdate, Modification, ModifyError, UpdateError, WriteAttempt,
 };
-use crate::conditional::{Fetched, Version};
+use crate::conditional::{ConditionalGet, ObjectVersion};
 use crate::error::Error;
 use crate::storage::Storage;
 
@@ -33,9 +33,9 @@ pub enum DocumentPollError {
 /// The result of [`Storage::put_if_verified`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VerifiedWrite {
-    Stored(Version),
+    Stored(ObjectVersion),
     /// What the store has instead.
-    Conflict(Option<(Bytes, Version)>),
+    Conflict(Option<(Bytes, ObjectVersion)>),
 }
 
 impl Storage {
@@ -44,7 +44,7 @@ impl Storage {
         &self,
         key: &str,
         parse: impl FnOnce(Bytes) -> T + Send + 'static,
-    ) -> Result<Option<(T, Version)>, E>
+    ) -> Result<Option<(T, ObjectVersion)>, E>
     where
         T: Send + 'static,
         E: From<Error> + From<side::Error>,
@@ -59,17 +59,17 @@ impl Storage {
     pub async fn poll_document<T: Send + 'static>(
         &self,
         key: &str,
-        known: Option<&Version>,
+        known: Option<&ObjectVersion>,
         limit: Duration,
         parse: impl FnOnce(Bytes) -> T + Send + 'static,
-    ) -> Result<Fetched<T>, DocumentPollError> {
+    ) -> Result<ConditionalGet<T>, DocumentPollError> {
         let fetched = timeout(limit, self.get_if_changed(key, known)).await;
         Ok(
             match fetched.map_err(|_| DocumentPollError::TimedOut(limit))?? {
-                Fetched::Unchanged => Fetched::Unchanged,
-                Fetched::Absent => Fetched::Absent,
-                Fetched::Changed(bytes, version) => {
-                    Fetched::Changed(side::blocking(move || parse(bytes)).await?, version)
+                ConditionalGet::Unchanged => ConditionalGet::Unchanged,
+                ConditionalGet::Absent => ConditionalGet::Absent,
+                ConditionalGet::Changed(bytes, version) => {
+                    ConditionalGet::Changed(side::blocking(move || parse(bytes)).await?, version)
                 }
             },
         )
@@ -82,7 +82,7 @@ impl Storage {
         &self,
         key: &str,
         bytes: Bytes,
-        version: Option<&Version>,
+        version: Option<&ObjectVersion>,
     ) -> Result<VerifiedWrite, Error> {
         if let Some(version) = self.put_if(key, bytes.clone(), version).await? {
             return Ok(VerifiedWrite::Stored(version));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use vivace_shards::time::sleep;
 
-use crate::conditional::Version;
+use crate::conditional::ObjectVersion;
 use crate::error::Error;
 use crate::storage::Storage;
 
@@ -22,7 +22,7 @@ pub enum Modification<T> {
     /// The document has the change already.
     Unchanged(T),
     /// The result, the new document, and the version that was read.
-    Changed(T, Bytes, Option<Version>),
+    Changed(T, Bytes, Option<ObjectVersion>),
 }
 
 /// Why [`Storage::modify_document`] failed. The change may have been made in either case.

@@ -14,12 +14,12 @@ use bytes::Bytes;
 
 use super::files::{Unfinished, is_absent};
 use super::{Local, Place};
-use crate::conditional::{CONDITIONAL_WRITE, Version};
+use crate::conditional::{CONDITIONAL_WRITE, ObjectVersion};
 use crate::error::Error;
 use crate::limits::GET_BYTES;
 
 impl Local {
-    pub(crate) async fn get_versioned(&self, key: &str) -> Result<(Bytes, Version), Error> {
+    pub(crate) async fn get_versioned(&self, key: &str) -> Result<(Bytes, ObjectVersion), Error> {
         let read = self.blocking("read", key, read).await?;
         read.map_err(|bytes| Error::TooLarge {
             store: self.store.clone(),
@@ -29,7 +29,11 @@ impl Local {
         })
     }
 
-    pub(crate) async fn has_version(&self, key: &str, known: &Version) -> Result<bool, Error> {
+    pub(crate) async fn has_version(
+        &self,
+        key: &str,
+        known: &ObjectVersion,
+    ) -> Result<bool, Error> {
         let known = known.clone();
         let has = move |path: &Path| match std::fs::metadata(path) {
             Ok(meta) => Ok(version(&meta) == known),
@@ -43,8 +47,8 @@ impl Local {
         &self,
         key: &str,
         bytes: Bytes,
-        version: Option<&Version>,
-    ) -> Result<Option<Version>, Error> {
+        version: Option<&ObjectVersion>,
+    ) -> Result<Option<ObjectVersion>, Error> {
         let (place, version) = (self.place.clone(), version.cloned());
         let write = move |path: &Path| match version {
             None => create(&place, path, &bytes),
@@ -55,13 +59,13 @@ impl Local {
 }
 
 /// Files are replaced, never changed: each write is another file with another time.
-fn version(meta: &Metadata) -> Version {
+fn version(meta: &Metadata) -> ObjectVersion {
     let time = i128::from(meta.mtime()) * 1_000_000_000 + i128::from(meta.mtime_nsec());
     format!("{:x}-{time}-{}", meta.ino(), meta.len()).into()
 }
 
 /// A whole file and its version; its length instead if it is too long.
-fn read(path: &Path) -> io::Result<Result<(Bytes, Version), u64>> {
+fn read(path: &Path) -> io::Result<Result<(Bytes, ObjectVersion), u64>> {
     let mut file = File::open(path)?;
     let meta = file.metadata()?;
     if meta.is_dir() {
@@ -75,7 +79,7 @@ fn read(path: &Path) -> io::Result<Result<(Bytes, Version), u64>> {
     Ok(Ok((bytes.into(), version(&meta))))
 }
 
-fn create(place: &Place, path: &Path, bytes: &[u8]) -> io::Result<Option<Version>> {
+fn create(place: &Place, path: &Path, bytes: &[u8]) -> io::Result<Option<ObjectVersion>> {
     let mut file = Unfinished::create(place, path)?;
     file.write(bytes)?;
     let version = version(&file.metadata()?);
@@ -86,8 +90,8 @@ fn replace(
     place: &Place,
     path: &Path,
     bytes: &[u8],
-    expected: &Version,
-) -> io::Result<Option<Version>> {
+    expected: &ObjectVersion,
+) -> io::Result<Option<ObjectVersion>> {
     let old = match File::open(path) {
         Ok(old) => old,
         Err(error) if is_absent(&error) => return Ok(None),

@@ -11,7 +11,7 @@ use object_store::{
 
 use super::failure::is_refused_with;
 use super::{Hedge, Remote};
-use crate::conditional::{BORDER, CONDITIONAL_WRITE, Version};
+use crate::conditional::{BORDER, CONDITIONAL_WRITE, ObjectVersion};
 use crate::error::Error;
 use crate::limits::{GET_BYTES, VERSIONED_HEDGE_AFTER, VERSIONED_HEDGES};
 
@@ -20,7 +20,7 @@ const HEDGE: Hedge = Hedge {
     most: VERSIONED_HEDGES,
 };
 
-fn version(tag: Option<String>, number: Option<String>) -> Version {
+fn version(tag: Option<String>, number: Option<String>) -> ObjectVersion {
     format!(
         "{}{BORDER}{}",
         tag.unwrap_or_default(),
@@ -29,7 +29,7 @@ fn version(tag: Option<String>, number: Option<String>) -> Version {
     .into()
 }
 
-fn expected(version: &Version) -> UpdateVersion {
+fn expected(version: &ObjectVersion) -> UpdateVersion {
     let (tag, number) = version.parts();
     let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     UpdateVersion {
@@ -39,7 +39,7 @@ fn expected(version: &Version) -> UpdateVersion {
 }
 
 impl Remote {
-    pub(crate) async fn get_versioned(&self, key: &str) -> Result<(Bytes, Version), Error> {
+    pub(crate) async fn get_versioned(&self, key: &str) -> Result<(Bytes, ObjectVersion), Error> {
         let get = |store: Arc<dyn ObjectStore>, path: Path| async move {
             let found = store.get_opts(&path, GetOptions::default()).await?;
             let version = version(found.meta.e_tag.clone(), found.meta.version.clone());
@@ -53,8 +53,8 @@ impl Remote {
     pub(crate) async fn get_unless(
         &self,
         key: &str,
-        known: &Version,
-    ) -> Result<Option<(Bytes, Version)>, Error> {
+        known: &ObjectVersion,
+    ) -> Result<Option<(Bytes, ObjectVersion)>, Error> {
         let get = |store: Arc<dyn ObjectStore>, path: Path| {
             let options = GetOptions {
                 if_none_match: expected(known).e_tag,
@@ -92,8 +92,8 @@ impl Remote {
         &self,
         key: &str,
         bytes: Bytes,
-        before: Option<&Version>,
-    ) -> Result<Option<Version>, Error> {
+        before: Option<&ObjectVersion>,
+    ) -> Result<Option<ObjectVersion>, Error> {
         let mode = match before {
             None => PutMode::Create,
             Some(version) => PutMode::Update(expected(version)),

@@ -10,7 +10,7 @@ use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_config::types::hours;
 use vivace_shards::testing::on_shard;
-use vivace_storage::{Blocklist, Created, Error, Fetched, Patience, Poller, Storage};
+use vivace_storage::{Blocklist, ConditionalGet, Created, Error, Patience, Poller, Storage};
 
 use crate::support::servers::configure;
 use crate::support::stand_in::{Answer, Bucket, Request, StandIn};
@@ -546,7 +546,7 @@ fn an_unchanged_object_is_not_transferred() -> Result {
         async move {
             let (_, version) = storage.get_versioned("object").await?.ok_or("absent")?;
             let again = storage.get_if_changed("object", Some(&version)).await?;
-            assert_eq!(again, Fetched::Unchanged);
+            assert_eq!(again, ConditionalGet::Unchanged);
             Ok(())
         }
     });
@@ -625,7 +625,7 @@ fn a_versioned_read_without_an_answer_is_hedged() -> Result {
             let (bytes, version) = read.ok_or("the object exists")?;
             assert_eq!(bytes, "content");
             let again = storage.get_if_changed("polled.json", Some(&version));
-            assert_eq!(again.await?, Fetched::Unchanged);
+            assert_eq!(again.await?, ConditionalGet::Unchanged);
             Ok(())
         }
     });

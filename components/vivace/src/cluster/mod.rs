@@ -10,13 +10,13 @@ use std::time::Duration;
 use vivace_block_builder::partition::ReportedSkips;
 use vivace_commits::Mirror;
 use vivace_config::Config;
-use vivace_follower::{Health, needs_operator};
+use vivace_follower::{HealthReporter, needs_operator};
 use vivace_gateway_proxy::{ClusterKeys, Upstreams};
-use vivace_kafka::{Kafka, Topic};
+use vivace_kafka::{Kafka, TopicMetadata};
 use vivace_messages::Shortfalls;
 use vivace_metrics_generator_io::GroupAssignment;
 use vivace_query_frontend_io::Joined;
-use vivace_ring::{Instance, Rings, Settings};
+use vivace_ring::{Instance, RingSettings, Rings};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
@@ -61,7 +61,7 @@ pub fn marker(config: &Config) -> PathBuf {
 }
 
 /// Opens a topic. Kafka is waited for, and so is an operator who has to create the topic or an ACL.
-pub async fn open(kafka: &Kafka, health: &Health) -> Result<Topic, BoxError> {
+pub async fn open(kafka: &Kafka, health: &HealthReporter) -> Result<TopicMetadata, BoxError> {
     let mut attempts = 0;
     loop {
         match kafka.open().await {
@@ -95,7 +95,7 @@ fn ingest_topic(config: &Config, target: Target) -> Result<Kafka, vivace_kafka::
 impl Cluster {
     /// Begins to follow the rings, where the target needs them.
     pub fn start(config: &Config, target: Target, host: &str) -> Result<Self, BoxError> {
-        let settings = Settings::new(config, host);
+        let settings = RingSettings::new(config, host);
         let needs_rings = target.has(Module::PartitionRing);
         let rings = match needs_rings {
             true => Some(Rings::start(settings.clone())?),
@@ -133,7 +133,7 @@ impl Cluster {
     }
 
     /// The topic. Kafka is waited for.
-    pub async fn topic(&self, health: &Health) -> Result<Topic, BoxError> {
+    pub async fn topic(&self, health: &HealthReporter) -> Result<TopicMetadata, BoxError> {
         open(self.kafka()?, health).await
     }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use vivace_backend_scheduler::{RunningScheduler, SchedulerContext, SchedulerHandle};
 use vivace_backend_worker::{
-    CompactorJobs, Jobs, MergeSlots, OwnScheduler, RemoteScheduler, WorkerContext,
+    CompactorJobs, JobSource, MergeSlots, OwnScheduler, RemoteScheduler, WorkerContext,
 };
 use vivace_messages::Message;
 use vivace_querier::Querier;
-use vivace_query_frontend_io::Queries;
+use vivace_query_frontend_io::ShardQueries;
 use vivace_shards::BoxError;
 use vivace_shards::peer::Peers;
 use vivace_tenants::ShardLimits;
@@ -59,7 +59,7 @@ pub fn start_scheduler(
     shard: &Shard,
     state: &BackendState,
     store: &Store,
-    queries: Queries,
+    queries: ShardQueries,
     shards: Option<Peers<Message>>,
 ) -> Result<RunningModule, BoxError> {
     let mut running = None;
@@ -84,7 +84,7 @@ pub fn start_scheduler(
 }
 
 /// The jobs of the scheduler in this process.
-pub fn own_jobs(shard: &Shard, state: &BackendState) -> Rc<dyn Jobs> {
+pub fn own_jobs(shard: &Shard, state: &BackendState) -> Rc<dyn JobSource> {
     Rc::new(OwnScheduler {
         scheduler: Arc::clone(&state.scheduler),
         worker: worker_name(shard),
@@ -92,13 +92,13 @@ pub fn own_jobs(shard: &Shard, state: &BackendState) -> Rc<dyn Jobs> {
 }
 
 /// The jobs of a cluster's scheduler.
-pub fn remote_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn Jobs> {
+pub fn remote_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn JobSource> {
     let tls = cluster.clients.scheduler.clone();
     Rc::new(RemoteScheduler::new(&shard.config, tls, worker_name(shard)))
 }
 
 /// Only its compactions.
-pub fn compaction_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn Jobs> {
+pub fn compaction_jobs(shard: &Shard, cluster: &Cluster) -> Rc<dyn JobSource> {
     let tls = cluster.clients.scheduler.clone();
     let jobs = CompactorJobs::new(&shard.config, tls, &shard.host, shard.id);
     if shard.id == 0 {
@@ -119,7 +119,7 @@ pub fn start_worker(
     shard: &Shard,
     state: &BackendState,
     store: &Store,
-    jobs: Rc<dyn Jobs>,
+    jobs: Rc<dyn JobSource>,
     querier: Querier,
     shards: Option<Peers<Message>>,
 ) -> Result<RunningModule, BoxError> {

@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
-use vivace_block_builder::Writer;
-use vivace_block_builder::partition::{Builder, Deps};
-use vivace_follower::Health;
+use vivace_block_builder::ShardBlockWriter;
+use vivace_block_builder::partition::{Builder, PartitionBuilderDeps};
+use vivace_follower::HealthReporter;
 use vivace_live_store_io::{BlockDeps, remove_copies};
 use vivace_querier::Querier;
 use vivace_shards::{BoxError, rand, shard_count};
@@ -19,10 +19,10 @@ use crate::{settings, version};
 
 const MODULE: Module = Module::BlockBuilder;
 
-fn writer(shard: &Shard, storage: Storage, health: Health) -> Writer {
+fn writer(shard: &Shard, storage: Storage, health: HealthReporter) -> ShardBlockWriter {
     let limits = Rc::clone(&shard.limits);
     let compacted = Rc::clone(&limits);
-    Writer::new(
+    ShardBlockWriter::new(
         settings::block_builder(&shard.config, &shard.memory),
         storage,
         health,
@@ -59,7 +59,7 @@ pub async fn start_microservice(
         remove_copies(shard.config.block_builder.wal.path.clone().into(), None).await?;
     }
     let (storage, redactions) = (store.storage()?, Arc::clone(&store.redactions));
-    let deps = Deps {
+    let deps = PartitionBuilderDeps {
         kafka: cluster.kafka()?.clone(),
         writer: writer(shard, storage.clone(), health.clone()),
         querier,

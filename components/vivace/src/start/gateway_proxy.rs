@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_distributor::kafka_receiver::Receivers;
+use vivace_distributor::kafka_receiver::KafkaReceivers;
 use vivace_distributor::{HttpReceiver, Intake};
 use vivace_gateway_proxy::{ReverseProxy, Upstreams};
 use vivace_protocol::access::Part;
@@ -66,7 +66,7 @@ impl GatewayProxy {
 pub async fn start(
     shard: &Shard,
     proxy: &GatewayProxy,
-    kafka: &Arc<Receivers>,
+    kafka: &Arc<KafkaReceivers>,
 ) -> Result<RunningModule, BoxError> {
     shard.set(MODULE, State::Starting);
     let (forwarder, upstreams) = (&proxy.forwarder, &proxy.upstreams);

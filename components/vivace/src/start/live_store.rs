@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_config::tenant::SINGLE_TENANT;
-use vivace_live_store_io::{BlockDeps, Embedded, LiveDeps, Log, ReplicaDeps, Replicated};
+use vivace_live_store_io::{BlockDeps, Embedded, LiveDeps, LocalLog, ReplicaDeps, Replicated};
 use vivace_messages::{Inboxes, Message};
 use vivace_querier::Querier;
 use vivace_ring::InstanceState;
@@ -22,8 +22,8 @@ const MODULE: Module = Module::LiveStore;
 
 /// What all shards share of the embedded log and the live store.
 pub struct LiveStoreState {
-    log: vivace_ingest_log::Shared,
-    pub shared: Arc<vivace_live_store::Shared>,
+    log: vivace_ingest_log::SharedLogState,
+    pub shared: Arc<vivace_live_store::SharedLiveState>,
     /// The mailboxes of the shards. In a querier they carry jobs only.
     pub inboxes: Arc<Inboxes>,
 }
@@ -33,8 +33,8 @@ impl LiveStoreState {
     pub fn new(shards: usize, seed: u64) -> Self {
         Self {
             inboxes: Arc::new(Inboxes::new(shards)),
-            log: vivace_ingest_log::Shared::new(),
-            shared: vivace_live_store::Shared::new(seed, SINGLE_TENANT),
+            log: vivace_ingest_log::SharedLogState::new(),
+            shared: vivace_live_store::SharedLiveState::new(seed, SINGLE_TENANT),
         }
     }
 }
@@ -49,9 +49,9 @@ pub fn take_inbox(shard: &Shard, inboxes: &Inboxes) -> Result<Receiver<Message>,
 pub async fn start_log(
     shard: &Shard,
     state: &LiveStoreState,
-) -> Result<(RunningModule, Log), BoxError> {
+) -> Result<(RunningModule, LocalLog), BoxError> {
     shard.set(LOG, State::Starting);
-    let log = Log::open(&shard.config, state.log.clone()).await?;
+    let log = LocalLog::open(&shard.config, state.log.clone()).await?;
     shard.set(LOG, State::Running);
     let handle = log.handle.clone();
     let running = RunningModule::new(LOG, async move {
@@ -66,7 +66,7 @@ pub async fn start(
     shard: &Shard,
     state: &LiveStoreState,
     blocks: BlockDeps,
-    log: &Log,
+    log: &LocalLog,
     querier: &Querier,
 ) -> Result<(RunningModule, Peers<Message>), BoxError> {
     shard.set(MODULE, State::Starting);

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_kafka::Kafka;
-use vivace_live_store_io::Log;
-use vivace_metrics_generator::service::Shared;
+use vivace_live_store_io::LocalLog;
+use vivace_metrics_generator::service::SharedGeneratorState;
 use vivace_metrics_generator_io::{EmbeddedLog, GeneratorContext, InputTopic, RunningGenerator};
-use vivace_policy_store::Policies;
+use vivace_policy_store::PolicyStore;
 use vivace_sampler_io::ShardSamplers;
 use vivace_shards::BoxError;
 
@@ -20,8 +20,8 @@ const MODULE: Module = Module::MetricsGenerator;
 /// None if the generator is disabled: then the module runs, and counts nothing.
 pub fn context(
     shard: &Shard,
-    shared: &Arc<Shared>,
-    policies: &Policies,
+    shared: &Arc<SharedGeneratorState>,
+    policies: &PolicyStore,
 ) -> Option<GeneratorContext> {
     let context = GeneratorContext {
         config: Arc::clone(&shard.config),
@@ -43,7 +43,7 @@ pub fn context(
 pub fn start(
     shard: &Shard,
     context: Option<GeneratorContext>,
-    log: &Log,
+    log: &LocalLog,
     samplers: ShardSamplers,
 ) -> Result<RunningModule, BoxError> {
     let Some(context) = context else {

@@ -27,7 +27,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use vivace_config::Config;
-use vivace_follower::Health;
+use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
 use vivace_shards::grpc::health::{Health as GrpcHealth, Serving};
 use vivace_shards::shutdown::{self, Signal};
@@ -176,7 +176,7 @@ impl Shard {
     }
 
     /// For a module to say that it can't work until an operator acts. Meanwhile the process is not ready.
-    fn health(&self, module: Module) -> Health {
+    fn health(&self, module: Module) -> HealthReporter {
         let (modules, is_lacking) = (Arc::clone(&self.modules), Cell::new(false));
         Rc::new(move |why| match (why, is_lacking.replace(why.is_some())) {
             (Some(why), _) => modules.lacks(module, why),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vivace_distributor::usage::Usage;
 use vivace_overrides::Overrides;
-use vivace_querier::Caches;
+use vivace_querier::QuerierCaches;
 use vivace_shards::time::timeout;
 use vivace_shards::{Class, driver_name, shutdown, spawn};
 use vivace_tenants::SharedLimits;
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub fn housekeeping(
     shard: &Shard,
     limits: &Arc<SharedLimits>,
-    caches: &Arc<Caches>,
+    caches: &Arc<QuerierCaches>,
     cluster: Option<&Cluster>,
 ) -> RunningModule {
     let mut tasks = Vec::new();

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_distributor::kafka_receiver::Receivers;
+use vivace_distributor::kafka_receiver::KafkaReceivers;
 use vivace_distributor::{Intake, jaeger, zipkin};
 use vivace_shards::BoxError;
 use vivace_shards::http::Router;
@@ -17,7 +17,7 @@ use crate::listeners::{ListenError, Surface};
 pub fn start(
     shard: &Shard,
     servers: &mut Servers,
-    kafka: &Arc<Receivers>,
+    kafka: &Arc<KafkaReceivers>,
     intake: &Rc<dyn Intake>,
 ) -> Result<(), BoxError> {
     for listener in shard.listeners.iter() {

@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_distributor::{KafkaPartitions, ShardPartitions, Spread};
-use vivace_live_store_io::Log;
+use vivace_live_store_io::LocalLog;
 use vivace_messages::Message;
-use vivace_policy_store::Policies;
+use vivace_policy_store::PolicyStore;
 use vivace_querier::Querier;
 use vivace_sampler_io::{
     AnomalyService, ClusterSampler, SamplerClient, SamplerResources, SamplingState, ShardSamplers,
@@ -28,7 +28,7 @@ const MODULE: Module = Module::Sampler;
 pub fn poll_bucket(
     shard: &Shard,
     sampling: &Arc<SamplingState>,
-    policies: &Policies,
+    policies: &PolicyStore,
     store: &Store,
 ) -> Result<RunningModule, BoxError> {
     let (policies, storage) = (policies.clone(), store.storage()?);
@@ -76,7 +76,7 @@ pub fn client(sampling: &Arc<SamplingState>, cluster: Option<&Cluster>) -> Rc<Sa
 /// Where a single process sends the spans that are to be stored: to its own log, unless it forwards them to an endpoint.
 pub fn log_destination(
     sampling: &SamplingState,
-    log: &Log,
+    log: &LocalLog,
     shards: &Peers<Message>,
 ) -> SpanDestination {
     match sampling.exporter() {
@@ -128,7 +128,7 @@ pub fn resources(
 pub async fn start(
     shard: &Shard,
     resources: SamplerResources,
-    log: &Log,
+    log: &LocalLog,
 ) -> Result<(RunningModule, ShardSamplers), BoxError> {
     shard.set(MODULE, State::Starting);
     let partitions = log.handle.partitions();

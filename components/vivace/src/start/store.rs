@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use vivace_commits::BuilderCommits;
 use vivace_config::Config;
 use vivace_kafka::Kafka;
-use vivace_policy_store::Policies;
-use vivace_querier::{Caches, Querier};
+use vivace_policy_store::PolicyStore;
+use vivace_querier::{Querier, QuerierCaches};
 use vivace_querier_io::{ListedBlocks, NoBlocks};
 use vivace_redaction::Redactions;
 use vivace_shards::memory::{self, Kind};
@@ -44,7 +44,7 @@ pub struct Store {
     /// Traces that are being removed.
     pub redactions: Arc<Redactions>,
     /// Bloom filters and opened blocks.
-    pub caches: Arc<Caches>,
+    pub caches: Arc<QuerierCaches>,
     /// Caches that queriers share.
     pub cache_servers: Option<vivace_cache::Caches>,
 }
@@ -69,7 +69,7 @@ impl Store {
             },
             blocklist,
             redactions,
-            caches: Caches::new(memory.block_cache),
+            caches: QuerierCaches::new(memory.block_cache),
             cache_servers: cache_servers(config, target),
         }
     }
@@ -153,7 +153,7 @@ impl Store {
     }
 
     /// Keeps the blocklist up to date.
-    fn poll_blocks(&self, storage: &Storage, policies: &Policies) -> Task<()> {
+    fn poll_blocks(&self, storage: &Storage, policies: &PolicyStore) -> Task<()> {
         let target = self.target;
         let pollers = self
             .query_poller(storage)
@@ -200,7 +200,7 @@ fn cache_servers(config: &Config, target: Target) -> Option<vivace_cache::Caches
 pub async fn start(
     shard: &Shard,
     store: &Store,
-    policies: &Policies,
+    policies: &PolicyStore,
 ) -> Result<(RunningModule, Querier), BoxError> {
     shard.set(Module::Store, State::Starting);
     let storage = store.storage()?;

@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use vivace_block_builder::partition::assigned_partitions;
 use vivace_querier::Querier;
 use vivace_querier_io::QueryService;
-use vivace_query_frontend_io::{DeferredSources, Queries, Workers};
+use vivace_query_frontend_io::{DeferredSources, ShardQueries, Workers};
 use vivace_shards::BoxError;
 
 use super::{
@@ -388,7 +388,7 @@ impl Sequence<'_> {
     }
 
     /// The whole start of a process that sends queries to the queriers and live stores of a cluster.
-    async fn start_cluster_queries(&mut self) -> Result<Queries, BoxError> {
+    async fn start_cluster_queries(&mut self) -> Result<ShardQueries, BoxError> {
         let (process, shard) = (self.process, self.shard);
         self.start_base().await?;
         self.poll_policies()?;
@@ -405,7 +405,7 @@ impl Sequence<'_> {
         self.shard.barriers.started.all().await;
     }
 
-    fn connect_queries(&self, workers: Workers, querier: Querier) -> Queries {
+    fn connect_queries(&self, workers: Workers, querier: Querier) -> ShardQueries {
         let process = self.process;
         let samplers = sampler::client(&process.sampling, process.cluster.as_ref());
         let (store, live) = (&process.store, &process.live_store);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use serde_json::json;
-use vivace_backend_scheduler::{JobState, JobStatus, Role, Status};
+use vivace_backend_scheduler::{JobState, JobSummary, Role, SchedulerStatus};
 use vivace_shards::http::{RequestContext, Response, response};
 
 use super::ascii_table;
@@ -45,7 +45,7 @@ pub fn state_name(state: JobState) -> &'static str {
 }
 
 /// What the status says, for programs.
-pub fn as_json(status: &Status) -> serde_json::Value {
+pub fn as_json(status: &SchedulerStatus) -> serde_json::Value {
     let counts = status.counts.iter();
     let counts = counts.map(|(state, count)| (state_name(*state).to_owned(), json!(count)));
     let jobs = status.jobs.iter().map(|job| {
@@ -69,7 +69,7 @@ pub fn as_json(status: &Status) -> serde_json::Value {
     })
 }
 
-fn role(status: &Status) -> String {
+fn role(status: &SchedulerStatus) -> String {
     match &status.role {
         Role::Active => "this instance is the active scheduler".to_owned(),
         Role::StandingBy { holder } => format!("this instance is on standby; {holder}"),
@@ -81,7 +81,7 @@ const JOBS: [&str; 7] = [
 ];
 const BACKLOG: [&str; 4] = ["TENANT", "BLOCKS", "BYTES", "OLDEST"];
 
-fn job_row(job: &JobStatus) -> [String; 7] {
+fn job_row(job: &JobSummary) -> [String; 7] {
     [
         job.tenant.clone(),
         job.id.clone(),
@@ -93,7 +93,7 @@ fn job_row(job: &JobStatus) -> [String; 7] {
     ]
 }
 
-fn backlog_rows(status: &Status) -> impl Iterator<Item = [String; 4]> {
+fn backlog_rows(status: &SchedulerStatus) -> impl Iterator<Item = [String; 4]> {
     status.backlog.iter().map(|(tenant, backlog)| {
         // Nobody needs more of it than that.
         let oldest = Duration::from_secs(backlog.oldest.as_secs());
@@ -107,7 +107,7 @@ fn backlog_rows(status: &Status) -> impl Iterator<Item = [String; 4]> {
 }
 
 /// What the status says, for terminals.
-pub fn as_text(status: &Status) -> String {
+pub fn as_text(status: &SchedulerStatus) -> String {
     let (active, waiting): (Vec<_>, Vec<_>) =
         (status.jobs.iter()).partition(|job| job.state == JobState::Running);
     let mut out = format!("{}\n", role(status));
@@ -120,7 +120,7 @@ pub fn as_text(status: &Status) -> String {
     out
 }
 
-fn as_page(status: &Status) -> Response {
+fn as_page(status: &SchedulerStatus) -> Response {
     let counts = status.counts.iter();
     let counts: Vec<String> = counts
         .map(|(state, count)| format!("{count} {}", state_name(*state)))

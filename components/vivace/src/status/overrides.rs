@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use vivace_config::{Field, LimitSource, Secrets, yaml};
-use vivace_overrides::{Document, Overrides};
+use vivace_overrides::{Overrides, OverridesDocument};
 use vivace_shards::http::{RequestContext, Response, response};
 
 use super::html::{page, text, wants_json};
 use super::rings::rfc3339;
 use crate::process::Process;
 
-fn documents(process: &Process) -> BTreeMap<String, Arc<Document>> {
+fn documents(process: &Process) -> BTreeMap<String, Arc<OverridesDocument>> {
     let overrides = process.overrides.as_ref();
     overrides.map(Overrides::documents).unwrap_or_default()
 }

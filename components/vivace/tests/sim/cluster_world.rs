@@ -9,7 +9,7 @@ use vivace::{Process, run_shard};
 use vivace_config::Config;
 use vivace_kafka::Kafka;
 use vivace_kafka::sim::SimTopic;
-use vivace_ring::{Settings, SimRings};
+use vivace_ring::{RingSettings, SimRings};
 use vivace_shards::BoxError;
 use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::sim::{Ended, ProcessId, Sim};
@@ -140,7 +140,7 @@ impl Cluster {
         names.push(("block-builder-0".to_owned(), "block-builder"));
         let (topic, bucket) = (SimTopic::new(partitions), SimStore::new());
         let rings = SimRings {
-            settings: Settings::new(&Config::default(), "nobody"),
+            settings: RingSettings::new(&Config::default(), "nobody"),
             ..SimRings::default()
         };
         let member = |(number, (name, target)): (usize, (String, &'static str))| {

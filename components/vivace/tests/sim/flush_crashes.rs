@@ -68,11 +68,11 @@ fn as_earlier_releases_left_it(world: &World, store: &SimStore) -> Result {
             ..ingest_log::Config::default()
         };
         let placement = |count| Placement::new(count, shard_count());
-        let deps = ingest_log::Deps {
-            shared: ingest_log::Shared::new(),
+        let deps = ingest_log::LogDeps {
+            shared: ingest_log::SharedLogState::new(),
             owned: Rc::new(move |count| placement(count).owned_by(shard_id()).collect()),
         };
-        let log = ingest_log::Service::start(config, deps).await?;
+        let log = ingest_log::LogService::start(config, deps).await?;
         for partition in log.owned() {
             if let Some(planned) = log.committed(partition, "block-builder-section")? {
                 log.commit(partition, "live-store-section", planned).await?;

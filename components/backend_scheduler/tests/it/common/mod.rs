@@ -13,7 +13,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, ready};
 use uuid::Uuid;
 use vivace_backend_scheduler::{
-    Config, Criteria, Deps, Hiding, Refused, Scheduler, StateStore, TraceHider,
+    Config, Criteria, Hiding, Scheduler, SchedulerDeps, SchedulerRefusal, SchedulerStore,
+    TraceHider,
 };
 use vivace_block::BlockMeta;
 use vivace_config::blocks::backend_work::BackendScheduler;
@@ -29,7 +30,7 @@ use vivace_testkit::replayed_seed;
 pub struct World {
     pub store: SimStore,
     /// One for all schedulers, so that each knows when a write of any has found the store full.
-    state_store: OnceCell<Rc<StateStore>>,
+    state_store: OnceCell<Rc<SchedulerStore>>,
     pub blocks: RefCell<BTreeMap<String, Vec<Arc<BlockMeta>>>>,
     /// What the last poll has found.
     blocklist: Arc<Blocklist>,
@@ -115,11 +116,11 @@ impl World {
     }
 
     /// Gives the current simulated process access to the store.
-    pub fn state_store(&self) -> &Rc<StateStore> {
+    pub fn state_store(&self) -> &Rc<SchedulerStore> {
         sim::durable(|| self.store.clone()).expect("a simulated process");
         self.state_store.get_or_init(|| {
             let storage = Storage::open(&self.limits().config().storage.trace);
-            Rc::new(StateStore::new(storage.unwrap()))
+            Rc::new(SchedulerStore::new(storage.unwrap()))
         })
     }
 }
@@ -162,7 +163,7 @@ impl TraceHider for World {
         tenant: &'a str,
         batch: &'a str,
         _: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Hiding, Refused>> {
+    ) -> LocalBoxFuture<'a, Result<Hiding, SchedulerRefusal>> {
         let mut hidden = self.hidden.borrow_mut();
         hidden.insert(tenant.to_owned(), batch.to_owned());
         let hiding = Hiding {
@@ -209,7 +210,7 @@ pub fn config(instance: &str) -> Config {
 }
 
 pub fn scheduler(world: &Rc<World>, config: Config) -> Scheduler {
-    let deps = Deps {
+    let deps = SchedulerDeps {
         blocklist: Arc::clone(&world.blocklist),
         limits: Rc::new(ShardLimits::new(Arc::clone(world.limits()))),
         store: Rc::clone(world.state_store()),

@@ -8,7 +8,7 @@ use crate::{MetaBy, NewBlock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::commit_names::Position;
 use vivace_block::{BlockMeta, LogIds, Origin, id};
-use vivace_follower::{Partition, Retrier};
+use vivace_follower::{Retrier, TopicPartition};
 use vivace_model::SpanBatch;
 use vivace_querier::dedup::Deduplicator;
 use vivace_querier::dedup::{NothingStored, StoredSpans};
@@ -16,7 +16,7 @@ use vivace_shards::{BoxError, breathe, rand};
 
 use super::Shard;
 use super::metrics::Metrics;
-use super::section::Section;
+use super::section::BufferedSection;
 use crate::partition::read_failures::{READ_TIMEOUT, ReadFailures};
 
 /// [`READ_TIMEOUT`] where whole records may be in blocks.
@@ -44,7 +44,7 @@ pub struct Blocks<'s> {
 impl<'s> Blocks<'s> {
     pub fn new(
         shard: &'s Shard,
-        partition: &Partition,
+        partition: &TopicPartition,
         position: Position,
         doubtful_end: u64,
         is_first: bool,
@@ -71,7 +71,7 @@ impl<'s> Blocks<'s> {
     /// Takes the batches out of a section. `is_planned`: an earlier release may have made some of its blocks.
     pub async fn write(
         &mut self,
-        section: &mut Section<'_>,
+        section: &mut BufferedSection<'_>,
         is_planned: bool,
     ) -> Result<Vec<BlockMeta>, BoxError> {
         let deps = &self.shard.deps;

@@ -13,10 +13,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Writer;
+use crate::ShardBlockWriter;
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
-use vivace_follower::{Health, Retrier};
+use vivace_follower::{HealthReporter, Retrier};
 use vivace_kafka::Kafka;
 use vivace_model::SpanBatch;
 use vivace_querier::Querier;
@@ -41,17 +41,17 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 type Redact = Box<dyn Fn(&str, SpanBatch) -> Option<SpanBatch>>;
 
 /// What a block builder is connected to.
-pub struct Deps {
+pub struct PartitionBuilderDeps {
     pub kafka: Kafka,
     pub storage: Storage,
-    pub writer: Writer,
+    pub writer: ShardBlockWriter,
     /// Finds the spans that blocks of `blocklist` have.
     pub querier: Querier,
     pub blocklist: Arc<Blocklist>,
     /// Lists a tenant's blocks into `blocklist` at once.
     pub poller: Poller,
     pub redact: Redact,
-    pub health: Health,
+    pub health: HealthReporter,
     pub skips: Arc<ReportedSkips>,
     /// This process, as another builder of the same partition is to name it. No two processes have the same.
     pub identity: String,
@@ -67,7 +67,7 @@ pub struct Builder {
 
 /// What the partitions of a shard share.
 struct Shard {
-    deps: Deps,
+    deps: PartitionBuilderDeps,
     /// Bytes of records in all open sections.
     buffered: Cell<u64>,
     /// Held while blocks are built: memory is planned for one section.
@@ -78,7 +78,7 @@ struct Shard {
 
 impl Builder {
     /// Begins to consume partitions. One shard of a process `does_upkeep` of all partitions' commits.
-    pub fn start(deps: Deps, partitions: &[u32], does_upkeep: bool) -> Self {
+    pub fn start(deps: PartitionBuilderDeps, partitions: &[u32], does_upkeep: bool) -> Self {
         let shard = Rc::new(Shard {
             deps,
             buffered: Cell::default(),

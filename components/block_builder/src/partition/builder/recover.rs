@@ -7,7 +7,7 @@ use vivace_block::commit_names::Position;
 use vivace_commits::{
     AppendOutcome, CommitEntry, CommitHead, CommitLog, Mirror, PartitionProgress, has_other_log,
 };
-use vivace_follower::{Divergence, Partition, decode, records_lost};
+use vivace_follower::{Divergence, TopicPartition, decode, records_lost};
 use vivace_querier::dedup::StoredSpans;
 use vivace_querier::dedup::{BatchOrigin, Stored as _};
 use vivace_shards::BoxError;
@@ -31,7 +31,7 @@ pub struct Recovered {
 }
 
 impl Shard {
-    pub(super) fn commit_log(&self, partition: &Partition) -> CommitLog {
+    pub(super) fn commit_log(&self, partition: &TopicPartition) -> CommitLog {
         CommitLog {
             storage: self.deps.storage.clone(),
             log: partition.topic.key,
@@ -48,7 +48,7 @@ impl Shard {
         }
     }
 
-    pub(super) async fn recover(&self, partition: &Partition) -> Result<Recovered, BoxError> {
+    pub(super) async fn recover(&self, partition: &TopicPartition) -> Result<Recovered, BoxError> {
         let log = self.commit_log(partition);
         let mut unknown_end = 0;
         for _ in 0..ROUNDS {
@@ -115,7 +115,7 @@ impl Shard {
     /// unless it was set by hand: then they are lost.
     pub(super) async fn report_skip(
         &self,
-        partition: &Partition,
+        partition: &TopicPartition,
         head: &CommitHead,
         ahead: &PartitionProgress,
     ) {
@@ -173,7 +173,7 @@ impl Shard {
     /// Logs a failure. Blocks are built all the same, and the mirror is renewed later.
     pub(super) async fn try_mirror(
         &self,
-        partition: &Partition,
+        partition: &TopicPartition,
         reached: &PartitionProgress,
     ) -> Result<(), vivace_kafka::Error> {
         let mirrored = self.mirror(partition, reached).await;
@@ -184,7 +184,7 @@ impl Shard {
 
     pub(super) async fn mirror(
         &self,
-        partition: &Partition,
+        partition: &TopicPartition,
         reached: &PartitionProgress,
     ) -> Result<(), vivace_kafka::Error> {
         let (kafka, identity) = (&partition.kafka, &self.deps.identity);
@@ -194,7 +194,7 @@ impl Shard {
     /// Where a partition without any commit begins, and where its log ends. It is new, or Kafka has expired the offset of an earlier release.
     async fn first_commit(
         &self,
-        partition: &Partition,
+        partition: &TopicPartition,
     ) -> Result<(PartitionProgress, u64), BoxError> {
         let kept = partition.range().await?;
         let is_in_blocks = match kept.is_empty() {
@@ -245,7 +245,7 @@ impl Shard {
     /// Whether a block has spans of the first record from an offset on. None: there is no such record, or it has no spans.
     async fn is_in_blocks(
         &self,
-        partition: &Partition,
+        partition: &TopicPartition,
         offset: u64,
     ) -> Result<Option<bool>, BoxError> {
         let Some(record) = partition.kafka.record_at(partition.number, offset).await? else {
@@ -274,14 +274,14 @@ impl Shard {
     }
 }
 
-pub async fn mirror_of(partition: &Partition) -> Result<Option<Mirror>, vivace_kafka::Error> {
+pub async fn mirror_of(partition: &TopicPartition) -> Result<Option<Mirror>, vivace_kafka::Error> {
     let mut all = Mirror::read(&partition.kafka, partition.topic).await?;
     Ok(all.remove(&partition.number))
 }
 
 /// What a mirror says, if that is further than the bucket.
 pub async fn ahead_of(
-    partition: &Partition,
+    partition: &TopicPartition,
     mirror: &Mirror,
     head: &CommitHead,
 ) -> Result<Option<PartitionProgress>, vivace_kafka::Error> {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use vivace_config::tenant;
-use vivace_follower::{Checkpoint, DecodeError, decode};
-use vivace_kafka::Record;
+use vivace_follower::{Checkpoint, RecordDecodeError, decode};
+use vivace_kafka::KafkaRecord;
 use vivace_model::SpanBatch;
 use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Charge, Kind};
@@ -22,20 +22,20 @@ const RECORD_OVERHEAD: u64 = 128;
 pub type Batches = BTreeMap<String, Vec<(u64, SpanBatch)>>;
 
 /// A range of offsets that goes into blocks together.
-pub struct Section<'s> {
+pub struct BufferedSection<'s> {
     shard: &'s Shard,
     partition: u32,
     pub from: u64,
     pub to: u64,
     pub bytes: u64,
     pub batches: Batches,
-    last: Option<Record>,
+    last: Option<KafkaRecord>,
     /// When it got its first offset, and when it is due.
     open: Option<(Instant, Instant)>,
     charges: Vec<Charge>,
 }
 
-impl<'s> Section<'s> {
+impl<'s> BufferedSection<'s> {
     pub fn new(shard: &'s Shard, partition: u32, from: u64) -> Self {
         Self {
             shard,
@@ -67,7 +67,7 @@ impl<'s> Section<'s> {
     }
 
     /// Whether a record belongs into the next section.
-    pub fn is_too_full_for(&self, record: &Record) -> bool {
+    pub fn is_too_full_for(&self, record: &KafkaRecord) -> bool {
         let most = self.shard.deps.writer.config().max_block_bytes;
         self.bytes > 0 && self.bytes + record.value.len() as u64 > most
     }
@@ -82,7 +82,7 @@ impl<'s> Section<'s> {
     ///
     /// # Errors
     /// The record is not taken: a newer release has written it, or it is invalid and can't be set aside.
-    pub async fn add(&mut self, record: Record) -> Result<(), BoxError> {
+    pub async fn add(&mut self, record: KafkaRecord) -> Result<(), BoxError> {
         let writer = &self.shard.deps.writer;
         let why = match decode(&record).await {
             Ok((header, _)) if tenant::is_reserved(&header.tenant) => Some(format!(
@@ -94,7 +94,7 @@ impl<'s> Section<'s> {
                 of_tenant.push((record.offset, batch));
                 None
             }
-            Err(DecodeError::Invalid(why)) => Some(why.to_string()),
+            Err(RecordDecodeError::Invalid(why)) => Some(why.to_string()),
             Err(newer) => return Err(format!("record {}: {newer}", record.offset).into()),
         };
         if let Some(why) = why {
@@ -134,7 +134,7 @@ impl<'s> Section<'s> {
     }
 }
 
-impl Drop for Section<'_> {
+impl Drop for BufferedSection<'_> {
     fn drop(&mut self) {
         self.shard.buffered.update(|all| all - self.bytes);
         self.shard

@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 
 use vivace_commits::{AppendOutcome, CommitEntry, CommitHead, PartitionProgress, mirror_period};
-use vivace_follower::{Divergence, Event, Follower, Partition, Retrier, needs_operator};
-use vivace_kafka::Record;
+use vivace_follower::{
+    Divergence, Follower, FollowerEvent, Retrier, TopicPartition, needs_operator,
+};
+use vivace_kafka::KafkaRecord;
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, timeout, unix_nanos};
 
 use super::blocks::Blocks;
 use super::metrics::Metrics;
 use super::recover::mirror_of;
-use super::section::Section;
+use super::section::BufferedSection;
 use super::{CONSUMER, Shard};
 use crate::partition::health::report;
 
@@ -27,7 +29,7 @@ pub enum End {
 
 pub struct Session<'s> {
     shard: &'s Shard,
-    partition: Partition,
+    partition: TopicPartition,
     metrics: &'s Metrics,
     follower: Follower,
     blocks: Blocks<'s>,
@@ -35,7 +37,7 @@ pub struct Session<'s> {
     sequence: u64,
     reached: PartitionProgress,
     /// Fetched, and in no section yet.
-    fetched: VecDeque<Record>,
+    fetched: VecDeque<KafkaRecord>,
     /// The first section ends exactly here, as an earlier release has planned.
     planned: Option<u64>,
     /// A section is cut as soon as it reaches this offset: until then answers are partial, or may have spans twice.
@@ -66,7 +68,7 @@ impl<'s> Session<'s> {
             }
             return Err(why.into());
         }
-        let partition = Partition {
+        let partition = TopicPartition {
             kafka,
             topic,
             number,
@@ -117,7 +119,7 @@ impl<'s> Session<'s> {
         loop {
             let from = self.reached.position.offset;
             self.metrics.committed.set(from.cast_signed());
-            let mut section = Section::new(self.shard, self.partition.number, from);
+            let mut section = BufferedSection::new(self.shard, self.partition.number, from);
             let ended = self.fill(&mut section).await;
             let is_whole = self.planned.is_none_or(|end| section.to == end);
             // After a divergence too: Kafka may have lost these spans, and here they still are.
@@ -137,7 +139,7 @@ impl<'s> Session<'s> {
     }
 
     /// Consumes until the section is to be cut, or the session is over.
-    async fn fill(&mut self, section: &mut Section<'s>) -> Result<Option<End>, BoxError> {
+    async fn fill(&mut self, section: &mut BufferedSection<'s>) -> Result<Option<End>, BoxError> {
         loop {
             if self.take_fetched(section).await? {
                 return Ok(None);
@@ -145,32 +147,32 @@ impl<'s> Session<'s> {
             let began = Instant::now();
             if began >= self.renew_at && !self.renew().await {
                 // Another builder has these records.
-                *section = Section::new(self.shard, self.partition.number, section.from);
+                *section = BufferedSection::new(self.shard, self.partition.number, section.from);
                 return Ok(Some(End::Reopen));
             }
             let due = section.due().filter(|_| self.planned.is_none());
             let until = due.map_or(self.renew_at, |due| due.min(self.renew_at));
             match timeout(until - Instant::now(), self.follower.next()).await {
-                Ok(Event::Records(records)) => {
+                Ok(FollowerEvent::Records(records)) => {
                     let bytes = records.iter().map(|one| one.value.len() as u64).sum();
                     self.metrics.fetch_bytes.inc_by(bytes);
                     self.metrics.fetch_records.inc_by(records.len() as u64);
                     (self.metrics.fetch_seconds).observe(began.elapsed().as_secs_f64());
                     self.fetched = records.into();
                 }
-                Ok(Event::Gone) => self.metrics.fetch_errors.inc(),
-                Ok(Event::Diverged(_)) => {
+                Ok(FollowerEvent::Gone) => self.metrics.fetch_errors.inc(),
+                Ok(FollowerEvent::Diverged(_)) => {
                     self.metrics.fetch_errors.inc();
                     return Ok(Some(End::Reopen));
                 }
-                Ok(Event::Closed) => return Ok(Some(End::Closed)),
+                Ok(FollowerEvent::Closed) => return Ok(Some(End::Closed)),
                 Err(_) => {}
             }
         }
     }
 
     /// Moves fetched records into the section. True: it is to be cut.
-    async fn take_fetched(&mut self, section: &mut Section<'_>) -> Result<bool, BoxError> {
+    async fn take_fetched(&mut self, section: &mut BufferedSection<'_>) -> Result<bool, BoxError> {
         let planned = self.planned;
         while let Some(record) = self.fetched.pop_front_if(|record| match planned {
             Some(end) => record.offset < end,
@@ -195,7 +197,7 @@ impl<'s> Session<'s> {
     }
 
     /// Makes a section blocks, and commits it. False: the session is over.
-    async fn commit(&mut self, mut section: Section<'_>) -> Result<bool, BoxError> {
+    async fn commit(&mut self, mut section: BufferedSection<'_>) -> Result<bool, BoxError> {
         let (shard, began) = (self.shard, Instant::now());
         let written = self
             .blocks
@@ -349,7 +351,7 @@ fn next_renewal(shard: &Shard) -> Instant {
 }
 
 /// Where the section at the commit ends of which an earlier release may have uploaded blocks. They count as soon as the commit moves.
-async fn planned_end(partition: &Partition, committed: u64) -> Result<Option<u64>, BoxError> {
+async fn planned_end(partition: &TopicPartition, committed: u64) -> Result<Option<u64>, BoxError> {
     let plans = match partition.kafka.committed(PLAN_GROUP).await {
         // ACLs made for Tempo: that release could not run with them.
         Err(vivace_kafka::Error::Refused { .. }) => return Ok(None),

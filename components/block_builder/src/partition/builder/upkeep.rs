@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
 use vivace_commits::{Mirror, names_of_log};
-use vivace_follower::Partition;
+use vivace_follower::TopicPartition;
 use vivace_shards::BoxError;
 use vivace_shards::time::{sleep, unix_nanos};
 
@@ -52,7 +52,7 @@ impl Shard {
             if mirror.ahead_of(stored).is_none() {
                 continue;
             }
-            let partition = Partition {
+            let partition = TopicPartition {
                 kafka: kafka.clone(),
                 topic,
                 number: *number,

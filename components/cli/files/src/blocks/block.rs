@@ -5,7 +5,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block::schema::Schema;
 use vivace_block::{BlockMeta, Format, dedicated};
 
-use crate::blocks::source::{Source, SourceError};
+use crate::blocks::source::{ObjectSource, ObjectSourceError};
 
 /// Where a block is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl BlockLocation {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BlockError {
     #[error(transparent)]
-    Source(#[from] SourceError),
+    Source(#[from] ObjectSourceError),
     #[error("{key}: object not found, and neither is {other}")]
     NoMeta { key: String, other: &'static str },
     #[error("{key}: {error}")]
@@ -66,7 +66,7 @@ pub(crate) struct StoredMeta {
 }
 
 pub(crate) fn read_meta(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
 ) -> Result<StoredMeta, BlockError> {
     for (object, compacted) in [

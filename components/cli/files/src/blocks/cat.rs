@@ -15,7 +15,7 @@ use vivace_pause::{block_on, never};
 use vivace_protocol::trace::{CombineOptions, Fragment, combine, to_json_v1};
 
 use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
-use crate::blocks::source::Source;
+use crate::blocks::source::ObjectSource;
 use crate::text::hex;
 
 /// What a command that writes much can come to.
@@ -29,7 +29,7 @@ pub(crate) enum CatError {
 
 /// `data.parquet`, as the reader of queries wants it.
 struct Data<'s> {
-    source: &'s dyn Source,
+    source: &'s dyn ObjectSource,
     key: String,
 }
 
@@ -44,7 +44,7 @@ impl Ranges for Data<'_> {
 
 /// Writes one trace, or all in the order of their ids, each on a line. False: there is no such trace.
 pub(crate) fn cat(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     id: Option<TraceId>,
     out: &mut dyn Write,

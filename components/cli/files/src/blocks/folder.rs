@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use vivace_block::keys::{self, BlockObject};
 
-use crate::blocks::source::{ListedBlock, Source, SourceError};
+use crate::blocks::source::{ListedBlock, ObjectSource, ObjectSourceError};
 use crate::limits::MAX_OBJECT_BYTES;
 
 /// A local folder as `storage.trace.local.path` has it: `<tenant>/<block>/<object>`.
 #[derive(Clone, Debug)]
-pub struct Folder {
+pub struct LocalFolder {
     root: PathBuf,
 }
 
-impl Folder {
+impl LocalFolder {
     pub fn new(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
     }
@@ -26,8 +26,8 @@ impl Folder {
         self.root.join(key)
     }
 
-    fn folders(&self, path: &Path) -> Result<Vec<String>, SourceError> {
-        let failed = |error| SourceError::new(path.display().to_string(), error);
+    fn folders(&self, path: &Path) -> Result<Vec<String>, ObjectSourceError> {
+        let failed = |error| ObjectSourceError::new(path.display().to_string(), error);
         let mut names = Vec::new();
         for entry in fs::read_dir(path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
@@ -62,22 +62,22 @@ impl Folder {
     }
 }
 
-fn there<T>(path: &Path, found: std::io::Result<T>) -> Result<Option<T>, SourceError> {
+fn there<T>(path: &Path, found: std::io::Result<T>) -> Result<Option<T>, ObjectSourceError> {
     match found {
         Ok(found) => Ok(Some(found)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(SourceError::new(path.display().to_string(), error)),
+        Err(error) => Err(ObjectSourceError::new(path.display().to_string(), error)),
     }
 }
 
-impl Source for Folder {
-    fn tenants(&self) -> Result<Vec<String>, SourceError> {
+impl ObjectSource for LocalFolder {
+    fn tenants(&self) -> Result<Vec<String>, ObjectSourceError> {
         let mut names = self.folders(&self.root)?;
         names.retain(|name| keys::is_tenant_folder(name));
         Ok(names)
     }
 
-    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, SourceError> {
+    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, ObjectSourceError> {
         let mut blocks = Vec::new();
         for folder in self.folders(&self.path(tenant))? {
             let Some(id) = keys::parse_block_id(&folder) else {
@@ -95,13 +95,13 @@ impl Source for Folder {
         Ok(blocks)
     }
 
-    fn size(&self, key: &str) -> Result<Option<u64>, SourceError> {
+    fn size(&self, key: &str) -> Result<Option<u64>, ObjectSourceError> {
         let path = self.path(key);
         let found = there(&path, fs::metadata(&path))?;
         Ok(found.map(|metadata| metadata.len()))
     }
 
-    fn read(&self, key: &str) -> Result<Option<Bytes>, SourceError> {
+    fn read(&self, key: &str) -> Result<Option<Bytes>, ObjectSourceError> {
         let path = self.path(key);
         let Some(file) = there(&path, File::open(&path))? else {
             return Ok(None);
@@ -109,15 +109,15 @@ impl Source for Folder {
         let mut bytes = Vec::new();
         file.take(MAX_OBJECT_BYTES + 1)
             .read_to_end(&mut bytes)
-            .map_err(|error| SourceError::new(path.display().to_string(), error))?;
+            .map_err(|error| ObjectSourceError::new(path.display().to_string(), error))?;
         if bytes.len() as u64 > MAX_OBJECT_BYTES {
             let reason = format!("object exceeds the limit of {MAX_OBJECT_BYTES} bytes");
-            return Err(SourceError::new(path.display().to_string(), reason));
+            return Err(ObjectSourceError::new(path.display().to_string(), reason));
         }
         Ok(Some(bytes.into()))
     }
 
-    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, SourceError> {
+    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, ObjectSourceError> {
         let path = self.path(key);
         let read = || -> std::io::Result<Vec<u8>> {
             let mut file = File::open(&path)?;
@@ -127,7 +127,8 @@ impl Source for Folder {
                 .read_to_end(&mut bytes)?;
             Ok(bytes)
         };
-        let bytes = read().map_err(|error| SourceError::new(path.display().to_string(), error))?;
+        let bytes =
+            read().map_err(|error| ObjectSourceError::new(path.display().to_string(), error))?;
         Ok(bytes.into())
     }
 }

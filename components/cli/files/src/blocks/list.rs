@@ -7,7 +7,7 @@ use serde_json::json;
 use vivace_block::{BlockMeta, ZERO_TIME, keys};
 
 use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
-use crate::blocks::source::{Source, SourceError};
+use crate::blocks::source::{ObjectSource, ObjectSourceError};
 use crate::text::{Side, Table, bytes};
 
 /// A block in the list.
@@ -25,7 +25,10 @@ pub(crate) struct Listing {
 }
 
 /// All blocks of one tenant, or of all: by tenant, then the latest end first.
-pub(crate) fn read(source: &dyn Source, tenant: Option<&str>) -> Result<Listing, SourceError> {
+pub(crate) fn read(
+    source: &dyn ObjectSource,
+    tenant: Option<&str>,
+) -> Result<Listing, ObjectSourceError> {
     let mut tenants = match tenant {
         Some(tenant) => vec![tenant.to_owned()],
         None => source.tenants()?,
@@ -162,6 +165,6 @@ fn state(compacted: bool) -> &'static str {
 }
 
 /// Whether a tenant may be asked for: its name becomes part of a path.
-pub(crate) fn check_tenant(tenant: &str) -> Result<(), SourceError> {
-    keys::check_tenant(tenant).map_err(|error| SourceError::new(tenant, error))
+pub(crate) fn check_tenant(tenant: &str) -> Result<(), ObjectSourceError> {
+    keys::check_tenant(tenant).map_err(|error| ObjectSourceError::new(tenant, error))
 }

@@ -13,6 +13,6 @@ mod source;
 mod verify;
 
 pub use arguments::split as split_flags;
-pub use folder::Folder;
+pub use folder::LocalFolder;
 pub use run::{Connect, run};
-pub use source::{ListedBlock, Source, SourceError};
+pub use source::{ListedBlock, ObjectSource, ObjectSourceError};

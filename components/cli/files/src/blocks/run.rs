@@ -12,8 +12,8 @@ use vivace_model::TraceId;
 use crate::blocks::arguments::{Arguments, Command, split};
 use crate::blocks::block::{BlockError, BlockLocation};
 use crate::blocks::cat::{self, CatError};
-use crate::blocks::folder::Folder;
-use crate::blocks::source::{Source, SourceError};
+use crate::blocks::folder::LocalFolder;
+use crate::blocks::source::{ObjectSource, ObjectSourceError};
 use crate::blocks::{inspect, list, verify};
 
 /// All went well.
@@ -25,7 +25,7 @@ const UNREADABLE: u8 = 2;
 
 /// Opens the bucket that flags of the process name, such as `-config.file=vivace.yaml`. The error is a message. Calls of
 /// the source may wait: commands run on a thread where nothing else does.
-pub type Connect<'a> = &'a dyn Fn(&[String]) -> Result<Box<dyn Source>, String>;
+pub type Connect<'a> = &'a dyn Fn(&[String]) -> Result<Box<dyn ObjectSource>, String>;
 
 /// Why a command came to nothing.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +35,7 @@ enum Error {
     #[error("{0}")]
     Connect(String),
     #[error(transparent)]
-    Source(#[from] SourceError),
+    Source(#[from] ObjectSourceError),
     #[error(transparent)]
     Block(#[from] BlockError),
     #[error("failed to write output: {0}")]
@@ -116,7 +116,7 @@ fn execute(
             let listing = list::read(&*source, tenant.as_deref())?;
             if listing.is_empty()
                 && let ([], [path]) = (flags, place.as_slice())
-                && let Some(root) = Folder::new(path).nearby_root()
+                && let Some(root) = LocalFolder::new(path).nearby_root()
             {
                 return Err(Error::Usage(format!(
                     "{} is not the root of a bucket; try: vivace block list {}",
@@ -192,7 +192,7 @@ struct Locator<'a> {
 
 /// A block, and what came after it.
 struct At {
-    source: Box<dyn Source>,
+    source: Box<dyn ObjectSource>,
     place: BlockLocation,
     /// A folder may have been copied out of its tenant's.
     tenant_is_known: bool,
@@ -218,19 +218,19 @@ fn texts(arguments: &[OsString]) -> Result<Vec<String>, Error> {
 }
 
 impl Locator<'_> {
-    fn connect(&self) -> Result<Box<dyn Source>, Error> {
+    fn connect(&self) -> Result<Box<dyn ObjectSource>, Error> {
         (self.connect)(self.flags).map_err(Error::Connect)
     }
 
     /// A bucket and perhaps a tenant.
-    fn bucket(&self, place: &[OsString]) -> Result<(Box<dyn Source>, Option<String>), Error> {
-        let (source, rest): (Box<dyn Source>, _) = match (self.flags, place) {
+    fn bucket(&self, place: &[OsString]) -> Result<(Box<dyn ObjectSource>, Option<String>), Error> {
+        let (source, rest): (Box<dyn ObjectSource>, _) = match (self.flags, place) {
             ([], []) => {
                 let what =
                     "missing argument: a bucket directory, or a flag such as -config.file=FILE";
                 return Err(Error::Usage(what.to_owned()));
             }
-            ([], [path, rest @ ..]) => (Box::new(Folder::new(path)), rest),
+            ([], [path, rest @ ..]) => (Box::new(LocalFolder::new(path)), rest),
             (_, rest) => (self.connect()?, rest),
         };
         let tenant = match rest {
@@ -276,7 +276,7 @@ fn folder(path: &Path, rest: Vec<String>) -> Result<At, Error> {
     let shown = path.display();
     let whole = path
         .canonicalize()
-        .map_err(|error| SourceError::new(shown.to_string(), error))?;
+        .map_err(|error| ObjectSourceError::new(shown.to_string(), error))?;
     let name = whole.file_name().and_then(|name| name.to_str());
     let Some(block) = name.and_then(keys::parse_block_id) else {
         return Err(Error::Usage(format!(
@@ -292,7 +292,7 @@ fn folder(path: &Path, rest: Vec<String>) -> Result<At, Error> {
         )));
     };
     Ok(At {
-        source: Box::new(Folder::new(root)),
+        source: Box::new(LocalFolder::new(root)),
         place: BlockLocation {
             tenant: tenant.to_owned(),
             block,

@@ -9,7 +9,7 @@ use vivace_block::keys::BlockObject;
 use vivace_sidecar::{Directory, Entry};
 
 use crate::blocks::block::BlockLocation;
-use crate::blocks::source::{Source, SourceError};
+use crate::blocks::source::{ObjectSource, ObjectSourceError};
 use crate::text::{Side, Table, bytes, percent};
 
 /// What `sidecar-0` says.
@@ -23,10 +23,10 @@ pub(crate) enum Sidecar {
 
 impl Sidecar {
     pub fn read(
-        source: &dyn Source,
+        source: &dyn ObjectSource,
         place: &BlockLocation,
         meta: &BlockMeta,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<Self, ObjectSourceError> {
         let Some(head) = source.read(&place.key(BlockObject::Sidecar(0)))? else {
             return Ok(Self::None);
         };
@@ -99,11 +99,11 @@ impl Sidecar {
 
 /// What is wrong with a section, if anything.
 pub(crate) fn check_section(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     directory: &Directory,
     entry: &Entry,
-) -> Result<Option<String>, SourceError> {
+) -> Result<Option<String>, ObjectSourceError> {
     let (key, whole) = (
         place.key(BlockObject::Sidecar(entry.object)),
         0..entry.length,

@@ -8,7 +8,7 @@ use uuid::Uuid;
 /// Why something did not come.
 #[derive(Debug, thiserror::Error)]
 #[error("{place}: {reason}")]
-pub struct SourceError {
+pub struct ObjectSourceError {
     /// A key, or what was listed.
     pub place: String,
     pub reason: String,
@@ -16,7 +16,7 @@ pub struct SourceError {
     pub retryable: bool,
 }
 
-impl SourceError {
+impl ObjectSourceError {
     pub fn new(place: impl Into<String>, reason: impl ToString) -> Self {
         Self {
             place: place.into(),
@@ -39,19 +39,19 @@ pub struct ListedBlock {
 }
 
 /// A bucket. Keys are those of [`vivace_block::keys`]. Calls may block: commands have nothing else to do.
-pub trait Source {
+pub trait ObjectSource {
     /// In any order.
-    fn tenants(&self) -> Result<Vec<String>, SourceError>;
+    fn tenants(&self) -> Result<Vec<String>, ObjectSourceError>;
 
     /// Those with one of the metas, in any order.
-    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, SourceError>;
+    fn blocks(&self, tenant: &str) -> Result<Vec<ListedBlock>, ObjectSourceError>;
 
     /// Bytes of an object; none: there is no such object.
-    fn size(&self, key: &str) -> Result<Option<u64>, SourceError>;
+    fn size(&self, key: &str) -> Result<Option<u64>, ObjectSourceError>;
 
     /// A whole object; none: there is no such object.
-    fn read(&self, key: &str) -> Result<Option<Bytes>, SourceError>;
+    fn read(&self, key: &str) -> Result<Option<Bytes>, ObjectSourceError>;
 
     /// Bytes of an object. Fewer come only if it ends before.
-    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, SourceError>;
+    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, ObjectSourceError>;
 }

@@ -13,7 +13,7 @@ use std::io::{self, Read};
 use vivace_protocol::otlp::ScanError;
 
 /// Takes what a file has.
-pub trait Sink {
+pub trait TraceSink {
     /// An OTLP protobuf request.
     fn request(&mut self, request: &[u8]) -> Result<(), SinkError>;
 
@@ -29,7 +29,7 @@ pub trait Sink {
 /// Why a sink did not take a request.
 #[derive(Debug)]
 pub enum SinkError {
-    /// It goes to [`Sink::invalid`], with its position in the file.
+    /// It goes to [`TraceSink::invalid`], with its position in the file.
     Invalid(ScanError),
     /// Reading ends with an error.
     Stop,
@@ -60,7 +60,7 @@ impl From<io::Error> for InputError {
 }
 
 /// The format is told from the content, never from a name.
-pub fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> Result<(), InputError> {
+pub fn read(input: &mut dyn Read, sink: &mut dyn TraceSink) -> Result<(), InputError> {
     layers::read(input, &mut output::Output::new(sink), 0)
 }
 

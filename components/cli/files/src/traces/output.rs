@@ -6,10 +6,10 @@ use vivace_formats::{Format, Options, Translator};
 use vivace_protocol::otlp::ScanError;
 
 use crate::limits::RECORD_BYTES;
-use crate::traces::{InputError, Sink, SinkError};
+use crate::traces::{InputError, SinkError, TraceSink};
 
 pub struct Output<'s> {
-    pub sink: &'s mut dyn Sink,
+    pub sink: &'s mut dyn TraceSink,
     /// The number and offset of the length-prefixed record that is being read.
     pub record: Option<(u64, u64)>,
     translator: Translator,
@@ -17,7 +17,7 @@ pub struct Output<'s> {
 }
 
 impl<'s> Output<'s> {
-    pub fn new(sink: &'s mut dyn Sink) -> Self {
+    pub fn new(sink: &'s mut dyn TraceSink) -> Self {
         Self {
             sink,
             record: None,

@@ -9,7 +9,9 @@ use tempfile::TempDir;
 use vivace_block::Format;
 use vivace_block::dedicated::default_columns;
 use vivace_block_writer::{Options, write_block};
-use vivace_cli_files::blocks::{Connect, Folder, ListedBlock, Source, SourceError, run};
+use vivace_cli_files::blocks::{
+    Connect, ListedBlock, LocalFolder, ObjectSource, ObjectSourceError, run,
+};
 use vivace_model::Partitions;
 use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
@@ -296,9 +298,9 @@ fn who_closes_the_pipe_has_read_enough() {
 fn a_bucket_by_flags_of_the_process() {
     let bucket = Bucket::new();
     let root = bucket.folder.path().to_owned();
-    let connect = move |flags: &[String]| -> Result<Box<dyn Source>, String> {
+    let connect = move |flags: &[String]| -> Result<Box<dyn ObjectSource>, String> {
         match flags {
-            [flag] if flag == "-config.file=a.yaml" => Ok(Box::new(Folder::new(&root))),
+            [flag] if flag == "-config.file=a.yaml" => Ok(Box::new(LocalFolder::new(&root))),
             flags => Err(format!("unexpected flags {flags:?}")),
         }
     };
@@ -373,7 +375,7 @@ fn wrong_command_lines() {
 #[test]
 fn a_folder_is_listed_as_a_bucket() {
     let bucket = Bucket::new();
-    let folder = Folder::new(bucket.folder.path());
+    let folder = LocalFolder::new(bucket.folder.path());
     std::fs::write(bucket.folder.path().join("work.json"), "{}").unwrap();
     std::fs::create_dir(bucket.folder.path().join("team/no-block")).unwrap();
     std::fs::create_dir(
@@ -389,7 +391,7 @@ fn a_folder_is_listed_as_a_bucket() {
         compacted: false,
     };
     assert_eq!(folder.blocks("team").unwrap(), [listed]);
-    let error: SourceError = folder.blocks("nobody").unwrap_err();
+    let error: ObjectSourceError = folder.blocks("nobody").unwrap_err();
     assert!(error.to_string().contains("nobody"), "{error}");
     let key = format!("team/{BLOCK}/index");
     assert_eq!(folder.read_range(&key, 1..4).unwrap(), "\"ro");

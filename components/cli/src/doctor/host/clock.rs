@@ -1,7 +1,7 @@
 //! Whether the clock is right, and quick to read.
 
 use super::Host;
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 
 const CHECK: &str = "clock";
 const SOURCE: &str = "/sys/devices/system/clocksource/clocksource0/current_clocksource";
@@ -14,16 +14,16 @@ pub const SYNCHRONIZE: &str =
 
 pub fn judge(host: &Host) -> Vec<Finding> {
     let mut findings = vec![match host.is_synchronized {
-        Some(true) => Finding::new(CHECK, Status::Ok, "synchronized"),
+        Some(true) => Finding::new(CHECK, Severity::Ok, "synchronized"),
         Some(false) => Finding::new(
             CHECK,
-            Status::Warning,
+            Severity::Warning,
             "not synchronized; time ranges, retention and tokens depend on it",
         )
         .fix(SYNCHRONIZE),
         None => Finding::new(
             CHECK,
-            Status::Note,
+            Severity::Note,
             "the kernel cannot be asked from here whether it is synchronized",
         )
         .fix("check the host with timedatectl"),
@@ -32,7 +32,7 @@ pub fn judge(host: &Host) -> Vec<Finding> {
     if let Some(source) = source.filter(|source| SLOW_SOURCES.contains(&source.as_str())) {
         let message = format!("the clock source is {source}, which is slow to read");
         let fix = "boot the host with clocksource=tsc, if available_clocksource lists it";
-        findings.push(Finding::new(CHECK, Status::Warning, message).fix(fix));
+        findings.push(Finding::new(CHECK, Severity::Warning, message).fix(fix));
     }
     findings
 }

@@ -4,7 +4,7 @@ use vivace_shards::cgroup::Throttling;
 use vivace_shards::runtime::{Cpus, Plan, cpus_of_list};
 
 use super::Host;
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::limits::THROTTLED_PERCENT;
 
 const DEDICATED: [&str; 3] = [
@@ -22,18 +22,18 @@ pub fn shards(cpus: Cpus, plan: &Plan) -> Finding {
     match shards > usable {
         true => Finding::new(
             "shards",
-            Status::Warning,
+            Severity::Warning,
             format!("{message}, and can keep only {usable} busy"),
         )
         .fix("set shards to 0, which means one for each usable CPU"),
-        false => Finding::new("shards", Status::Ok, message),
+        false => Finding::new("shards", Severity::Ok, message),
     }
 }
 
 pub fn quota(host: &Host, cpus: Cpus) -> Finding {
     const CHECK: &str = "cpu quota";
     let Some(quota) = cpus.quota else {
-        return Finding::new(CHECK, Status::Ok, "none");
+        return Finding::new(CHECK, Severity::Ok, "none");
     };
     let stat = Throttling::file(&*host.files).and_then(|path| (host.files)(&path));
     let Throttling {
@@ -44,23 +44,23 @@ pub fn quota(host: &Host, cpus: Cpus) -> Finding {
     let (status, then) =
         if throttled_periods.saturating_mul(100) > periods.saturating_mul(THROTTLED_PERCENT) {
             (
-                Status::Warning,
+                Severity::Warning,
                 format!("it has stopped all threads in {throttled_periods} of {periods} periods"),
             )
         } else if quota.0 < 1000 {
             (
-                Status::Warning,
+                Severity::Warning,
                 "that is less than one shard can use".to_owned(),
             )
         } else if quota.whole_cpus() < cpus.allowed {
             (
-                Status::Note,
+                Severity::Note,
                 "when it is used up, all threads stop until the period ends".to_owned(),
             )
         } else {
             return Finding::new(
                 CHECK,
-                Status::Ok,
+                Severity::Ok,
                 format!("{quota} CPUs, which covers all allowed CPUs"),
             );
         };
@@ -74,10 +74,10 @@ pub fn quota(host: &Host, cpus: Cpus) -> Finding {
 pub fn pinning(cpus: Cpus, plan: &Plan) -> Finding {
     const CHECK: &str = "pinning";
     match (plan.pinned, cpus.is_shared_pool) {
-        (true, false) => Finding::new(CHECK, Status::Ok, "each shard is pinned to a CPU"),
+        (true, false) => Finding::new(CHECK, Severity::Ok, "each shard is pinned to a CPU"),
         (true, true) => Finding::new(
             CHECK,
-            Status::Warning,
+            Severity::Warning,
             "shards are pinned to CPUs that other pods use too",
         )
         .fix("set runtime.pin to auto, or give the server exclusive CPUs")
@@ -85,7 +85,7 @@ pub fn pinning(cpus: Cpus, plan: &Plan) -> Finding {
         (false, _) => {
             let plan = plan.to_string();
             let why = plan.rsplit("; ").next().unwrap_or_default();
-            Finding::new(CHECK, Status::Note, why)
+            Finding::new(CHECK, Severity::Note, why)
                 .fix("give the server CPUs of its own; if it has the whole machine, set runtime.pin to always")
                 .fixes(DEDICATED)
         }
@@ -112,15 +112,15 @@ pub fn numa(host: &Host, allowed: &[u16]) -> Option<Finding> {
     );
     let (status, then) = if !used.iter().all(|(node, _)| is_near(node)) {
         (
-            Status::Warning,
+            Severity::Warning,
             "some may not use the memory of their own node",
         )
     } else if used.len() <= 1 {
-        return Some(Finding::new(CHECK, Status::Ok, message));
+        return Some(Finding::new(CHECK, Severity::Ok, message));
     } else if used.iter().any(|(_, cpus)| cpus.len() >= allowed.len()) {
-        (Status::Warning, "they would fit on one")
+        (Severity::Warning, "they would fit on one")
     } else {
-        (Status::Note, "messages between shards cross nodes")
+        (Severity::Note, "messages between shards cross nodes")
     };
     Some(
         Finding::new(CHECK, status, format!("{message}; {then}")).fixes([

@@ -4,7 +4,7 @@ use vivace_config::Config;
 use vivace_shards::cgroup::Limits;
 
 use super::{Host, uring};
-use crate::doctor::finding::{Finding, Status, size};
+use crate::doctor::finding::{Finding, Severity, size};
 use crate::doctor::limits::{OPEN_FILES, RING_BYTES, SHARD_BYTES};
 
 pub const MEMLOCK_FIXES: [&str; 3] = [
@@ -30,7 +30,7 @@ pub fn memlock(host: &Host, config: &Config, shards: usize) -> Option<Finding> {
     let capabilities = host.status("CapEff");
     let capabilities = capabilities.and_then(|bits| u64::from_str_radix(&bits, 16).ok());
     if soft == u64::MAX || capabilities.is_some_and(|bits| bits & CAP_IPC_LOCK != 0) {
-        return Some(Finding::new(CHECK, Status::Ok, "unlimited"));
+        return Some(Finding::new(CHECK, Severity::Ok, "unlimited"));
     }
     let needed = RING_BYTES * shards as u64;
     let message = format!(
@@ -39,8 +39,8 @@ pub fn memlock(host: &Host, config: &Config, shards: usize) -> Option<Finding> {
         size(needed)
     );
     Some(match soft < needed {
-        true => Finding::new(CHECK, Status::Warning, message).fixes(MEMLOCK_FIXES),
-        false => Finding::new(CHECK, Status::Ok, message),
+        true => Finding::new(CHECK, Severity::Warning, message).fixes(MEMLOCK_FIXES),
+        false => Finding::new(CHECK, Severity::Ok, message),
     })
 }
 
@@ -51,14 +51,14 @@ pub fn open_files(host: &Host) -> Option<Finding> {
     if hard >= OPEN_FILES {
         return Some(Finding::new(
             CHECK,
-            Status::Ok,
+            Severity::Ok,
             format!("hard limit {hard}"),
         ));
     }
     let message = format!(
         "hard limit {hard}, below {OPEN_FILES}; each connection and each log segment takes one"
     );
-    Some(Finding::new(CHECK, Status::Warning, message).fixes([
+    Some(Finding::new(CHECK, Severity::Warning, message).fixes([
         "LimitNOFILE=1048576",
         "--ulimit nofile=1048576",
         "LimitNOFILE=1048576 in the unit of each node's container runtime",
@@ -87,7 +87,7 @@ pub fn memory(host: &Host, config: &Config, shards: usize) -> Option<Finding> {
             size(configured),
             size(available)
         );
-        let finding = Finding::new(CHECK, Status::Warning, message);
+        let finding = Finding::new(CHECK, Severity::Warning, message);
         return Some(
             finding
                 .fix("lower memory.limit to 80% of the available memory")
@@ -105,12 +105,12 @@ pub fn memory(host: &Host, config: &Config, shards: usize) -> Option<Finding> {
         size(each)
     );
     Some(match each < SHARD_BYTES {
-        true => Finding::new(CHECK, Status::Note, message)
+        true => Finding::new(CHECK, Severity::Note, message)
             .fix(format!(
                 "give each shard {}: raise memory.limit, or lower shards",
                 size(SHARD_BYTES)
             ))
             .fixes(FIXES),
-        false => Finding::new(CHECK, Status::Ok, message),
+        false => Finding::new(CHECK, Severity::Ok, message),
     })
 }

@@ -13,14 +13,14 @@ use vivace_config::Config;
 use vivace_shards::runtime::{Cpus, Plan, cpus_of_list};
 
 pub(crate) use self::clock::SYNCHRONIZE;
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 
 /// Reads a file of `/proc` or `/sys`.
-pub type Files = Box<dyn Fn(&Path) -> Option<String>>;
+pub type HostFiles = Box<dyn Fn(&Path) -> Option<String>>;
 
 /// All that the findings about a host follow from.
 pub struct Host {
-    pub files: Files,
+    pub files: HostFiles,
     /// It is a container in Kubernetes.
     pub is_pod: bool,
     /// Whether a ring could be set up; if not, the error number.
@@ -35,7 +35,7 @@ impl Host {
         let allowed = self.status("Cpus_allowed_list");
         let Some(allowed) = allowed.as_deref().and_then(cpus_of_list) else {
             let message = "/proc/self/status cannot be read, so the host was not checked";
-            return vec![Finding::new("host", Status::Warning, message).fix("mount /proc")];
+            return vec![Finding::new("host", Severity::Warning, message).fix("mount /proc")];
         };
         let cpus = Cpus::read(&*self.files, allowed.len(), self.is_pod);
         let plan = shards(config, cpus);
@@ -83,7 +83,7 @@ impl Host {
         let message =
             "checked as root; a server that runs as another user has other permissions and limits";
         is_root.then(|| {
-            Finding::new("user", Status::Note, message).fix("run this as the server's user")
+            Finding::new("user", Severity::Note, message).fix("run this as the server's user")
         })
     }
 }

@@ -4,7 +4,7 @@ use vivace_config::Config;
 use vivace_config::blocks::receiver_listeners::Socket;
 
 use super::Host;
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 
 pub(super) fn judge(host: &Host, config: &Config) -> Vec<Finding> {
     if !config.starts_receivers_without_credentials() {
@@ -25,21 +25,21 @@ pub(super) fn judge(host: &Host, config: &Config) -> Vec<Finding> {
                     "has the system's default receive buffer, which holds only a few large packets";
                 let fix =
                     format!("for bursts, set {path}.socket_buffer_size, for example to 4194304");
-                finding(Status::Note, text.to_owned()).fix(fix)
+                finding(Severity::Note, text.to_owned()).fix(fix)
             }
             Some(most) if most < wanted => {
                 let text = format!(
                     "asks for a receive buffer of {wanted} bytes, but net.core.rmem_max is {most}"
                 );
                 let fix = format!("run `sysctl -w net.core.rmem_max={wanted}` on the host");
-                finding(Status::Warning, text).fix(fix)
+                finding(Severity::Warning, text).fix(fix)
             }
             Some(_) => finding(
-                Status::Ok,
+                Severity::Ok,
                 format!("gets a receive buffer of {wanted} bytes"),
             ),
             None => finding(
-                Status::Note,
+                Severity::Note,
                 "was not checked: net.core.rmem_max cannot be read".to_owned(),
             ),
         });
@@ -64,9 +64,9 @@ mod tests {
         let mut config = Config::default();
         assert!(judge(&host, &config).is_empty());
         for (socket_buffer_size, status) in [
-            (0, Status::Note),
-            (212_992, Status::Ok),
-            (212_993, Status::Warning),
+            (0, Severity::Note),
+            (212_992, Severity::Ok),
+            (212_993, Severity::Warning),
         ] {
             let mut jaeger = JaegerReceiver::default();
             jaeger.protocols.thrift_compact.0 = Some(UdpReceiver {

@@ -6,7 +6,7 @@ use vivace_config::blocks::process::{DiskDriver, NetDriver};
 
 use super::Host;
 use super::limits::MEMLOCK_FIXES;
-use crate::doctor::finding::{Finding, Status};
+use crate::doctor::finding::{Finding, Severity};
 
 const CHECK: &str = "io_uring";
 
@@ -20,11 +20,11 @@ pub fn judge(host: &Host, config: &Config) -> Finding {
         _ if !is_wanted(config) => {
             return Finding::new(
                 CHECK,
-                Status::Ok,
+                Severity::Ok,
                 "not used: runtime.driver is epoll, runtime.disk is pwrite",
             );
         }
-        Ok(()) => return Finding::new(CHECK, Status::Ok, format!("available (Linux {kernel})")),
+        Ok(()) => return Finding::new(CHECK, Severity::Ok, format!("available (Linux {kernel})")),
         Err(error) => error,
     };
     let runtime = &config.runtime;
@@ -32,10 +32,13 @@ pub fn judge(host: &Host, config: &Config) -> Finding {
         || matches!(runtime.disk, DiskDriver::IoUring | DiskDriver::Glommio);
     let (status, then) = match is_required {
         true => (
-            Status::Failure,
+            Severity::Failure,
             "runtime.driver or runtime.disk requires it",
         ),
-        false => (Status::Warning, "the server falls back to epoll and pwrite"),
+        false => (
+            Severity::Warning,
+            "the server falls back to epoll and pwrite",
+        ),
     };
     let refused = |why: &str| Finding::new(CHECK, status, format!("{why}; {then}"));
     let sysctl = host.text("/proc/sys/kernel/io_uring_disabled");

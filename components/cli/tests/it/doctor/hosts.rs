@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use vivace_cli::doctor::host::Host;
-use vivace_cli::doctor::{Finding, Status};
+use vivace_cli::doctor::{Finding, Severity};
 use vivace_config::{Command, Config};
 use vivace_testkit::Result;
 
@@ -56,7 +56,7 @@ fn hosts() -> Result<Vec<(PathBuf, String, String)>> {
 fn each_host_gets_its_findings_and_each_problem_a_fix() -> Result {
     for (path, input, expected) in hosts()? {
         let findings = judged(&input)?;
-        for finding in findings.iter().filter(|one| one.status > Status::Ok) {
+        for finding in findings.iter().filter(|one| one.status > Severity::Ok) {
             assert!(finding.to_string().lines().count() > 1, "{finding}");
         }
         let text: String = findings.iter().map(ToString::to_string).collect();

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
-use vivace_cli::doctor::Server;
+use vivace_cli::doctor::ServerSetup;
 use vivace_config::Source;
 use vivace_kafka::Kafka;
 use vivace_kafka::testing::{Cluster, Setup};
@@ -23,7 +23,7 @@ fn load(
 
 /// The exit code, and what was printed.
 fn doctor(arguments: &str, yaml: &str) -> (u8, String) {
-    let server = Server {
+    let server = ServerSetup {
         load: &|invocation| load(&invocation, yaml),
         shards: crate::doctor::shards,
     };

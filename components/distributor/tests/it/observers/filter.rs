@@ -3,15 +3,15 @@
 use futures_util::FutureExt as _;
 use prost::Message;
 use serde_json::{Value, json};
-use vivace_distributor::forwarders::Filter;
+use vivace_distributor::forwarders::ForwarderFilter;
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_testkit::fuzz_iterations;
 
 use crate::observers::support::{attributes, batch, damaged, request, simulate, span};
 
-fn filter(spans: &[&str], events: &[&str]) -> Result<Filter, String> {
+fn filter(spans: &[&str], events: &[&str]) -> Result<ForwarderFilter, String> {
     let owned = |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| (*text).to_owned()));
-    Filter::new(&owned(spans), &owned(events)).map(Option::unwrap)
+    ForwarderFilter::new(&owned(spans), &owned(events)).map(Option::unwrap)
 }
 
 fn batches() -> [Value; 2] {

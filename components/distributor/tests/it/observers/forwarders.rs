@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
-use vivace_distributor::Observer;
+use vivace_distributor::RequestObserver;
 use vivace_distributor::forwarders::limits::{DRAIN_TIMEOUT, QUEUE_REQUESTS, QUEUED_BYTES};
 use vivace_distributor::forwarders::{ForwarderSettings, Forwarders};
 use vivace_protocol::access::table::OTLP_GRPC;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use prost::Message;
 use serde_json::{Value, json};
 use vivace_allocations::measure;
-use vivace_distributor::Observer;
+use vivace_distributor::RequestObserver;
 use vivace_distributor::usage::{Tracker, Usage};
 use vivace_protocol::tempopb::ExportTraceServiceRequest;
 use vivace_shards::time::sleep;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use vivace_config::Config;
 use vivace_distributor::HttpReceiver;
-use vivace_gateway_proxy::{ClusterKeys, ReverseProxy, Upstreams, Verifier};
+use vivace_gateway_proxy::{AssertionVerifier, ClusterKeys, ReverseProxy, Upstreams};
 use vivace_protocol::access::{Endpoint, Grant, Need, Part, Tenants, table};
 use vivace_protocol::internal::Policy;
 use vivace_shards::grpc::{Call, Sender, Server};
@@ -95,7 +95,7 @@ fn run(
 pub fn verifier(key: &str, enforce: bool) -> Rc<dyn Authority> {
     let mut config = Config::default();
     (config.multitenancy_enabled, config.gateway.enforce) = (true, enforce);
-    Rc::new(Verifier::new(&config, keys(&[key])))
+    Rc::new(AssertionVerifier::new(&config, keys(&[key])))
 }
 
 /// As a component without `gateway.enabled`.

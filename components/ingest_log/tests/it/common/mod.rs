@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use vivace_ingest_log::{Config, Deps, Entry, Handle, Position, Service, Shared, Tail};
+use vivace_ingest_log::{
+    Config, Handle, LogDeps, LogEntry, LogService, RecordPosition, SharedLogState, Tail,
+};
 use vivace_shards::{runtime, shard_count, shard_id};
 
 /// Small segments, no deliberate limits, for tests.
@@ -30,21 +32,21 @@ pub fn config(path: impl Into<PathBuf>) -> Config {
 }
 
 pub async fn start(config: &Config) -> Result<Handle, vivace_ingest_log::Error> {
-    start_shared(config, &Shared::new()).await
+    start_shared(config, &SharedLogState::new()).await
 }
 
 pub async fn start_shared(
     config: &Config,
-    shared: &Shared,
+    shared: &SharedLogState,
 ) -> Result<Handle, vivace_ingest_log::Error> {
-    let deps = Deps {
+    let deps = LogDeps {
         shared: shared.clone(),
         owned: Rc::new(|count| {
             let owned = (shard_id() as u32..count).step_by(shard_count());
             owned.collect()
         }),
     };
-    Service::start(config.clone(), deps).await
+    LogService::start(config.clone(), deps).await
 }
 
 /// The bytes of record `id`: its number, then a pattern.
@@ -101,7 +103,7 @@ pub type Model = Rc<RefCell<BTreeMap<u32, Promises>>>;
 pub struct Listener {
     pub model: Model,
     pub from: u64,
-    pub positions: RefCell<Vec<(u64, Position)>>,
+    pub positions: RefCell<Vec<(u64, RecordPosition)>>,
 }
 
 impl Tail for Listener {
@@ -118,14 +120,14 @@ impl Tail for Listener {
         told.push((offset, id));
     }
 
-    fn deliver_at(&self, partition: u32, offset: u64, position: Position, record: &[Bytes]) {
+    fn deliver_at(&self, partition: u32, offset: u64, position: RecordPosition, record: &[Bytes]) {
         self.positions.borrow_mut().push((offset, position));
         self.deliver(partition, offset, record);
     }
 }
 
 /// Reads a partition from its start; tries again when the disk fails.
-pub async fn read_all(handle: &Handle, partition: u32) -> Vec<Entry> {
+pub async fn read_all(handle: &Handle, partition: u32) -> Vec<LogEntry> {
     let mut reader = handle.read(partition, 0).expect("own partition");
     let mut entries = Vec::new();
     loop {

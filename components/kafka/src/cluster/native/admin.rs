@@ -15,8 +15,8 @@ use xxhash_rust::xxh64::xxh64;
 use super::{Event, Owned, failed, millis, read, response, text};
 use crate::cluster::context::Context;
 use crate::cluster::failure::Failure;
-use crate::inspection::{Inspection, Rights};
-use crate::record::Topic;
+use crate::inspection::{Inspection, TopicRights};
+use crate::record::TopicMetadata;
 
 type Options = *const native::rd_kafka_AdminOptions_t;
 type Queue = *mut native::rd_kafka_queue_t;
@@ -147,7 +147,7 @@ pub fn inspect(
         let rights = (!allowed.is_null()).then(|| {
             // As numbers: a broker may name operations that the enum lacks.
             let allowed = std::slice::from_raw_parts(allowed.cast::<u32>(), len);
-            Rights {
+            TopicRights {
                 read: allowed.contains(&(Acl::RD_KAFKA_ACL_OPERATION_READ as u32)),
                 write: allowed.contains(&(Acl::RD_KAFKA_ACL_OPERATION_WRITE as u32)),
             }
@@ -167,7 +167,7 @@ pub fn describe(
     client: &Client<Context>,
     name: &str,
     timeout: Duration,
-) -> Result<Option<Topic>, Failure> {
+) -> Result<Option<TopicMetadata>, Failure> {
     // SAFETY: the description and its id live during the closure.
     with_description(client, name, false, timeout, |topic| unsafe {
         let mut partitions = 0;
@@ -181,7 +181,7 @@ pub fn describe(
             // Most of their bits are random.
             (high ^ low.rotate_left(32)).cast_unsigned()
         };
-        Topic {
+        TopicMetadata {
             id,
             key: match id {
                 0 => key_without_id(client, name, timeout),

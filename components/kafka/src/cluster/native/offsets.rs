@@ -11,8 +11,8 @@ use rdkafka::{Offset, TopicPartitionList};
 use super::{Owned, failed, response};
 use crate::cluster::consumers::number;
 use crate::cluster::failure::Failure;
-use crate::member::Commit;
-use crate::record::End;
+use crate::member::CommittedOffset;
+use crate::record::PartitionEnd;
 
 /// # Safety
 /// `list` is null, or lives unchanged for as long as the result is used.
@@ -32,7 +32,7 @@ unsafe fn elements<'a>(
 }
 
 /// The answer to a ListOffsets request. Partitions without an offset are missing.
-pub fn listed(list: &TopicPartitionList) -> Result<BTreeMap<u32, End>, Failure> {
+pub fn listed(list: &TopicPartitionList) -> Result<BTreeMap<u32, PartitionEnd>, Failure> {
     let mut listed = BTreeMap::new();
     // SAFETY: the list is borrowed until the end of the function.
     for found in unsafe { elements(list.ptr()) } {
@@ -45,7 +45,7 @@ pub fn listed(list: &TopicPartitionList) -> Result<BTreeMap<u32, End>, Failure> 
             let leader_epoch = (epoch >= 0).then_some(epoch);
             listed.insert(
                 partition,
-                End {
+                PartitionEnd {
                     offset,
                     leader_epoch,
                 },
@@ -61,7 +61,7 @@ pub fn fetch<C: ConsumerContext>(
     topic: &str,
     partitions: impl IntoIterator<Item = u32>,
     timeout: Duration,
-) -> Result<BTreeMap<u32, Commit>, Failure> {
+) -> Result<BTreeMap<u32, CommittedOffset>, Failure> {
     let mut list = TopicPartitionList::new();
     for partition in partitions {
         list.add_partition(topic, number(partition));
@@ -81,7 +81,7 @@ pub fn fetch<C: ConsumerContext>(
         // SAFETY: the metadata is null or has `metadata_size` bytes, and is part of the list.
         let metadata = unsafe { super::bytes(found.metadata, found.metadata_size) };
         let metadata = String::from_utf8_lossy(metadata).into_owned();
-        commits.insert(partition, Commit { offset, metadata });
+        commits.insert(partition, CommittedOffset { offset, metadata });
     }
     Ok(commits)
 }
@@ -90,7 +90,7 @@ pub fn fetch<C: ConsumerContext>(
 pub fn commit<C: ConsumerContext>(
     client: &BaseConsumer<C>,
     topic: &str,
-    commits: &BTreeMap<u32, Commit>,
+    commits: &BTreeMap<u32, CommittedOffset>,
     timeout: Duration,
 ) -> Result<(), Failure> {
     let mut list = TopicPartitionList::new();

@@ -14,11 +14,11 @@ use super::{Event, Owned, Queue, bytes, failed, poll, succeeded, text};
 use crate::cluster::consumers::number;
 use crate::cluster::context::Context;
 use crate::cluster::failure::Failure;
-use crate::record::Record;
+use crate::record::KafkaRecord;
 
 pub enum Polled {
     /// A copy: a message that is never released would keep its consumer from ending.
-    Record(Record),
+    Record(KafkaRecord),
     /// The consumer has reached the end of the partition, at this offset.
     End(u64),
 }
@@ -73,7 +73,7 @@ impl FetchQueue {
 }
 
 /// None: it is an event of another kind.
-fn record(event: &Event) -> Result<Option<Record>, Failure> {
+fn record(event: &Event) -> Result<Option<KafkaRecord>, Failure> {
     // SAFETY: the message is null or part of the event, which lives; so are its key and payload, with the lengths that it gives.
     unsafe {
         let Some(message) = native::rd_kafka_event_message_next(event.ptr()).as_ref() else {
@@ -81,7 +81,7 @@ fn record(event: &Event) -> Result<Option<Record>, Failure> {
         };
         failed(message.err, String::new())?;
         let epoch = native::rd_kafka_message_leader_epoch(message);
-        Ok(Some(Record {
+        Ok(Some(KafkaRecord {
             offset: u64::try_from(message.offset).unwrap_or(0),
             key: Bytes::copy_from_slice(bytes(message.key, message.key_len)),
             value: Bytes::copy_from_slice(bytes(message.payload, message.len)),

@@ -2,7 +2,7 @@
 
 use vivace_shards::BoxError;
 
-use crate::log::Log;
+use crate::log::LocalLog;
 
 /// The consumer group whose commits say what is in blocks: the log keeps everything from there on.
 pub const COMMIT_GROUP: &str = "live-store";
@@ -13,7 +13,7 @@ const FORMER_PLAN_GROUP: &str = "live-store-section";
 
 /// Where plans and commits are kept.
 #[derive(Clone)]
-pub struct Border(pub Log);
+pub struct Border(pub LocalLog);
 
 /// How far a partition was at the start.
 pub struct Reached {

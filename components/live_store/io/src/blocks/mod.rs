@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_builder::partition::ReadFailures;
-use vivace_block_builder::{BlockBuilder, Deps, Writer};
+use vivace_block_builder::{BlockBuilder, BlockBuilderDeps, ShardBlockWriter};
 use vivace_live_store::Store;
 use vivace_querier::dedup::StoredSpans;
 use vivace_redaction::Redactions;
@@ -18,11 +18,11 @@ use vivace_storage::{Blocklist, Storage};
 use self::border::Border;
 pub use self::border::COMMIT_GROUP;
 use self::sections::LogSections;
-use crate::Log;
+use crate::LocalLog;
 
 /// Where the blocks of an embedded log go.
 pub struct BlockDeps {
-    pub writer: Writer,
+    pub writer: ShardBlockWriter,
     pub storage: Storage,
     pub blocklist: Arc<Blocklist>,
     pub redactions: Arc<Redactions>,
@@ -31,13 +31,13 @@ pub struct BlockDeps {
 /// A builder that knows how far the partitions of the process's own log are in blocks, and does not run yet.
 pub fn builder(
     target: BlockDeps,
-    log: &Log,
+    log: &LocalLog,
     store: &Store,
     stored: &StoredSpans,
 ) -> Result<BlockBuilder, BoxError> {
     let border = Border(log.clone());
     let live = store.clone();
-    let deps = Deps {
+    let deps = BlockBuilderDeps {
         source: Rc::new(LogSections::new(
             log.clone(),
             border.clone(),

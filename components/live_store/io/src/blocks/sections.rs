@@ -7,9 +7,9 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block_builder::partition::{READ_TIMEOUT, ReadFailures};
-use vivace_block_builder::{Record, Records, Source};
+use vivace_block_builder::{LogSource, Records, SourceRecord};
 use vivace_config::tenant;
-use vivace_ingest_log::Entry;
+use vivace_ingest_log::LogEntry;
 use vivace_live_store::{Error as LiveError, Loan, Store};
 use vivace_model::SpanBatch;
 use vivace_protocol::record;
@@ -18,11 +18,11 @@ use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 
 use super::border::Border;
-use crate::log::Log;
+use crate::log::LocalLog;
 
 /// The partitions of one shard.
 pub struct LogSections {
-    log: Log,
+    log: LocalLog,
     border: Border,
     store: Store,
     stored: StoredSpans,
@@ -30,7 +30,7 @@ pub struct LogSections {
     failures: ReadFailures,
 }
 
-impl Source for LogSections {
+impl LogSource for LogSections {
     fn log_id(&self) -> u64 {
         self.log.id
     }
@@ -55,7 +55,7 @@ impl Source for LogSections {
                     self.read_log(partition, next..held.offset, &mut records, &mut loan)
                         .await?;
                     let tenant = held.tenant;
-                    records.push((held.offset, Record::Spans { tenant, batch }));
+                    records.push((held.offset, SourceRecord::Spans { tenant, batch }));
                     next = held.offset + 1;
                 }
             }
@@ -82,7 +82,7 @@ impl Source for LogSections {
 
 impl LogSections {
     pub fn new(
-        log: Log,
+        log: LocalLog,
         border: Border,
         store: Store,
         stored: StoredSpans,
@@ -103,15 +103,15 @@ impl LogSections {
     async fn each_once(
         &self,
         partition: u32,
-        records: Vec<(u64, Record)>,
-    ) -> Result<(Vec<Record>, u64), BoxError> {
+        records: Vec<(u64, SourceRecord)>,
+    ) -> Result<(Vec<SourceRecord>, u64), BoxError> {
         let mut tenants: BTreeMap<Box<str>, Vec<(u64, SpanBatch)>> = BTreeMap::new();
         let mut all = Vec::with_capacity(records.len());
         for (offset, record) in records {
             match record {
                 // An earlier release has taken them, and no block of them can be written.
-                Record::Spans { tenant, batch } if tenant::is_reserved(&tenant) => {
-                    all.push(Record::Undecodable {
+                SourceRecord::Spans { tenant, batch } if tenant::is_reserved(&tenant) => {
+                    all.push(SourceRecord::Undecodable {
                         offset,
                         payload: batch.as_bytes().clone(),
                         why: format!(
@@ -119,10 +119,10 @@ impl LogSections {
                         ),
                     });
                 }
-                Record::Spans { tenant, batch } => {
+                SourceRecord::Spans { tenant, batch } => {
                     tenants.entry(tenant).or_default().push((offset, batch));
                 }
-                other @ Record::Undecodable { .. } => all.push(other),
+                other @ SourceRecord::Undecodable { .. } => all.push(other),
             }
         }
         let mut copies = 0;
@@ -140,7 +140,7 @@ impl LogSections {
                     }
                     None => Some(batch),
                 };
-                all.extend(batch.map(|batch| Record::Spans {
+                all.extend(batch.map(|batch| SourceRecord::Spans {
                     tenant: tenant.clone(),
                     batch,
                 }));
@@ -177,7 +177,7 @@ impl LogSections {
         &self,
         partition: u32,
         offsets: Range<u64>,
-        records: &mut Vec<(u64, Record)>,
+        records: &mut Vec<(u64, SourceRecord)>,
         loan: &mut Loan,
     ) -> Result<(), BoxError> {
         if offsets.is_empty() {
@@ -205,13 +205,13 @@ impl LogSections {
     }
 }
 
-fn decode(entry: Entry) -> Record {
+fn decode(entry: LogEntry) -> SourceRecord {
     match record::decode(entry.payload.clone()) {
-        Ok((header, batch)) => Record::Spans {
+        Ok((header, batch)) => SourceRecord::Spans {
             tenant: header.tenant.into(),
             batch,
         },
-        Err(error) => Record::Undecodable {
+        Err(error) => SourceRecord::Undecodable {
             offset: entry.offset,
             payload: entry.payload,
             why: error.to_string(),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_follower::{DecodeError, Event, Follower, Retrier, decode};
+use vivace_follower::{Follower, FollowerEvent, RecordDecodeError, Retrier, decode};
 use vivace_ingest_log::Error as LogError;
-use vivace_kafka::Record;
+use vivace_kafka::KafkaRecord;
 use vivace_live_store::Admission;
 use vivace_messages::Shortfalls;
 use vivace_model::{SpanBatch, TraceId};
@@ -37,15 +37,15 @@ pub async fn follow(
 ) -> Ended {
     loop {
         let records = match follower.next().await {
-            Event::Records(records) => records,
-            Event::Gone => {
+            FollowerEvent::Records(records) => records,
+            FollowerEvent::Gone => {
                 // Queries that need what is before are refused, not answered without it.
                 let start = follower.next_offset();
                 owner.store.forget_before(partition, start).await;
                 Vec::new()
             }
-            Event::Diverged(_) => return Ended::Outdated,
-            Event::Closed => return Ended::Closed,
+            FollowerEvent::Diverged(_) => return Ended::Outdated,
+            FollowerEvent::Closed => return Ended::Closed,
         };
         let next = follower.next_offset();
         let copy = async || owner.copy(partition, &records, next, shortfalls).await;
@@ -63,7 +63,7 @@ impl Owner {
     async fn copy(
         &self,
         partition: u32,
-        records: &[Record],
+        records: &[KafkaRecord],
         next: u64,
         shortfalls: &Shortfalls,
     ) -> Result<(), BoxError> {
@@ -94,11 +94,11 @@ impl Owner {
                     }
                     bytes.unwrap_or_default()
                 }
-                Err(newer @ DecodeError::Newer(_)) => {
+                Err(newer @ RecordDecodeError::Newer(_)) => {
                     waiting.all().await?;
                     return Err(newer.into());
                 }
-                Err(DecodeError::Invalid(error)) => {
+                Err(RecordDecodeError::Invalid(error)) => {
                     self.store.skipped(partition, record.offset, &error);
                     Vec::new()
                 }

@@ -9,7 +9,7 @@ use vivace_shards::{BoxError, Class, Task, spawn};
 
 use super::lag::Lag;
 use super::{LiveDeps, Owner, replay};
-use crate::Log;
+use crate::LocalLog;
 use crate::blocks::{self, BlockDeps};
 
 /// Serves a shard's partitions of the embedded log until it is dropped.
@@ -23,7 +23,7 @@ impl Embedded {
     pub async fn start(
         live: LiveDeps,
         target: BlockDeps,
-        log: &Log,
+        log: &LocalLog,
         inbox: Receiver<Message>,
         all_started: impl Future<Output = ()> + 'static,
     ) -> Result<Self, BoxError> {

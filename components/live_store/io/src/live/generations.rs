@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 use vivace_block::LogIds;
 use vivace_commits::Mirror;
-use vivace_follower::Partition;
-use vivace_kafka::{Error, Topic};
+use vivace_follower::TopicPartition;
+use vivace_kafka::{Error, TopicMetadata};
 
 /// What one copy of a partition knows of the commits that queries may have.
 pub struct Generations {
@@ -19,7 +19,7 @@ pub struct Generations {
 }
 
 impl Generations {
-    pub fn new(topic: Topic) -> Self {
+    pub fn new(topic: TopicMetadata) -> Self {
         Self {
             ids: LogIds {
                 id: topic.id,
@@ -48,7 +48,7 @@ impl Generations {
     }
 
     /// Whether a commit is of the log that Kafka has now. If not, only later generations are accepted.
-    pub async fn judge(&self, partition: &Partition, mirror: &Mirror) -> Result<bool, Error> {
+    pub async fn judge(&self, partition: &TopicPartition, mirror: &Mirror) -> Result<bool, Error> {
         let note = mirror.note.as_ref();
         let generation = note.map_or(0, |note| note.generation);
         if self.verified.get() == Some(generation) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use vivace_commits::Mirror;
 use vivace_config::Config;
-use vivace_follower::{Partition, Retrier};
+use vivace_follower::{Retrier, TopicPartition};
 use vivace_live_store::Store;
 use vivace_protocol::record;
 use vivace_shards::BoxError;
@@ -21,7 +21,7 @@ use super::generations::Generations;
 use super::progress::Progress;
 use super::replica::{Ended, ReplicaDeps};
 use crate::blocks::COMMIT_GROUP;
-use crate::log::{Log, first_original};
+use crate::log::{LocalLog, first_original};
 
 /// Kafka is asked no more often.
 const PERIOD_LEAST: Duration = Duration::from_millis(100);
@@ -30,8 +30,8 @@ const COMMITS_MOST: usize = 4096;
 
 pub struct Kept {
     deps: ReplicaDeps,
-    partition: Partition,
-    log: Log,
+    partition: TopicPartition,
+    log: LocalLog,
     store: Store,
     generations: Rc<Generations>,
     progress: Progress,
@@ -48,7 +48,7 @@ impl Kept {
         deps: &ReplicaDeps,
         config: &Config,
         owner: &Owner,
-        partition: Partition,
+        partition: TopicPartition,
         generations: Rc<Generations>,
         mirror: Option<Mirror>,
     ) -> Self {
@@ -95,7 +95,7 @@ impl Kept {
     }
 
     async fn step(&mut self) -> Result<Option<Ended>, BoxError> {
-        let Partition {
+        let TopicPartition {
             kafka,
             topic,
             number,

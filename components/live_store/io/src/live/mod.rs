@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_builder::BlockBuilder;
-use vivace_live_store::{Config, Shared, Store, TraceLimits};
+use vivace_live_store::{Config, SharedLiveState, Store, TraceLimits};
 use vivace_querier::Querier;
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
@@ -26,13 +26,13 @@ use self::owner::Owner;
 pub use self::owner::{UnderWay, push_error};
 pub use self::records::{LogReader, LogRecords};
 pub use self::replica::{ReplicaDeps, Replicated};
-use crate::Log;
+use crate::LocalLog;
 
 /// What every live store needs.
 #[derive(Clone)]
 pub struct LiveDeps {
     pub store: Config,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedLiveState>,
     pub limits: Rc<ShardLimits>,
     /// Runs the jobs of queries.
     pub querier: Querier,
@@ -42,7 +42,7 @@ pub struct LiveDeps {
 
 impl LiveDeps {
     /// `is_replica`: the log is a copy of a Kafka partition.
-    fn store(&self, log: &Log, is_replica: bool) -> Store {
+    fn store(&self, log: &LocalLog, is_replica: bool) -> Store {
         let limits = Rc::clone(&self.limits);
         let config = Config {
             is_asked_in_parts: is_replica,
@@ -67,7 +67,11 @@ impl LiveDeps {
     }
 }
 
-async fn replay(log: &Log, store: &Store, blocks: Option<&BlockBuilder>) -> Result<(), BoxError> {
+async fn replay(
+    log: &LocalLog,
+    store: &Store,
+    blocks: Option<&BlockBuilder>,
+) -> Result<(), BoxError> {
     for partition in log.handle.owned() {
         let from = log.committed(partition)?;
         let started = Instant::now();

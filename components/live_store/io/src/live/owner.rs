@@ -11,7 +11,7 @@ use vivace_block::Commits;
 use vivace_block_builder::BlockBuilder;
 use vivace_follower::{Follower, Verification};
 use vivace_ingest_log::{Error as LogError, Tail};
-use vivace_live_store::{Admission, Error as LiveError, Reason, Snapshot, Store};
+use vivace_live_store::{Admission, DiscardReason, Error as LiveError, Snapshot, Store};
 use vivace_messages::Message;
 use vivace_messages::{PushError, Pushed};
 use vivace_model::{SpanBatch, TraceId};
@@ -27,12 +27,12 @@ use vivace_shards::{Class, spawn};
 use super::generations::Generations;
 use super::lag::{Lag, PATIENCE};
 use super::once;
-use crate::Log;
+use crate::LocalLog;
 
 /// The partitions of one shard; cheap to clone.
 #[derive(Clone)]
 pub struct Owner {
-    pub(super) log: Log,
+    pub(super) log: LocalLog,
     pub(super) store: Store,
     querier: Querier,
     /// What blocks have of the spans that come twice.
@@ -124,7 +124,7 @@ impl Tail for Index {
 impl Owner {
     /// Connects the log's tail to the store. The store has replayed the log already.
     pub fn new(
-        log: Log,
+        log: LocalLog,
         store: Store,
         querier: Querier,
         stored: Rc<dyn Stored>,
@@ -385,7 +385,7 @@ impl Owner {
                 discarded,
                 ticket,
             } => {
-                if (discarded.iter()).any(|one| one.reason == Reason::LiveTracesExceeded) {
+                if (discarded.iter()).any(|one| one.reason == DiscardReason::LiveTracesExceeded) {
                     rejected_traces = missing_traces(&batch, kept.as_ref());
                 }
                 drop(batch);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block_builder::BlockBuilder;
-use vivace_ingest_log::{Error as LogError, Handle as Log, Reader};
+use vivace_ingest_log::{Error as LogError, Handle as Log, IngestLogReader};
 use vivace_live_store::{BoxError, RecordReader, RecordSource};
 
 /// Reads single records.
@@ -30,7 +30,7 @@ impl RecordReader for LogReader {
 /// All records of a partition from some offset on, until its end at this moment. The block builder is told of each. Empty ones had spans beyond
 /// the limits of their tenant only.
 pub struct LogRecords {
-    pub reader: Reader,
+    pub reader: IngestLogReader,
     pub partition: u32,
     pub blocks: Option<BlockBuilder>,
 }

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
 use vivace_commits::Mirror;
-use vivace_follower::{Follower, Health, Partition, Retrier, needs_operator};
+use vivace_follower::{Follower, HealthReporter, Retrier, TopicPartition, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
 use vivace_messages::Message;
@@ -53,9 +53,9 @@ pub struct ReplicaDeps {
     pub released: Arc<AtomicU64>,
     pub shortfalls: Arc<Shortfalls>,
     /// Told while the partition cannot be consumed.
-    pub health: Health,
+    pub health: HealthReporter,
     /// Told while the first catch-up lasts.
-    pub catch_up: Health,
+    pub catch_up: HealthReporter,
 }
 
 /// A shard of a cluster's live store.
@@ -85,7 +85,7 @@ struct Supervisor {
 /// One copy of the partition.
 struct Replica {
     owner: Owner,
-    partition: Partition,
+    partition: TopicPartition,
     follower: Follower,
     kept: Kept,
     _maintenance: Task<()>,
@@ -244,7 +244,7 @@ impl Supervisor {
             }
             .into());
         }
-        let partition = Partition {
+        let partition = TopicPartition {
             kafka,
             topic,
             number,

@@ -6,13 +6,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_boxed::boxed;
-use vivace_follower::{Checkpoint, Checkpoints, Divergence, Partition, decode};
-use vivace_ingest_log::{Deps, Error as LogError, Service, Shared};
+use vivace_follower::{Checkpoint, Checkpoints, Divergence, TopicPartition, decode};
+use vivace_ingest_log::{Error as LogError, LogDeps, LogService, SharedLogState};
 use vivace_protocol::record::{self, Header};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::{BoxError, side};
 
-use super::Log;
+use super::LocalLog;
 use super::resent::{first_original, offset_since};
 use super::settings;
 use crate::blocks::COMMIT_GROUP;
@@ -39,10 +39,10 @@ pub enum Stored {
 /// and before that with what may have been sent again since.
 pub async fn open_copy(
     config: &vivace_config::Config,
-    partition: &Partition,
+    partition: &TopicPartition,
     stored: Stored,
     committed: Option<u64>,
-) -> Result<(Log, Checkpoints), BoxError> {
+) -> Result<(LocalLog, Checkpoints), BoxError> {
     let root = PathBuf::from(&config.live_store.wal.path);
     let name = format!("{PREFIX}{:016x}", partition.topic.id);
     let had_other_topic = remove_copies(root.clone(), Some(name.clone())).await?;
@@ -60,14 +60,14 @@ pub async fn open_copy(
         ..settings::embedded(config)
     };
     let number = partition.number;
-    let deps = Deps {
-        shared: Shared::new(),
+    let deps = LogDeps {
+        shared: SharedLogState::new(),
         owned: Rc::new(move |_| vec![number]),
     };
     let open = async || {
-        let handle = Service::start(log_config.clone(), deps.clone()).await?;
+        let handle = LogService::start(log_config.clone(), deps.clone()).await?;
         let id = partition.topic.id;
-        Ok::<_, BoxError>(Log { handle, id })
+        Ok::<_, BoxError>(LocalLog { handle, id })
     };
     let mut log = match open().await {
         Err(error) if matches!(error.downcast_ref(), Some(LogError::Damaged { .. })) => {
@@ -101,14 +101,17 @@ pub async fn open_copy(
 }
 
 /// Which spans a limit left out of a copy is known only in memory. Consuming its records again finds that out.
-fn may_lack_spans(log: &Log, partition: u32) -> Result<bool, BoxError> {
+fn may_lack_spans(log: &LocalLog, partition: u32) -> Result<bool, BoxError> {
     let marked = log.handle.committed(partition, LIMITED_GROUP)?;
     let first = log.committed(partition)?;
     Ok(marked.is_some_and(|marked| marked + LIMITED_REACH > first))
 }
 
 /// None: Kafka's log does not continue the copy.
-async fn verify(log: &Log, partition: &Partition) -> Result<Option<Checkpoints>, BoxError> {
+async fn verify(
+    log: &LocalLog,
+    partition: &TopicPartition,
+) -> Result<Option<Checkpoints>, BoxError> {
     let (kept, end) = (
         partition.range().await?,
         log.handle.end_offset(partition.number)?,
@@ -140,7 +143,7 @@ async fn verify(log: &Log, partition: &Partition) -> Result<Option<Checkpoints>,
 
 /// Of the copy's last record from an offset on that has spans. It has the time of their arrival, in nanoseconds.
 async fn last_header(
-    log: &Log,
+    log: &LocalLog,
     partition: u32,
     from: u64,
 ) -> Result<Option<(u64, Header)>, BoxError> {
@@ -157,7 +160,7 @@ async fn last_header(
 }
 
 async fn first_offset(
-    partition: &Partition,
+    partition: &TopicPartition,
     committed: Option<u64>,
     reach: Duration,
 ) -> Result<u64, vivace_kafka::Error> {

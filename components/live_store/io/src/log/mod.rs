@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use vivace_boxed::boxed;
 use vivace_config::Config;
-use vivace_ingest_log::{Deps, Handle, Service, Shared};
+use vivace_ingest_log::{Handle, LogDeps, LogService, SharedLogState};
 use vivace_ring::Placement;
 use vivace_shards::{BoxError, shard_count, shard_id};
 
@@ -19,13 +19,13 @@ use crate::blocks::COMMIT_GROUP;
 
 /// The log, and which one its offsets are of.
 #[derive(Clone)]
-pub struct Log {
+pub struct LocalLog {
     pub handle: Handle,
     /// Its own number, or that of Kafka's topic.
     pub id: u64,
 }
 
-impl Log {
+impl LocalLog {
     /// Whether recovery, a read or the scrubber has found that records are lost.
     pub(crate) fn is_damaged(&self) -> bool {
         !self.handle.corruption_report().ranges.is_empty()
@@ -33,13 +33,13 @@ impl Log {
 
     /// Opens the current shard's partitions of the embedded log.
     #[boxed]
-    pub async fn open(config: &Config, shared: Shared) -> Result<Self, BoxError> {
+    pub async fn open(config: &Config, shared: SharedLogState) -> Result<Self, BoxError> {
         let shard = shard_id();
-        let deps = Deps {
+        let deps = LogDeps {
             shared,
             owned: Rc::new(move |partitions| placement(partitions).owned_by(shard).collect()),
         };
-        let handle = Service::start(settings::embedded(config), deps).await?;
+        let handle = LogService::start(settings::embedded(config), deps).await?;
         let id = handle.log_id();
         Ok(Self { handle, id })
     }

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use tokio::sync::watch;
 
 use super::{Opened, Position, Queue, Reader, segment};
-use crate::samples::{Kind, Samples, Value};
+use crate::samples::{RemoteMetricKind, RemoteValue, Samples};
 
 const AGE: Duration = Duration::from_secs(3600);
 const NOW: i64 = 1_000_000_000_000;
@@ -29,7 +29,13 @@ fn samples(count: usize) -> Samples {
     let mut samples = Samples::new();
     for index in 0..count {
         let labels = [("__name__", "a"), ("b", &index.to_string())];
-        samples.push(&labels, Kind::Counter, NOW, Value::Number(1.0), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Counter,
+            NOW,
+            RemoteValue::Number(1.0),
+            &[],
+        );
     }
     samples
 }

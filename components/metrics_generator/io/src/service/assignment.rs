@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use vivace_kafka::{Error, Member};
+use vivace_kafka::{Error, GroupMember};
 
 /// Empty until this process has joined the group.
 #[derive(Default)]
 pub struct GroupAssignment {
-    member: OnceLock<Member>,
+    member: OnceLock<GroupMember>,
     partitions: Mutex<BTreeSet<u32>>,
 }
 
 impl GroupAssignment {
-    pub(super) fn join(&self, member: Member) {
+    pub(super) fn join(&self, member: GroupMember) {
         // A process joins once.
         let _ = self.member.set(member);
     }
 
     /// This process in the group.
-    pub(super) fn member(&self) -> Result<&Member, Error> {
+    pub(super) fn member(&self) -> Result<&GroupMember, Error> {
         self.member.get().ok_or(Error::Closed)
     }
 

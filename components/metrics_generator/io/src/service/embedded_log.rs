@@ -6,7 +6,7 @@ use bytes::Bytes;
 use vivace_follower::Cursor;
 use vivace_ingest_log::Handle;
 use vivace_ingest_log::limits::MAX_PARTITIONS;
-use vivace_metrics_generator::service::{self, Commit, GROUP};
+use vivace_metrics_generator::service::{self, CountedOffset, GROUP};
 use vivace_shards::BoxError;
 
 /// The generator knows the adaptive log's partitions by numbers from this one on. They are stored in its checkpoints.
@@ -40,7 +40,7 @@ impl EmbeddedLog {
 /// The records of a partition, of this log or of Kafka's.
 pub struct PartitionReader(pub Cursor);
 
-impl service::Log for EmbeddedLog {
+impl service::InputLog for EmbeddedLog {
     type Reader = PartitionReader;
 
     fn id(&self) -> u64 {
@@ -69,7 +69,10 @@ impl service::Log for EmbeddedLog {
         Ok(PartitionReader(Cursor::embedded(&log, number, from)?))
     }
 
-    async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
+    async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CountedOffset>, BoxError> {
         let mut commits = BTreeMap::new();
         for &partition in partitions {
             let (log, number) = self.find(partition)?;
@@ -77,13 +80,13 @@ impl service::Log for EmbeddedLog {
             let first = (partition >= FIRST_ADAPTIVE).then_some(0);
             if let Some(offset) = log.committed(number, GROUP)?.or(first) {
                 // The log has kept what is needed, and nothing else.
-                commits.insert(partition, Commit { offset, needed: 0 });
+                commits.insert(partition, CountedOffset { offset, needed: 0 });
             }
         }
         Ok(commits)
     }
 
-    async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
+    async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), BoxError> {
         (self.set_has_generator)(true);
         for (&partition, commit) in commits {
             let (log, number) = self.find(partition)?;
@@ -108,7 +111,7 @@ impl service::Log for EmbeddedLog {
     }
 }
 
-impl service::Reader for PartitionReader {
+impl service::InputReader for PartitionReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         Ok(self.0.next().await?)
     }

@@ -15,10 +15,12 @@ use futures_util::future::{Either, LocalBoxFuture, join, select};
 use vivace_boxed::boxed;
 use vivace_config::blocks::generator::MetricsGenerator;
 use vivace_config::{Config, TenantLimits};
-use vivace_follower::Health;
-use vivace_kafka::{Kafka, Membership, Topic};
-use vivace_metrics_generator::service::{self, Common, GROUP, Overrides, Shared};
-use vivace_policy_store::Policies;
+use vivace_follower::HealthReporter;
+use vivace_kafka::{Kafka, Membership, TopicMetadata};
+use vivace_metrics_generator::service::{
+    self, GROUP, GeneratorEnvironment, OverridesSource, SharedGeneratorState,
+};
+use vivace_policy_store::PolicyStore;
 use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::{BoxError, Class, Task, shard_id, side, spawn};
 use vivace_tenants::ShardLimits;
@@ -34,9 +36,9 @@ pub struct GeneratorContext {
     pub config: Arc<Config>,
     /// The name of the machine.
     pub host: String,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedGeneratorState>,
     pub limits: Rc<ShardLimits>,
-    pub policies: Policies,
+    pub policies: PolicyStore,
     /// Memory for the series of this shard.
     pub memory_bytes: u64,
     /// Resolves when all shards have started. Collection begins then.
@@ -79,17 +81,17 @@ impl GeneratorContext {
 /// The open Kafka topic whose spans are counted.
 pub struct InputTopic {
     pub kafka: Kafka,
-    pub topic: Topic,
-    pub health: Health,
+    pub topic: TopicMetadata,
+    pub health: HealthReporter,
 }
 
 /// The limits of tenants, as the generator asks for them.
 struct TenantOverrides {
     limits: Rc<ShardLimits>,
-    policies: Policies,
+    policies: PolicyStore,
 }
 
-impl Overrides for TenantOverrides {
+impl OverridesSource for TenantOverrides {
     fn of(&self, tenant: &str) -> Arc<TenantLimits> {
         (self.policies).generator_limits(tenant, self.limits.of(tenant))
     }
@@ -160,7 +162,7 @@ impl RunningGenerator {
     /// Begins to count on this shard; the first one also makes samples of what all have counted.
     fn start(
         context: GeneratorContext,
-        log: impl service::Log,
+        log: impl service::InputLog,
         mode: Mode,
     ) -> Result<Self, BoxError> {
         let in_sampler = matches!(mode, Mode::Sampler);
@@ -168,11 +170,11 @@ impl RunningGenerator {
             &context.config.metrics_generator,
             context.instance(in_sampler),
         );
-        let common = Common {
+        let common = GeneratorEnvironment {
             config: config.clone(),
             instance: instance.clone(),
         };
-        let overrides: Rc<dyn Overrides> = Rc::new(TenantOverrides {
+        let overrides: Rc<dyn OverridesSource> = Rc::new(TenantOverrides {
             limits: context.limits,
             policies: context.policies,
         });
@@ -222,9 +224,9 @@ impl RunningGenerator {
 
 /// Has samples made of what all shards count.
 struct Collection {
-    shared: Arc<Shared>,
+    shared: Arc<SharedGeneratorState>,
     config: MetricsGenerator,
-    overrides: Rc<dyn Overrides>,
+    overrides: Rc<dyn OverridesSource>,
     instance: String,
     queues: Arc<Queues>,
     /// The log that offsets belong to.
@@ -234,7 +236,7 @@ struct Collection {
 impl Collection {
     async fn run(&self, stop: Signal) {
         let sinks = (Arc::clone(&self.queues), self.log);
-        let common = Common {
+        let common = GeneratorEnvironment {
             config: self.config.clone(),
             instance: self.instance.clone(),
         };

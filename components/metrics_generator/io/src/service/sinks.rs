@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use vivace_config::blocks::tenant_limits::{GeneratorLimits, HistogramKind};
 use vivace_config::tenant::SINGLE_TENANT;
-use vivace_metrics_generator::service::{Opened, Sink, Sinks};
-use vivace_metrics_generator::{Sample, SampleKind, Value};
+use vivace_metrics_generator::service::{Opened, SampleSink, SampleSinks};
+use vivace_metrics_generator::{Sample, SampleKind, SampleValue};
 use vivace_shards::BoxError;
 
-use crate::{Endpoints, Samples, TenantSettings, Writer};
+use crate::{Endpoints, RemoteWriter, Samples, TenantSettings};
 
 /// The queues of all tenants, each in a folder of its name.
 pub struct Queues {
@@ -25,7 +25,7 @@ pub struct Queues {
 }
 
 pub struct Queue {
-    writer: Writer,
+    writer: RemoteWriter,
     samples: Samples,
     org_id: Option<String>,
     is_scratch: bool,
@@ -45,7 +45,7 @@ fn settings(org_id: &Option<String>, limits: &GeneratorLimits) -> TenantSettings
     }
 }
 
-impl Sinks for Queues {
+impl SampleSinks for Queues {
     type Sink = Queue;
 
     fn tenants(&self) -> Result<Vec<String>, BoxError> {
@@ -70,7 +70,8 @@ impl Sinks for Queues {
         let org_id = (self.add_org_id && tenant != SINGLE_TENANT).then(|| tenant.to_owned());
         let folder = self.folder.join(tenant);
         let settings = settings(&org_id, limits);
-        let (writer, checkpoint) = Writer::open(&folder, &self.endpoints, settings, &self.runtime)?;
+        let (writer, checkpoint) =
+            RemoteWriter::open(&folder, &self.endpoints, settings, &self.runtime)?;
         let queue = Queue {
             is_scratch: self.is_scratch,
             progress: writer.progress(),
@@ -83,19 +84,19 @@ impl Sinks for Queues {
     }
 }
 
-impl Sink for Queue {
+impl SampleSink for Queue {
     fn configure(&mut self, limits: &GeneratorLimits) {
         self.writer.configure(settings(&self.org_id, limits));
     }
 
     fn push(&mut self, sample: &Sample, trace_id_label: &str) {
         let kind = match sample.kind {
-            SampleKind::Counter => crate::Kind::Counter,
-            SampleKind::Gauge => crate::Kind::Gauge,
-            SampleKind::Histogram => crate::Kind::Histogram,
+            SampleKind::Counter => crate::RemoteMetricKind::Counter,
+            SampleKind::Gauge => crate::RemoteMetricKind::Gauge,
+            SampleKind::Histogram => crate::RemoteMetricKind::Histogram,
         };
         let (native, own) = match &sample.value {
-            Value::Native(native) => (Some(&**native), &native.exemplars[..]),
+            SampleValue::Native(native) => (Some(&**native), &native.exemplars[..]),
             _ => (None, sample.exemplar.as_slice()),
         };
         let ids: Vec<String> = own.iter().map(|one| one.trace_id.to_string()).collect();
@@ -106,7 +107,7 @@ impl Sink for Queue {
             at_ms: one.at_ms,
         });
         let exemplars: Vec<_> = exemplars.collect();
-        let native = native.map(|own| crate::NativeHistogram {
+        let native = native.map(|own| crate::RemoteHistogram {
             schema: own.schema,
             zero_threshold: own.zero_threshold,
             zero_count: own.zero_count,
@@ -116,9 +117,9 @@ impl Sink for Queue {
             reset: own.reset,
         });
         let value = match (&sample.value, &native) {
-            (Value::Number(value), _) => crate::Value::Number(*value),
-            (_, Some(native)) => crate::Value::Native(native),
-            _ => crate::Value::Stale,
+            (SampleValue::Number(value), _) => crate::RemoteValue::Number(*value),
+            (_, Some(native)) => crate::RemoteValue::Native(native),
+            _ => crate::RemoteValue::Stale,
         };
         let labels = sample.all_labels();
         self.samples

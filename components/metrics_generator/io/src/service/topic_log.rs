@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_follower::{Checkpoints, Cursor, Follower, Health, Partition};
-use vivace_kafka::{Kafka, Topic};
-use vivace_metrics_generator::service::{self, Commit};
+use vivace_follower::{Checkpoints, Cursor, Follower, HealthReporter, TopicPartition};
+use vivace_kafka::{Kafka, TopicMetadata};
+use vivace_metrics_generator::service::{self, CountedOffset};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::{BoxError, shard_count, shard_id};
 
@@ -28,14 +28,14 @@ pub enum PartitionSource {
 pub struct TopicLog {
     pub kafka: Kafka,
     /// It changes when the topic is recreated.
-    pub topic: Rc<Cell<Topic>>,
+    pub topic: Rc<Cell<TopicMetadata>>,
     pub source: PartitionSource,
     /// A partition of which nothing was ever counted is counted from so long ago on.
     pub reach: Duration,
-    pub health: Health,
+    pub health: HealthReporter,
 }
 
-impl service::Log for TopicLog {
+impl service::InputLog for TopicLog {
     type Reader = PartitionReader;
 
     fn id(&self) -> u64 {
@@ -61,7 +61,7 @@ impl service::Log for TopicLog {
     }
 
     fn read(&self, number: u32, from: u64) -> Result<PartitionReader, BoxError> {
-        let partition = Partition {
+        let partition = TopicPartition {
             kafka: self.kafka.clone(),
             topic: self.topic.get(),
             number,
@@ -75,7 +75,10 @@ impl service::Log for TopicLog {
         )))
     }
 
-    async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
+    async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CountedOffset>, BoxError> {
         let found = match &self.source {
             PartitionSource::Member(assigned) => assigned.member()?.committed(partitions).await?,
             PartitionSource::Sampler(_, group) => self.kafka.commits(group).await?,
@@ -83,7 +86,7 @@ impl service::Log for TopicLog {
         let mut commits = BTreeMap::new();
         for &partition in partitions {
             let commit = match found.get(&partition) {
-                Some(found) => Commit {
+                Some(found) => CountedOffset {
                     offset: found.offset,
                     // Others than Vivace say nothing about it.
                     needed: found.metadata.parse().unwrap_or(found.offset),
@@ -95,9 +98,9 @@ impl service::Log for TopicLog {
         Ok(commits)
     }
 
-    async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
-        let of_group = |(partition, commit): (&u32, &Commit)| {
-            let commit = vivace_kafka::Commit {
+    async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), BoxError> {
+        let of_group = |(partition, commit): (&u32, &CountedOffset)| {
+            let commit = vivace_kafka::CommittedOffset {
                 offset: commit.offset,
                 metadata: commit.needed.to_string(),
             };
@@ -120,12 +123,12 @@ impl service::Log for TopicLog {
 
 impl TopicLog {
     /// Where to begin in a partition that is new.
-    async fn recent(&self, partition: u32) -> Result<Commit, BoxError> {
+    async fn recent(&self, partition: u32) -> Result<CountedOffset, BoxError> {
         let reach = u64::try_from(self.reach.as_nanos()).unwrap_or(u64::MAX);
         let since = unix_nanos().saturating_sub(reach) / 1_000_000;
         let since = i64::try_from(since).unwrap_or(i64::MAX);
         let offset = self.kafka.offset_at(partition, since).await?;
         let needed = offset;
-        Ok(Commit { offset, needed })
+        Ok(CountedOffset { offset, needed })
     }
 }

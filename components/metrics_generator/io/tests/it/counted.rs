@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::HeaderName;
 use vivace_config::blocks::remote_write::{Relabel, RelabelAction, RemoteWrite};
-use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{RemoteMetricKind, RemoteValue, Samples, TenantSettings};
 use vivace_shards::metrics::render;
 use vivace_testkit::asynchronous::eventually_some;
 
@@ -32,7 +32,13 @@ fn samples(at_ms: i64) -> Samples {
     let mut samples = Samples::new();
     for a in ["good", "bad", "dropped"] {
         let labels = [("__name__", "m"), ("a", a)];
-        samples.push(&labels, Kind::Gauge, at_ms, Value::Number(1.0), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            at_ms,
+            RemoteValue::Number(1.0),
+            &[],
+        );
     }
     samples
 }

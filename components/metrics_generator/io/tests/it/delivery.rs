@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use http::header::{LOCATION, RETRY_AFTER};
 use vivace_config::types::{Any, PromDuration, Secret};
 use vivace_config::yaml::Node;
-use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{RemoteMetricKind, RemoteValue, Samples, TenantSettings};
 
 use super::receiver::{Receiver, Reply, Seen, status};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, numbers, open};
@@ -18,7 +18,13 @@ fn many(value: f64, count: usize) -> Samples {
     let mut samples = Samples::new();
     for index in 0..count {
         let labels = [("__name__", "m"), ("a", &index.to_string())];
-        samples.push(&labels, Kind::Gauge, now_ms(), Value::Number(value), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            now_ms(),
+            RemoteValue::Number(value),
+            &[],
+        );
     }
     samples
 }

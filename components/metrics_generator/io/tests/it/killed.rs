@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use vivace_config::blocks::remote_write::RemoteWrite;
-use vivace_metrics_generator_io::{TenantSettings, Writer};
+use vivace_metrics_generator_io::{RemoteWriter, TenantSettings};
 use vivace_testkit::child;
 
 use super::receiver::{Receiver, Seen, status};
@@ -19,7 +19,7 @@ fn named(url: &str) -> RemoteWrite {
     }
 }
 
-fn append(writer: &mut Writer, number: u64) -> Result {
+fn append(writer: &mut RemoteWriter, number: u64) -> Result {
     let labels = [("__name__", "m")];
     let samples = numbers(now_ms(), &[(&labels, number as f64)]);
     writer.append(&number.to_le_bytes(), &samples)?;

@@ -5,7 +5,7 @@ use prost::Message;
 use vivace_metrics_generator_io::wire::MetricType;
 use vivace_metrics_generator_io::wire::v2::Request;
 use vivace_metrics_generator_io::{
-    Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value,
+    Exemplar, RemoteHistogram, RemoteMetricKind, RemoteValue, Samples, TenantSettings,
 };
 
 use super::receiver::{Receiver, Reply, status};
@@ -13,9 +13,15 @@ use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, open};
 
 fn samples() -> Samples {
     let mut samples = Samples::new();
-    let one = Value::Number(1.0);
+    let one = RemoteValue::Number(1.0);
     for name in ["latency_bucket", "latency_sum", "latency_count"] {
-        samples.push(&[("__name__", name)], Kind::Histogram, now_ms(), one, &[]);
+        samples.push(
+            &[("__name__", name)],
+            RemoteMetricKind::Histogram,
+            now_ms(),
+            one,
+            &[],
+        );
     }
     let exemplar = Exemplar {
         label: "trace_id",
@@ -24,11 +30,17 @@ fn samples() -> Samples {
         at_ms: 7,
     };
     let labels = [("__name__", "calls_total"), ("service", "calls_total")];
-    samples.push(&labels, Kind::Counter, now_ms(), one, &[exemplar]);
-    let native = NativeHistogram::default();
+    samples.push(
+        &labels,
+        RemoteMetricKind::Counter,
+        now_ms(),
+        one,
+        &[exemplar],
+    );
+    let native = RemoteHistogram::default();
     let labels = [("__name__", "size")];
-    let value = Value::Native(&native);
-    samples.push(&labels, Kind::Histogram, now_ms(), value, &[]);
+    let value = RemoteValue::Native(&native);
+    samples.push(&labels, RemoteMetricKind::Histogram, now_ms(), value, &[]);
     samples
 }
 

@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 use vivace_config::blocks::remote_write::RemoteWrite;
 use vivace_metrics_generator_io::{
-    Exemplar, Kind, NativeHistogram, Samples, TenantSettings, Value,
+    Exemplar, RemoteHistogram, RemoteMetricKind, RemoteValue, Samples, TenantSettings,
 };
 
 use super::prometheus::{Prometheus, Release};
@@ -19,8 +19,8 @@ pub fn settings() -> TenantSettings {
     }
 }
 
-pub fn native(factor: f64, reset: bool) -> NativeHistogram {
-    NativeHistogram {
+pub fn native(factor: f64, reset: bool) -> RemoteHistogram {
+    RemoteHistogram {
         schema: 3,
         zero_threshold: 1e-9,
         zero_count: factor,
@@ -43,9 +43,9 @@ fn collection(at_ms: i64, value: f64) -> Samples {
     let calls = [("__name__", "calls_total"), ("service", "shöp")];
     samples.push(
         &calls,
-        Kind::Counter,
+        RemoteMetricKind::Counter,
         at_ms,
-        Value::Number(value),
+        RemoteValue::Number(value),
         &[exemplar],
     );
     for (name, le, value) in [
@@ -56,13 +56,25 @@ fn collection(at_ms: i64, value: f64) -> Samples {
     ] {
         let labels = [("__name__", name), ("le", le)];
         let labels = &labels[..if le.is_empty() { 1 } else { 2 }];
-        samples.push(labels, Kind::Histogram, at_ms, Value::Number(value), &[]);
+        samples.push(
+            labels,
+            RemoteMetricKind::Histogram,
+            at_ms,
+            RemoteValue::Number(value),
+            &[],
+        );
     }
     for (kind, factor) in [("whole", 4.0), ("parts", 0.5)] {
         let labels = [("__name__", "native"), ("kind", kind)];
         let histogram = native(factor, false);
-        let value = Value::Native(&histogram);
-        samples.push(&labels, Kind::Histogram, at_ms, value, &[exemplar]);
+        let value = RemoteValue::Native(&histogram);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Histogram,
+            at_ms,
+            value,
+            &[exemplar],
+        );
     }
     samples
 }

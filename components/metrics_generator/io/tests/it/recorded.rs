@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_config::blocks::remote_write::RemoteWrite;
 use vivace_metrics_generator_io::{
-    Endpoints, Kind, NativeHistogram, Samples, TenantSettings, Value,
+    Endpoints, RemoteHistogram, RemoteMetricKind, RemoteValue, Samples, TenantSettings,
 };
 
 use super::receiver::{Receiver, Seen, status};
@@ -38,16 +38,16 @@ fn all(configured: &[RemoteWrite]) -> Result<Arc<Endpoints>> {
 fn entry(number: u8) -> Samples {
     let mut samples = Samples::new();
     let labels = [("__name__", "m"), ("a", "é")];
-    let value = Value::Number(f64::from(number));
-    samples.push(&labels, Kind::Counter, AT_MS, value, &[]);
-    let native = NativeHistogram {
+    let value = RemoteValue::Number(f64::from(number));
+    samples.push(&labels, RemoteMetricKind::Counter, AT_MS, value, &[]);
+    let native = RemoteHistogram {
         count: 3.0,
         buckets: vec![(-1, 1.0), (7, 2.0)],
-        ..NativeHistogram::default()
+        ..RemoteHistogram::default()
     };
     let labels = [("__name__", "n"), ("a", "native")];
-    let value = Value::Native(&native);
-    samples.push(&labels, Kind::Histogram, AT_MS, value, &[]);
+    let value = RemoteValue::Native(&native);
+    samples.push(&labels, RemoteMetricKind::Histogram, AT_MS, value, &[]);
     samples
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use vivace_config::types::PromDuration;
 use vivace_metrics_generator_io::limits::{PROBES, SEGMENT_BYTES};
-use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{
+    Endpoints, RemoteMetricKind, RemoteValue, Samples, TenantSettings,
+};
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::receiver::{Receiver, status};
@@ -17,7 +19,13 @@ fn series(names: &[&str], value: f64) -> Samples {
     let mut samples = Samples::new();
     for name in names {
         let labels = [("__name__", "m"), ("a", *name)];
-        samples.push(&labels, Kind::Gauge, now_ms(), Value::Number(value), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            now_ms(),
+            RemoteValue::Number(value),
+            &[],
+        );
     }
     samples
 }
@@ -63,8 +71,8 @@ async fn a_series_that_comes_twice_stays_in_order() -> Result {
     for (step, name) in ["x", "y", "x", "x", "z"].into_iter().enumerate() {
         let labels = [("__name__", "m"), ("a", name)];
         let at_ms = now_ms() + step as i64;
-        let value = Value::Number(step as f64);
-        samples.push(&labels, Kind::Gauge, at_ms, value, &[]);
+        let value = RemoteValue::Number(step as f64);
+        samples.push(&labels, RemoteMetricKind::Gauge, at_ms, value, &[]);
     }
     writer.append(b"", &samples)?;
     writer.close(PATIENCE).await;
@@ -183,7 +191,13 @@ async fn old_samples_are_left_out_if_configured() -> Result {
         [("__name__", "m"), ("a", "new")],
     ];
     let mut samples = numbers(now_ms() - 1_200_000, &[(&old, 1.0)]);
-    samples.push(&new, Kind::Gauge, now_ms(), Value::Number(2.0), &[]);
+    samples.push(
+        &new,
+        RemoteMetricKind::Gauge,
+        now_ms(),
+        RemoteValue::Number(2.0),
+        &[],
+    );
     writer.append(b"", &samples)?;
     writer.close(PATIENCE).await;
     let seen = receiver.seen();

@@ -7,7 +7,9 @@ use std::time::{Duration, SystemTime};
 use tokio::runtime::Handle;
 use vivace_config::blocks::remote_write::RemoteWrite;
 use vivace_config::types::PromDuration;
-use vivace_metrics_generator_io::{Endpoints, Kind, Samples, TenantSettings, Value, Writer};
+use vivace_metrics_generator_io::{
+    Endpoints, RemoteMetricKind, RemoteValue, RemoteWriter, Samples, TenantSettings,
+};
 pub use vivace_testkit::PATIENCE;
 
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -42,8 +44,8 @@ pub fn open(
     folder: &Path,
     endpoints: &Arc<Endpoints>,
     settings: TenantSettings,
-) -> Result<(Writer, Option<Vec<u8>>)> {
-    Ok(Writer::open(
+) -> Result<(RemoteWriter, Option<Vec<u8>>)> {
+    Ok(RemoteWriter::open(
         folder,
         endpoints,
         settings,
@@ -55,7 +57,13 @@ pub fn open(
 pub fn numbers(at_ms: i64, series: &[(&[(&str, &str)], f64)]) -> Samples {
     let mut samples = Samples::new();
     for (labels, value) in series {
-        samples.push(labels, Kind::Counter, at_ms, Value::Number(*value), &[]);
+        samples.push(
+            labels,
+            RemoteMetricKind::Counter,
+            at_ms,
+            RemoteValue::Number(*value),
+            &[],
+        );
     }
     samples
 }

@@ -5,7 +5,7 @@ use std::sync::{Mutex, Once};
 
 use vivace_config::blocks::remote_write::BasicAuth;
 use vivace_config::types::Secret;
-use vivace_metrics_generator_io::{Kind, Samples, TenantSettings, Value};
+use vivace_metrics_generator_io::{RemoteMetricKind, RemoteValue, Samples, TenantSettings};
 
 use super::receiver::{Receiver, Reply};
 use super::support::{PATIENCE, Result, endpoint, endpoints, now_ms, open};
@@ -56,7 +56,13 @@ async fn refused_series_are_named_with_the_answer() -> Result {
     let (mut writer, _) = open(&path, &endpoints(&[write])?, settings)?;
     let mut samples = Samples::new();
     let labels = [("__name__", "m"), ("a", "b\"c")];
-    samples.push(&labels, Kind::Gauge, now_ms(), Value::Number(1.0), &[]);
+    samples.push(
+        &labels,
+        RemoteMetricKind::Gauge,
+        now_ms(),
+        RemoteValue::Number(1.0),
+        &[],
+    );
     writer.append(b"", &samples)?;
     writer.close(PATIENCE).await;
     let lines = lines("told-tenant");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use vivace_metrics_generator_io::{Kind, Samples, Value};
+use vivace_metrics_generator_io::{RemoteMetricKind, RemoteValue, Samples};
 use vivace_testkit::asynchronous::eventually_some;
 
 use super::prometheus::{Prometheus, Release};
@@ -36,9 +36,9 @@ async fn ends(release: Release, message: &str) -> Result {
     let wide = [("__name__", "wide")];
     samples.push(
         &wide,
-        Kind::Histogram,
+        RemoteMetricKind::Histogram,
         at_ms,
-        Value::Native(&histogram),
+        RemoteValue::Native(&histogram),
         &[],
     );
     writer.append(b"", &samples)?;
@@ -49,7 +49,13 @@ async fn ends(release: Release, message: &str) -> Result {
     .await?;
     let mut samples = Samples::new();
     for labels in [ends, wide] {
-        samples.push(&labels, Kind::Gauge, at_ms + 1000, Value::Stale, &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            at_ms + 1000,
+            RemoteValue::Stale,
+            &[],
+        );
     }
     writer.append(b"", &samples)?;
     writer.close(PATIENCE).await;
@@ -104,7 +110,13 @@ async fn a_poisoned_series_costs_only_itself() -> Result {
         // A name that no metric may have.
         let name = if index == 123 { "0 bad" } else { "good" };
         let labels = [("__name__", name), ("index", &index.to_string())];
-        samples.push(&labels, Kind::Gauge, at_ms, Value::Number(1.0), &[]);
+        samples.push(
+            &labels,
+            RemoteMetricKind::Gauge,
+            at_ms,
+            RemoteValue::Number(1.0),
+            &[],
+        );
     }
     writer.append(b"", &samples)?;
     writer.close(PATIENCE).await;
@@ -133,8 +145,8 @@ async fn comes_again(release: Release, message: &str) -> Result {
             for index in 0..100 {
                 let labels = [("__name__", "m"), ("index", &index.to_string())];
                 let at_ms = start + number * 1000;
-                let value = Value::Number(number as f64);
-                samples.push(&labels, Kind::Counter, at_ms, value, &[]);
+                let value = RemoteValue::Number(number as f64);
+                samples.push(&labels, RemoteMetricKind::Counter, at_ms, value, &[]);
             }
             expected.push((start + number * 1000, number as f64));
             writer.append(b"", &samples)?;

@@ -8,9 +8,9 @@ use vivace_shards::metrics::{counter_vec, gauge_vec};
 
 use super::estimates::EstimateMetrics;
 use super::{PREFIX, of_tenants, state_of_tenants};
-use crate::counts::Counts;
-use crate::settings::Settings;
-use crate::totals::Stats;
+use crate::counts::SpanCounts;
+use crate::settings::GeneratorSettings;
+use crate::totals::SeriesStats;
 
 /// Of the collector.
 pub struct CollectorMetrics {
@@ -136,7 +136,7 @@ impl CollectorMetrics {
         }
     }
 
-    pub fn counted(&self, tenant: &str, counts: &Counts) {
+    pub fn counted(&self, tenant: &str, counts: &SpanCounts) {
         let own = [tenant];
         self.spans.with_label_values(&own).inc_by(counts.received);
         self.copies.with_label_values(&own).inc_by(counts.copies);
@@ -177,7 +177,13 @@ impl CollectorMetrics {
     }
 
     /// `before`: what was told the last time.
-    pub fn registry(&self, tenant: &str, settings: &Settings, before: &Stats, now: &Stats) {
+    pub fn registry(
+        &self,
+        tenant: &str,
+        settings: &GeneratorSettings,
+        before: &SeriesStats,
+        now: &SeriesStats,
+    ) {
         let own = [tenant];
         let set = |gauge: &IntGaugeVec, value: u64| {
             let value = i64::try_from(value).unwrap_or(i64::MAX);
@@ -191,7 +197,7 @@ impl CollectorMetrics {
         set(&self.active_entities, now.active_entities);
         set(&self.max_series, settings.totals.max_active_series);
         set(&self.max_entities, settings.totals.max_active_entities);
-        let limited = |stats: &Stats| stats.limited.values().sum();
+        let limited = |stats: &SeriesStats| stats.limited.values().sum();
         add(&self.series[0], before.series_added, now.series_added);
         add(&self.series[1], before.series_removed, now.series_removed);
         add(&self.series[2], limited(before), limited(now));
@@ -222,8 +228,8 @@ impl CollectorMetrics {
         }
     }
 
-    pub fn configured(&self, tenant: &str, settings: Option<&Settings>, problems: usize) {
-        let on = |on: fn(&Settings) -> bool| i64::from(settings.is_some_and(on));
+    pub fn configured(&self, tenant: &str, settings: Option<&GeneratorSettings>, problems: usize) {
+        let on = |on: fn(&GeneratorSettings) -> bool| i64::from(settings.is_some_and(on));
         for (processor, on) in [
             ("span-metrics", on(|own| own.span_metrics.is_some())),
             ("service-graphs", on(|own| own.service_graphs.is_some())),

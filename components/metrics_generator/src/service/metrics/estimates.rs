@@ -4,7 +4,7 @@ use prometheus::IntGaugeVec;
 use vivace_shards::metrics::gauge_vec;
 
 use super::{PREFIX, state_of_tenants};
-use crate::totals::Estimates;
+use crate::totals::DemandEstimates;
 
 pub struct EstimateMetrics {
     series: IntGaugeVec,
@@ -37,7 +37,7 @@ impl EstimateMetrics {
     }
 
     /// `before`: what was told the last time.
-    pub fn tell(&self, tenant: &str, before: &Estimates, now: &Estimates) {
+    pub fn tell(&self, tenant: &str, before: &DemandEstimates, now: &DemandEstimates) {
         let own = [tenant];
         let value = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         let series = self.series.with_label_values(&own);
@@ -82,14 +82,14 @@ mod tests {
             let own = own.filter_map(|line| line.strip_prefix("tempo_metrics_generator_registry_"));
             own.map(str::to_owned).collect()
         };
-        let high = Estimates {
+        let high = DemandEstimates {
             series: 7,
             entities: 5,
             series_by_pattern: Some(3),
             values: [(Arc::from("zone"), 2)].into(),
         };
         let metrics = EstimateMetrics::new();
-        metrics.tell("a", &Estimates::default(), &high);
+        metrics.tell("a", &DemandEstimates::default(), &high);
         assert_eq!(
             told(),
             [
@@ -99,7 +99,7 @@ mod tests {
                 r#"post_sanitization_demand_estimate{tenant="a"} 3"#,
             ]
         );
-        metrics.tell("a", &high, &Estimates::default());
+        metrics.tell("a", &high, &DemandEstimates::default());
         assert_eq!(
             told(),
             [

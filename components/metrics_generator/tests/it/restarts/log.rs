@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::support::Span;
 use bytes::Bytes;
-use vivace_metrics_generator::service::{Commit, Log, Reader};
+use vivace_metrics_generator::service::{CountedOffset, InputLog, InputReader};
 use vivace_shards::time::{sleep, unix_nanos};
 use vivace_shards::{BoxError, rand, shard_count, shard_id};
 
@@ -52,7 +52,7 @@ pub struct Faults {
 pub struct Disk {
     pub partitions: Vec<Vec<Written>>,
     /// With the id of the log.
-    pub committed: RefCell<BTreeMap<u32, (u64, Commit)>>,
+    pub committed: RefCell<BTreeMap<u32, (u64, CountedOffset)>>,
     /// None: nothing is deleted.
     pub kept: Option<RefCell<BTreeMap<u32, u64>>>,
     /// Reading a record takes at most so long.
@@ -112,7 +112,7 @@ pub struct TestReader {
     fetched_ms: i64,
 }
 
-impl Log for TestLog {
+impl InputLog for TestLog {
     type Reader = TestReader;
 
     fn id(&self) -> u64 {
@@ -149,7 +149,10 @@ impl Log for TestLog {
         })
     }
 
-    async fn committed(&self, partitions: &[u32]) -> Result<BTreeMap<u32, Commit>, BoxError> {
+    async fn committed(
+        &self,
+        partitions: &[u32],
+    ) -> Result<BTreeMap<u32, CountedOffset>, BoxError> {
         self.0.call()?;
         let all = self.0.committed.borrow();
         let commit = |partition: &u32| {
@@ -160,7 +163,7 @@ impl Log for TestLog {
         Ok(partitions.iter().filter_map(commit).collect())
     }
 
-    async fn commit(&self, commits: &BTreeMap<u32, Commit>) -> Result<(), BoxError> {
+    async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), BoxError> {
         self.0.call()?;
         let id = self.id();
         for (&partition, &commit) in commits {
@@ -184,7 +187,7 @@ impl Log for TestLog {
     }
 }
 
-impl Reader for TestReader {
+impl InputReader for TestReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         let disk = &self.disk;
         if disk.faults.leaderless == Some(self.partition) {

@@ -17,8 +17,8 @@ use std::time::Duration;
 use log::{Disk, Faults, PARTITIONS, TestLog, Truncation, Written};
 use queues::{Increases, Queues, increases, name_of};
 use tenants::{Changing, TENANTS, Tenant, all_pause, common};
-use vivace_metrics_generator::service::{Commit, Shared, collect, read};
-use vivace_metrics_generator::{Generator, Totals, Value, resolve};
+use vivace_metrics_generator::service::{CountedOffset, SharedGeneratorState, collect, read};
+use vivace_metrics_generator::{Generator, SampleValue, Totals, resolve};
 use vivace_shards::sim::{Ended, ProcessId, Sim};
 use vivace_shards::time::sleep;
 use vivace_shards::{Class, shard_id, shutdown, spawn};
@@ -46,7 +46,7 @@ fn expected(disk: &Disk, tenant: &Tenant) -> Increases {
     totals.add(generator.take(EPOCH_MS).delta, EPOCH_MS);
     let mut found = Increases::new();
     totals.collect(EPOCH_MS, |sample| {
-        if let (Value::Number(value), true) = (&sample.value, sample.at_ms == EPOCH_MS) {
+        if let (SampleValue::Number(value), true) = (&sample.value, sample.at_ms == EPOCH_MS) {
             found.insert(name_of(&sample), *value);
         }
     });
@@ -58,7 +58,7 @@ fn start(sim: &Sim, disk: &Rc<Disk>, queues: &Arc<Queues>, stop: &Rc<Cell<bool>>
     let shards = 1 + sim.below(4) as usize;
     let process = sim.add_process("server", shards);
     let changing = Rc::new(Changing::new(sim.seed(), EPOCH_MS));
-    let shared = Rc::new(Shared::new(shards));
+    let shared = Rc::new(SharedGeneratorState::new(shards));
     let (disk, queues, stop) = (Rc::clone(disk), Arc::clone(queues), Rc::clone(stop));
     sim.start(process, move || {
         let (disk, queues, stop) = (Rc::clone(&disk), Arc::clone(&queues), Rc::clone(&stop));
@@ -152,7 +152,7 @@ fn disk(sim: &Sim, traces: u8, seconds: u64) -> Disk {
     for records in &mut partitions {
         records::number(sim, records, 0);
     }
-    let commits = (0..PARTITIONS).map(|partition| (partition, (7, Commit::default())));
+    let commits = (0..PARTITIONS).map(|partition| (partition, (7, CountedOffset::default())));
     Disk {
         partitions,
         committed: RefCell::new(commits.collect()),

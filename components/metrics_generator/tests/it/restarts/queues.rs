@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
-use vivace_metrics_generator::service::{Opened, Sink, Sinks};
-use vivace_metrics_generator::{Sample, Value};
+use vivace_metrics_generator::service::{Opened, SampleSink, SampleSinks};
+use vivace_metrics_generator::{Sample, SampleValue};
 use vivace_shards::{BoxError, rand};
 
 /// What a tenant's receiver gets, and the newest checkpoint.
@@ -26,7 +26,7 @@ pub struct TestSink {
     pending: Vec<Sample>,
 }
 
-impl Sinks for Queues {
+impl SampleSinks for Queues {
     type Sink = TestSink;
 
     fn tenants(&self) -> Result<Vec<String>, BoxError> {
@@ -42,7 +42,7 @@ impl Sinks for Queues {
     }
 }
 
-impl Sink for TestSink {
+impl SampleSink for TestSink {
     fn configure(&mut self, _: &GeneratorLimits) {}
 
     fn push(&mut self, sample: &Sample, _: &str) {
@@ -86,7 +86,7 @@ pub fn increases(samples: &[Sample]) -> Increases {
     for sample in samples {
         let name = name_of(sample);
         let value = match sample.value {
-            Value::Number(value) => value,
+            SampleValue::Number(value) => value,
             _ => 0.0,
         };
         let Some((at_ms, before)) = last.insert(name.clone(), (sample.at_ms, value)) else {

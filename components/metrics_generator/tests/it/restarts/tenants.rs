@@ -8,7 +8,7 @@ use super::queues::Increases;
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
 use vivace_config::types::secs;
 use vivace_config::{Config, Resolver, TenantLimits};
-use vivace_metrics_generator::service::{Common, Overrides};
+use vivace_metrics_generator::service::{GeneratorEnvironment, OverridesSource};
 
 /// What has to hold whatever happens.
 #[derive(PartialEq)]
@@ -116,10 +116,10 @@ impl Tenant {
 }
 
 /// Series end soon, and so do tenants of which nothing comes.
-pub fn common() -> Common {
+pub fn common() -> GeneratorEnvironment {
     let mut config = Config::default().metrics_generator;
     config.registry.stale_duration = secs(20);
-    Common {
+    GeneratorEnvironment {
         config,
         instance: "host".to_owned(),
     }
@@ -174,7 +174,7 @@ impl Changing {
     }
 }
 
-impl Overrides for Changing {
+impl OverridesSource for Changing {
     fn of(&self, tenant: &str) -> Arc<TenantLimits> {
         let own = &self.versions[self.version()][tenant];
         Arc::clone(self.all_off().unwrap_or(own))

@@ -14,7 +14,7 @@ fn packed_columns_give_the_same_series_and_exemplars_as_decoded_pages() {
         store.metas.truncate(1);
         store.objects.retain(|key, _| !key.contains("sidecar"));
         let pair = Pair {
-            without: Querier::new(Rc::new(store.clone()), Caches::new(0)),
+            without: Querier::new(Rc::new(store.clone()), QuerierCaches::new(0)),
             ..Pair::new(store)
         };
         let queries = [

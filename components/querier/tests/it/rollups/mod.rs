@@ -11,7 +11,7 @@ use fastrand::Rng;
 use vivace_columns::Level;
 use vivace_model::TraceId;
 use vivace_protocol::internal::*;
-use vivace_querier::{Caches, Querier, View};
+use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::{MetricsRequest, Series};
 use vivace_traceql::AccessFilter;
 
@@ -25,7 +25,7 @@ const DENSE: Traffic = Traffic {
 
 /// Queriers over the same blocks.
 struct Pair {
-    view: View,
+    view: TenantView,
     with: Querier,
     without: Querier,
 }
@@ -40,9 +40,9 @@ impl Pair {
     fn new(store: Store) -> Self {
         let mut bare = store.clone();
         bare.objects.retain(|key, _| !key.contains("sidecar"));
-        let querier = |store| Querier::new(Rc::new(store), Caches::new(256 << 20));
+        let querier = |store| Querier::new(Rc::new(store), QuerierCaches::new(256 << 20));
         Self {
-            view: View {
+            view: TenantView {
                 tenant: TENANT.into(),
                 live: Arc::default(),
                 blocks: store.metas.clone().into(),

@@ -13,7 +13,7 @@ use vivace_block::{BlockMeta, Countable};
 use vivace_block_reader::OpenBlock;
 use vivace_model::SpanBatch;
 use vivace_pause::never;
-use vivace_querier::{Blocks, Part, StoreError};
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError};
 use vivace_shards::sim::{Ended, Sim};
 
 pub use self::store::{Data, Sections, Store};
@@ -118,7 +118,7 @@ impl Bucket {
     }
 }
 
-impl Blocks for Bucket {
+impl BlockSource for Bucket {
     fn of_tenant(&self, _: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         Ok(self.live.iter().chain(&self.marked).cloned().collect())
     }
@@ -138,14 +138,14 @@ impl Blocks for Bucket {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         let object = self.objects.get(key).cloned();
         async move {
             if self.refuses {
-                return Err(StoreError::Refused("HTTP 400".to_owned()));
+                return Err(ObjectReadError::Refused("HTTP 400".to_owned()));
             }
-            let object = object.ok_or(StoreError::NotFound)?;
+            let object = object.ok_or(ObjectReadError::NotFound)?;
             Ok(match part.range() {
                 Some(range) => object.slice(range.start as usize..range.end as usize),
                 None => object,

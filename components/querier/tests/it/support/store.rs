@@ -22,7 +22,7 @@ use vivace_columns::OwnLimit;
 use vivace_model::Partitions;
 use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
-use vivace_querier::{Blocks, Part, StoreError};
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError};
 use vivace_sidecar::rollup::RollupBuilder;
 use vivace_sidecar::{build, build_with};
 
@@ -113,7 +113,7 @@ impl Store {
     }
 }
 
-impl Blocks for Store {
+impl BlockSource for Store {
     fn of_tenant(&self, _: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         Ok(self.metas.clone().into())
     }
@@ -129,17 +129,18 @@ impl Blocks for Store {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         self.reads.borrow_mut().push(key.into());
         if self.stalls_sidecars.get() && key.contains("sidecar") {
             return std::future::pending().boxed_local();
         }
         if self.fails_sidecars.get() && key.contains("sidecar") {
             let (text, retryable) = ("HTTP 503".into(), true);
-            return std::future::ready(Err(StoreError::Other { text, retryable })).boxed_local();
+            return std::future::ready(Err(ObjectReadError::Other { text, retryable }))
+                .boxed_local();
         }
-        let object = self.objects.get(key).ok_or(StoreError::NotFound);
+        let object = self.objects.get(key).ok_or(ObjectReadError::NotFound);
         let read = object.map(|object| match part.range() {
             Some(range) => object.slice(range.start as usize..range.end as usize),
             None => object.clone(),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_protocol::internal::{Gaps, wire};
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::RemoteError;
 
@@ -27,36 +27,36 @@ pub fn is_of_other_release(error: &RemoteError) -> bool {
 }
 
 /// What the other process has said, or why it has said nothing.
-pub fn remote_error(error: RemoteError) -> SourceError {
+pub fn remote_error(error: RemoteError) -> TraceSourceError {
     let text = error.to_string();
     match error {
         RemoteError::Failed { status, .. } => match status.code {
-            Code::ResourceExhausted => SourceError::Busy(status.message),
-            Code::Aborted => SourceError::Outdated(status.message),
+            Code::ResourceExhausted => TraceSourceError::Busy(status.message),
+            Code::Aborted => TraceSourceError::Outdated(status.message),
             Code::Internal if status.message.ends_with(OTHER_LOG) => {
-                SourceError::Outdated(status.message)
+                TraceSourceError::Outdated(status.message)
             }
-            Code::FailedPrecondition => SourceError::Incomplete(text),
-            Code::Internal if status.message.ends_with(LAGS) => SourceError::Incomplete(text),
-            Code::DataLoss => damaged(&status.message).unwrap_or(SourceError::Failed(text)),
+            Code::FailedPrecondition => TraceSourceError::Incomplete(text),
+            Code::Internal if status.message.ends_with(LAGS) => TraceSourceError::Incomplete(text),
+            Code::DataLoss => damaged(&status.message).unwrap_or(TraceSourceError::Failed(text)),
             // The connection broke, or it stops.
             Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded => {
-                SourceError::Unavailable(text)
+                TraceSourceError::Unavailable(text)
             }
-            Code::Unimplemented => SourceError::Unavailable(format!(
+            Code::Unimplemented => TraceSourceError::Unavailable(format!(
                 "{text}; the peer runs a different release: a retry may succeed during a rolling upgrade"
             )),
-            _ => SourceError::Failed(text),
+            _ => TraceSourceError::Failed(text),
         },
-        RemoteError::Busy { .. } | RemoteError::Memory { .. } => SourceError::Busy(text),
-        error if error.is_retryable() => SourceError::Unavailable(text),
-        _ => SourceError::Failed(text),
+        RemoteError::Busy { .. } | RemoteError::Memory { .. } => TraceSourceError::Busy(text),
+        error if error.is_retryable() => TraceSourceError::Unavailable(text),
+        _ => TraceSourceError::Failed(text),
     }
 }
 
-fn damaged(message: &str) -> Option<SourceError> {
+fn damaged(message: &str) -> Option<TraceSourceError> {
     let (block, cause) = message.split_once(": ")?;
-    Some(SourceError::Damaged {
+    Some(TraceSourceError::Damaged {
         block: Uuid::parse_str(block).ok()?.as_u128(),
         cause: cause.to_owned(),
     })
@@ -73,20 +73,23 @@ mod tests {
         let peer = SocketAddr::from(([10, 0, 0, 1], 9095));
         let received = |status| remote_error(RemoteError::Failed { peer, status });
         let cause = "data.parquet: no Parquet file".to_owned();
-        let sent = peer_status(&SourceError::Damaged { block: 7, cause });
+        let sent = peer_status(&TraceSourceError::Damaged { block: 7, cause });
         assert!(matches!(
             received(sent),
-            SourceError::Damaged { block: 7, cause } if cause == "data.parquet: no Parquet file"
+            TraceSourceError::Damaged { block: 7, cause } if cause == "data.parquet: no Parquet file"
         ));
-        let sent = peer_status(&SourceError::Incomplete("it lags".into()));
-        assert!(matches!(received(sent), SourceError::Incomplete(_)));
+        let sent = peer_status(&TraceSourceError::Incomplete("it lags".into()));
+        assert!(matches!(received(sent), TraceSourceError::Incomplete(_)));
         // As earlier releases send them.
         let old = |text: &str| received(Status::new(Code::Internal, text));
         let lags = old("live-store: it lags behind, and cannot guarantee complete results");
-        assert!(matches!(lags, SourceError::Incomplete(_)));
+        assert!(matches!(lags, TraceSourceError::Incomplete(_)));
         let other_log = old("live-store: it has records of another ingest log");
-        assert!(matches!(other_log, SourceError::Outdated(_)));
-        assert!(matches!(old("division by zero"), SourceError::Failed(_)));
+        assert!(matches!(other_log, TraceSourceError::Outdated(_)));
+        assert!(matches!(
+            old("division by zero"),
+            TraceSourceError::Failed(_)
+        ));
     }
 
     #[test]

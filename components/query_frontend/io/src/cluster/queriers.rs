@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use vivace_querier_io::Joining;
+use vivace_querier_io::JoinMessage;
 use vivace_shards::Class;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::{Connection, ConnectionOptions};
@@ -25,7 +25,7 @@ pub struct Joined(Mutex<BTreeMap<SocketAddr, Instant>>);
 
 impl Joined {
     /// A querier has called from this address.
-    pub fn heard(&self, from: IpAddr, joining: &Joining) -> Result<(), Status> {
+    pub fn heard(&self, from: IpAddr, joining: &JoinMessage) -> Result<(), Status> {
         let querier = SocketAddr::new(joining.address.unwrap_or(from), joining.port);
         let mut all = self.all();
         let now = Instant::now();
@@ -158,7 +158,7 @@ mod tests {
             if is_deaf {
                 std::future::pending::<()>().await;
             }
-            joined.heard(call.peer.ip(), &Joining::decode(&call.message)?)?;
+            joined.heard(call.peer.ip(), &JoinMessage::decode(&call.message)?)?;
             Ok(bytes::Bytes::new())
         });
         let listener = TcpListener::bind(address, ListenOptions::default())?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use vivace_engine::{Met, Part};
 use vivace_model::TraceId;
 use vivace_querier::{Error, FoundMemory};
-use vivace_redaction::Redaction;
+use vivace_redaction::RunningRedaction;
 use vivace_shards::event::Event;
 
 /// Traces that the jobs of a query leave to its last ones, which see all of their spans at once.
@@ -22,11 +22,11 @@ pub(super) struct Apart {
     /// Those that can match, ascending; known when all have answered.
     traces: OnceCell<Vec<TraceId>>,
     /// Those of the traces that nobody may see.
-    hidden: Option<Arc<Redaction>>,
+    hidden: Option<Arc<RunningRedaction>>,
 }
 
 impl Apart {
-    pub fn new(jobs: usize, shares: usize, hidden: Option<Arc<Redaction>>) -> Self {
+    pub fn new(jobs: usize, shares: usize, hidden: Option<Arc<RunningRedaction>>) -> Self {
         Self {
             waiting: Cell::new(jobs),
             met: RefCell::default(),

@@ -9,8 +9,8 @@ use vivace_messages::block_error;
 use vivace_protocol::internal::{
     Cost, Gaps, JobOutput, LiveData, Partial, QueryJob, Question, Source, TraceSet,
 };
-use vivace_querier::{Answer, FoundMemory, Overlap, QueryPlan};
-use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
+use vivace_querier::{FoundMemory, JobAnswer, Overlap, QueryPlan};
+use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, TraceSourceError};
 use vivace_shards::trace::Span;
 
 use super::apart::Apart;
@@ -39,7 +39,7 @@ struct Cut<T> {
 }
 
 impl<T> Cut<T> {
-    async fn unit(&self, source: Source) -> Result<(T, Cost), SourceError> {
+    async fn unit(&self, source: Source) -> Result<(T, Cost), TraceSourceError> {
         let span = Span::current();
         match &source {
             _ if !span.is_recording() => {}
@@ -57,7 +57,7 @@ impl<T> Cut<T> {
     }
 
     /// The same for live data of another process.
-    async fn live(&self, live: &LiveData) -> Result<(T, Cost), SourceError> {
+    async fn live(&self, live: &LiveData) -> Result<(T, Cost), TraceSourceError> {
         Span::current().text("query.source", "live");
         let Inner {
             workers, querier, ..
@@ -70,12 +70,12 @@ impl<T> Cut<T> {
     }
 
     /// The result of a job whose data the query goes on without. It is made here, so no cache ever has it.
-    async fn nothing(&self) -> Result<(T, Cost), SourceError> {
+    async fn nothing(&self) -> Result<(T, Cost), TraceSourceError> {
         let answer = self.inner.querier.run(&self.job, Source::Live(Vec::new()));
         self.found(answer.await.map_err(|error| block_error(&error))?)
     }
 
-    fn found(&self, answer: Answer) -> Result<(T, Cost), SourceError> {
+    fn found(&self, answer: JobAnswer) -> Result<(T, Cost), TraceSourceError> {
         let Partial { found, apart, cost } = answer.partial;
         let left = self.apart.answered(apart);
         left.map_err(|error| block_error(&error))?;
@@ -84,7 +84,7 @@ impl<T> Cut<T> {
         Ok((taken(found, self.take)?, cost))
     }
 
-    async fn traces(&self, share: usize) -> Result<(T, Cost), SourceError> {
+    async fn traces(&self, share: usize) -> Result<(T, Cost), TraceSourceError> {
         Span::current().text("query.source", "traces");
         let may_match = |met| self.plan.may_match(met);
         let ids = self.apart.share(share, &may_match).await;
@@ -95,16 +95,18 @@ impl<T> Cut<T> {
     }
 }
 
-pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, SourceError> {
+pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, TraceSourceError> {
     let other = || {
-        SourceError::Failed("internal error: the response type does not match the request".into())
+        TraceSourceError::Failed(
+            "internal error: the response type does not match the request".into(),
+        )
     };
     take(found).ok_or_else(other)
 }
 
 /// Nothing to do.
-pub(super) fn no_jobs<T>() -> Jobs<T> {
-    Jobs {
+pub(super) fn no_jobs<T>() -> FrontendJobs<T> {
+    FrontendJobs {
         jobs: Vec::new(),
         blocks: 0,
         block_bytes: 0,
@@ -121,7 +123,7 @@ impl Inner {
         held: Rc<Held>,
         target: u64,
         take: Take<T>,
-    ) -> Result<Jobs<T>, SourceError> {
+    ) -> Result<FrontendJobs<T>, TraceSourceError> {
         let overlap = match self.plan(&job)?.needs_whole_traces() {
             true => {
                 let elsewhere = self.workers.list(&held.coverage, &held.elsewhere).await?;
@@ -175,10 +177,11 @@ impl Inner {
             apart: Apart::new(elsewhere.len() + units.len(), shares, redaction),
             _memory: memory,
         });
-        let mut jobs: Vec<Job<T>> = Vec::with_capacity(elsewhere.len() + units.len() + shares);
+        let mut jobs: Vec<FrontendJob<T>> =
+            Vec::with_capacity(elsewhere.len() + units.len() + shares);
         for live in elsewhere {
             let (cut, live) = (Rc::clone(&cut), Rc::new(live));
-            jobs.push(Job {
+            jobs.push(FrontendJob {
                 bytes: 0,
                 newest: u64::MAX,
                 run: Box::new(move || {
@@ -189,7 +192,7 @@ impl Inner {
         }
         for unit in units {
             let cut = Rc::clone(&cut);
-            jobs.push(Job {
+            jobs.push(FrontendJob {
                 bytes: unit.bytes,
                 newest: unit.newest,
                 run: Box::new(move || {
@@ -200,7 +203,7 @@ impl Inner {
         }
         for share in 0..shares {
             let cut = Rc::clone(&cut);
-            jobs.push(Job {
+            jobs.push(FrontendJob {
                 bytes: 0,
                 newest: u64::MAX,
                 run: Box::new(move || {
@@ -209,7 +212,7 @@ impl Inner {
                 }),
             });
         }
-        Ok(Jobs {
+        Ok(FrontendJobs {
             jobs,
             blocks,
             block_bytes,

@@ -10,5 +10,5 @@ mod unsampled;
 mod view;
 mod workers;
 
-pub use source::Queries;
+pub use source::ShardQueries;
 pub use workers::{Others, Workers};

@@ -8,12 +8,12 @@ use vivace_engine::AnswerOptions;
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{Caller, Question, SearchQuestion, TraceSet};
-use vivace_query_frontend::{Need, SourceError};
-use vivace_redaction::Redaction;
+use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
+use vivace_redaction::RunningRedaction;
 
 use super::jobs::taken;
 use super::search::traces;
-use super::source::Queries;
+use super::source::ShardQueries;
 use super::view::Live;
 
 /// Traces that one redaction removes: every query has to know them until it is done.
@@ -36,14 +36,14 @@ fn search_question(query: &str, window: RangeInclusive<u64>) -> SearchQuestion {
     }
 }
 
-impl Queries {
+impl ShardQueries {
     /// How many of the traces that are meant exist. Fails if a block or partition can't be read.
     #[boxed]
     pub async fn count_to_redact(
         &self,
         tenant: &str,
         criteria: &Criteria,
-    ) -> Result<usize, SourceError> {
+    ) -> Result<usize, TraceSourceError> {
         let caller = &Caller::unrestricted(tenant);
         let found = match criteria {
             Criteria::TraceIds(ids) => self.existing(caller, ids).await?,
@@ -53,7 +53,11 @@ impl Queries {
     }
 
     /// Those of these traces that have a span anywhere.
-    async fn existing(&self, caller: &Caller, ids: &[[u8; 16]]) -> Result<TraceSet, SourceError> {
+    async fn existing(
+        &self,
+        caller: &Caller,
+        ids: &[[u8; 16]],
+    ) -> Result<TraceSet, TraceSourceError> {
         let (inner, window) = (&self.inner, 0..=u64::MAX);
         let mut ids: Vec<TraceId> = ids.iter().map(|id| TraceId(*id)).collect();
         ids.sort_unstable();
@@ -61,7 +65,7 @@ impl Queries {
         let question = search_question("{}", window.clone());
         let job = inner.job(caller, Question::Search(question));
         let held = inner
-            .view(caller, &window, |_| true, Need::Everything)
+            .view(caller, &window, |_| true, RequiredCoverage::Everything)
             .await?;
         let mut all = TraceSet::default();
         for some in ids.chunks(IDS_AT_ONCE) {
@@ -87,12 +91,12 @@ impl Queries {
         &self,
         caller: &Caller,
         question: &SearchQuestion,
-    ) -> Result<Vec<TraceId>, SourceError> {
+    ) -> Result<Vec<TraceId>, TraceSourceError> {
         let Some(samplers) = self.samplers_of(&caller.tenant) else {
             return Ok(Vec::new());
         };
         let recent = samplers.matching(&caller.tenant, question).await;
-        recent.map_err(|error| SourceError::Unavailable(error.to_string()))
+        recent.map_err(|error| TraceSourceError::Unavailable(error.to_string()))
     }
 
     /// Finds the traces that are meant, and how far the ingest log has spans of theirs.
@@ -101,17 +105,20 @@ impl Queries {
         &self,
         tenant: &str,
         criteria: &Criteria,
-    ) -> Result<Redaction, SourceError> {
+    ) -> Result<RunningRedaction, TraceSourceError> {
         let caller = &Caller::unrestricted(tenant);
         let traces = match criteria {
             Criteria::TraceIds(ids) => ids.iter().map(|id| TraceId(*id)).collect(),
             Criteria::Query { text, window } => self.matching(caller, text, *window).await?,
         };
-        let mut redaction = Redaction {
+        let mut redaction = RunningRedaction {
             traces,
-            ..Redaction::default()
+            ..RunningRedaction::default()
         };
-        let (blocks, live, _) = self.inner.places(caller, Need::Everything).await?;
+        let (blocks, live, _) = self
+            .inner
+            .places(caller, RequiredCoverage::Everything)
+            .await?;
         redaction.log = blocks.commits.log;
         match live {
             Live::Here(snapshots) => {
@@ -136,7 +143,7 @@ impl Queries {
         caller: &Caller,
         query: &str,
         window: Option<(i64, i64)>,
-    ) -> Result<TraceSet, SourceError> {
+    ) -> Result<TraceSet, TraceSourceError> {
         let inner = &self.inner;
         let nanos = |time| u64::try_from(time).unwrap_or(0);
         let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
@@ -146,7 +153,7 @@ impl Queries {
         all.extend(self.in_samplers(caller, &question).await?);
         let job = inner.job(caller, Question::Search(question));
         let held = inner
-            .view(caller, &window, |_| true, Need::Everything)
+            .view(caller, &window, |_| true, RequiredCoverage::Everything)
             .await?;
         let target = inner.search.target_bytes;
         let jobs = inner.jobs(job, held, target, traces).await?.jobs;
@@ -155,7 +162,7 @@ impl Queries {
         let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
         loop {
             if all.len() > TRACES_MOST {
-                return Err(SourceError::Failed(format!(
+                return Err(TraceSourceError::Failed(format!(
                     "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
                 )));
             }

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use vivace_block::BlockMeta;
 use vivace_cache::{Caches, Role};
 use vivace_protocol::internal::{Cost, QueryJob, Question, Source, wire};
-use vivace_querier::Answer;
-use vivace_query_frontend::SourceError;
+use vivace_querier::JobAnswer;
+use vivace_query_frontend::TraceSourceError;
 
 use super::source::Inner;
 use super::workers::partial;
@@ -23,7 +23,7 @@ impl Inner {
         &self,
         job: &Arc<QueryJob>,
         source: Source,
-    ) -> Result<Answer, SourceError> {
+    ) -> Result<JobAnswer, TraceSourceError> {
         let Some((caches, asked, name)) = self.remembered(job, &source) else {
             return self.run(job, source).await;
         };

@@ -11,8 +11,8 @@ use vivace_engine::TraceResult;
 use vivace_messages::block_error;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, JobOutput, QueryJob, Question};
-use vivace_querier::{View, block_of_sort_key, with_sort_keys};
-use vivace_query_frontend::{Jobs, SearchSpec, SourceError};
+use vivace_querier::{TenantView, block_of_sort_key, with_sort_keys};
+use vivace_query_frontend::{FrontendJobs, SearchSpec, TraceSourceError};
 
 use super::jobs::{no_jobs, taken};
 use super::source::Inner;
@@ -34,7 +34,7 @@ impl Inner {
         self: &Rc<Self>,
         caller: &Caller,
         spec: &SearchSpec,
-    ) -> Result<Jobs<Vec<TraceResult>>, SourceError> {
+    ) -> Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError> {
         let job = self.search_job(caller, spec);
         if self.plan(&job)?.is_never() {
             return Ok(no_jobs());
@@ -53,7 +53,11 @@ impl Inner {
         self.job(caller, Question::Search(with_sort_keys(&spec.question)))
     }
 
-    async fn view_of(&self, caller: &Caller, spec: &SearchSpec) -> Result<Rc<Held>, SourceError> {
+    async fn view_of(
+        &self,
+        caller: &Caller,
+        spec: &SearchSpec,
+    ) -> Result<Rc<Held>, TraceSourceError> {
         let window = &spec.question.window;
         let need = self.search.need(*window.end());
         self.view(caller, window, |_| true, need).await
@@ -65,7 +69,7 @@ impl Inner {
         caller: &Caller,
         spec: &SearchSpec,
         found: Vec<TraceResult>,
-    ) -> Result<Vec<TraceResult>, SourceError> {
+    ) -> Result<Vec<TraceResult>, TraceSourceError> {
         let job = self.search_job(caller, spec);
         // Then each trace was evaluated whole already.
         let are_whole = self.plan(&job)?.needs_whole_traces();
@@ -121,10 +125,10 @@ impl Inner {
 /// The traces of which only a sort key is known, by block, each block as a view of its own. Those that are not in that block alone
 /// are in `several` afterwards.
 fn in_their_blocks(
-    view: &View,
+    view: &TenantView,
     found: &[TraceResult],
     several: &mut BTreeSet<TraceId>,
-) -> Vec<(View, Vec<TraceId>)> {
+) -> Vec<(TenantView, Vec<TraceId>)> {
     let mut by_block: BTreeMap<Uuid, Vec<TraceId>> = BTreeMap::new();
     for one in found {
         let Some(block) = block_of_sort_key(one) else {
@@ -139,7 +143,7 @@ fn in_their_blocks(
     }
     let own_view = |meta: &Arc<BlockMeta>| {
         let ids = by_block.remove(&meta.block_id)?;
-        let view = View {
+        let view = TenantView {
             tenant: Arc::clone(&view.tenant),
             live: Arc::default(),
             blocks: [Arc::clone(meta)].into(),

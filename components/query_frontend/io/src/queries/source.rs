@@ -14,8 +14,12 @@ use vivace_protocol::internal::{
     Caller, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion, TraceSet,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Answer, Operation, Querier, QueryPlan, RequestMetrics, matching_spans};
-use vivace_query_frontend::{Jobs, LivePolicy, Need, QuerySource, SearchSpec, SourceError};
+use vivace_querier::{
+    JobAnswer, Querier, QueryOperation, QueryPlan, RequestMetrics, matching_spans,
+};
+use vivace_query_frontend::{
+    FrontendJobs, LivePolicy, QuerySource, RequiredCoverage, SearchSpec, TraceSourceError,
+};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_redaction::Redactions;
 use vivace_tenants::ShardLimits;
@@ -24,11 +28,11 @@ use vivace_traceql::Query;
 use super::jobs::no_jobs;
 use super::workers::Workers;
 use crate::timeout::JobTimeout;
-use crate::{Deps, Samplers};
+use crate::{FrontendDeps, Samplers};
 
 /// Queries of one shard; cheap to clone.
 #[derive(Clone)]
-pub struct Queries {
+pub struct ShardQueries {
     pub(super) inner: Rc<Inner>,
 }
 
@@ -38,7 +42,7 @@ pub(super) struct Inner {
     pub(super) redactions: Arc<Redactions>,
     pub(super) samplers: Option<Rc<dyn Samplers>>,
     pub(super) limits: Rc<ShardLimits>,
-    /// See [`Deps::build`].
+    /// See [`FrontendDeps::build`].
     pub(super) build: String,
     /// Of searches and tags.
     pub(super) search: Settings,
@@ -60,16 +64,16 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Of a query whose range ends at this time, in Unix nanoseconds.
-    pub(super) fn need(&self, end: u64) -> Need {
+    pub(super) fn need(&self, end: u64) -> RequiredCoverage {
         match self.live.needs_live_data(end) {
-            true => Need::LiveData,
-            false => Need::Nothing,
+            true => RequiredCoverage::LiveData,
+            false => RequiredCoverage::Nothing,
         }
     }
 }
 
-impl Queries {
-    pub(crate) fn new(deps: Deps, requests: Option<RequestMetrics>) -> Self {
+impl ShardQueries {
+    pub(crate) fn new(deps: FrontendDeps, requests: Option<RequestMetrics>) -> Self {
         let config = deps.limits.config();
         let frontend = &config.query_frontend;
         let live =
@@ -131,7 +135,7 @@ impl Inner {
         })
     }
 
-    pub(super) fn plan(&self, job: &Arc<QueryJob>) -> Result<Rc<QueryPlan>, SourceError> {
+    pub(super) fn plan(&self, job: &Arc<QueryJob>) -> Result<Rc<QueryPlan>, TraceSourceError> {
         self.querier.plan(job).map_err(|error| block_error(&error))
     }
 
@@ -140,9 +144,9 @@ impl Inner {
         &self,
         job: &Arc<QueryJob>,
         source: Source,
-    ) -> Result<Answer, SourceError> {
+    ) -> Result<JobAnswer, TraceSourceError> {
         let timer = self.requests.as_ref();
-        let timer = timer.map(|requests| requests.begin(Operation::of(job)));
+        let timer = timer.map(|requests| requests.begin(QueryOperation::of(job)));
         let timeout = match source {
             // These jobs grow with the query, not up to `target_bytes_per_job`.
             Source::Traces { .. } => JobTimeout::default(),
@@ -162,7 +166,7 @@ impl Inner {
         self: &Rc<Self>,
         caller: &Caller,
         question: MetricsQuestion,
-    ) -> Result<Jobs<Partials>, SourceError> {
+    ) -> Result<FrontendJobs<Partials>, TraceSourceError> {
         let MetricsRequest { start, end, .. } = question.request;
         let samplers = self.samplers_for(&caller.tenant, &question.query);
         let job = self.job(caller, Question::Metrics(question));
@@ -191,7 +195,7 @@ impl Inner {
         self: &Rc<Self>,
         caller: &Caller,
         question: TagsQuestion,
-    ) -> Result<Jobs<FoundTags>, SourceError> {
+    ) -> Result<FrontendJobs<FoundTags>, TraceSourceError> {
         let window = question.window.clone();
         let filter = question.filter.as_deref().unwrap_or_default();
         let samplers = self.samplers_for(&caller.tenant, filter);
@@ -214,12 +218,12 @@ fn is_written_once(meta: &BlockMeta) -> bool {
     meta.replication_factor == 1
 }
 
-impl QuerySource for Queries {
+impl QuerySource for ShardQueries {
     fn search<'a>(
         &'a self,
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Vec<TraceResult>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError>> {
         async move { self.inner.search(caller, &spec).await }.boxed_local()
     }
 
@@ -228,7 +232,7 @@ impl QuerySource for Queries {
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
         found: Vec<TraceResult>,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, TraceSourceError>> {
         async move { self.inner.complete(caller, &spec, found).await }.boxed_local()
     }
 
@@ -236,7 +240,7 @@ impl QuerySource for Queries {
         &'a self,
         caller: &'a Caller,
         question: MetricsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         async move { self.inner.metrics(caller, question).await }.boxed_local()
     }
 
@@ -249,7 +253,7 @@ impl QuerySource for Queries {
         &'a self,
         caller: &'a Caller,
         question: TagsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<FoundTags>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<FoundTags>, TraceSourceError>> {
         async move { self.inner.tags(caller, question).await }.boxed_local()
     }
 
@@ -258,7 +262,7 @@ impl QuerySource for Queries {
         query: &'a Query,
         _: TraceId,
         fragments: &'a [Fragment],
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, TraceSourceError>> {
         async move {
             let found = matching_spans(query, fragments).await;
             found.map_err(|error| block_error(&error))

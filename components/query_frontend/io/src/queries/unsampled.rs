@@ -11,7 +11,7 @@ use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
 use vivace_messages::block_error;
 use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
-use vivace_query_frontend::{Job, Jobs, SharedGaps, SourceError};
+use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, TraceSourceError};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
 use vivace_traceql::parse;
@@ -41,7 +41,7 @@ struct Unsampled<T> {
 }
 
 impl<T> Unsampled<T> {
-    async fn run(&self, range: &RecentRange) -> Result<(T, Cost), SourceError> {
+    async fn run(&self, range: &RecentRange) -> Result<(T, Cost), TraceSourceError> {
         Span::current().text("query.source", "recent");
         let (querier, mut found) = (&self.inner.querier, None);
         if !self.unavailable.borrow().contains(&range.partition) {
@@ -92,7 +92,7 @@ impl Inner {
         job: Arc<QueryJob>,
         window: &RangeInclusive<u64>,
         take: Take<T>,
-    ) -> Jobs<T> {
+    ) -> FrontendJobs<T> {
         // A trace may overlap the window of a search with some spans before it and the others after it.
         let read = match job.question {
             Question::Search(_) => *window.start()..=u64::MAX,
@@ -117,7 +117,7 @@ impl Inner {
         ranges.sort_by_key(|one| (Reverse((one.newest, one.offsets.end)), one.partition));
         let job_of = |range: RecentRange| {
             let query = Rc::clone(&query);
-            Job {
+            FrontendJob {
                 bytes: range.bytes,
                 newest: range.newest,
                 run: Box::new(move || {
@@ -126,7 +126,7 @@ impl Inner {
                 }),
             }
         };
-        Jobs {
+        FrontendJobs {
             jobs: ranges.into_iter().map(job_of).collect(),
             blocks: 0,
             block_bytes: 0,

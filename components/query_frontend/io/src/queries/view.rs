@@ -12,8 +12,8 @@ use vivace_messages::Snapshot;
 use vivace_messages::{ask_error, block_error, lookup_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob};
-use vivace_querier::{Answer, View};
-use vivace_query_frontend::{Coverage, Extent, Need, SourceError};
+use vivace_querier::{JobAnswer, TenantView};
+use vivace_query_frontend::{Coverage, RecordExtent, RequiredCoverage, TraceSourceError};
 use vivace_shards::memory::Charge;
 
 use super::source::Inner;
@@ -31,7 +31,7 @@ const UNSETTLED: &str =
 
 /// A view, and the memory of what was read back from the log for it.
 pub(super) struct Held {
-    pub view: View,
+    pub view: TenantView,
     /// Live data of other processes, by partition.
     pub elsewhere: Vec<LiveData>,
     pub coverage: Coverage,
@@ -40,9 +40,9 @@ pub(super) struct Held {
 
 impl Held {
     /// The query goes on without a damaged block, if it may. Any other error comes back.
-    pub fn skip_damaged(&self, error: SourceError) -> Result<(), SourceError> {
+    pub fn skip_damaged(&self, error: TraceSourceError) -> Result<(), TraceSourceError> {
         match error {
-            SourceError::Damaged { block, cause } => {
+            TraceSourceError::Damaged { block, cause } => {
                 let block = Gap::Block(Uuid::from_u128(block));
                 self.coverage.skip(block, &cause)
             }
@@ -51,7 +51,7 @@ impl Held {
     }
 
     /// Takes the blocks that the query goes on without out of a view. False: it has none of them.
-    fn remove_skipped(&self, view: &mut View) -> bool {
+    fn remove_skipped(&self, view: &mut TenantView) -> bool {
         let is_skipped =
             |meta: &Arc<BlockMeta>| self.coverage.is_skipped(Gap::Block(meta.block_id));
         let has_any = view.blocks.iter().any(is_skipped);
@@ -78,13 +78,13 @@ impl Inner {
         caller: &Caller,
         window: &RangeInclusive<u64>,
         wanted: fn(&BlockMeta) -> bool,
-        need: Need,
-    ) -> Result<Rc<Held>, SourceError> {
+        need: RequiredCoverage,
+    ) -> Result<Rc<Held>, TraceSourceError> {
         let tenant = &caller.tenant;
         let (start, end) = (window.start() / NANOS, window.end() / NANOS);
         // Spans move from samplers to live data, so samplers are asked first. A redaction has searched them itself.
         let overdue = match &self.samplers {
-            Some(samplers) if need != Need::Everything && samplers.may_have(tenant) => {
+            Some(samplers) if need != RequiredCoverage::Everything && samplers.may_have(tenant) => {
                 samplers.overdue(tenant).await
             }
             _ => Gaps::default(),
@@ -109,7 +109,7 @@ impl Inner {
             Live::Elsewhere(live) => elsewhere = live,
         }
         Ok(Rc::new(Held {
-            view: View::new(Arc::clone(tenant), batches, blocks, start, end),
+            view: TenantView::new(Arc::clone(tenant), batches, blocks, start, end),
             elsewhere,
             coverage,
             _charges: charges,
@@ -117,7 +117,11 @@ impl Inner {
     }
 
     /// The view for some traces, these ascending: with what other processes have of them.
-    pub(super) async fn whole(&self, held: &Held, traces: &[TraceId]) -> Result<View, SourceError> {
+    pub(super) async fn whole(
+        &self,
+        held: &Held,
+        traces: &[TraceId],
+    ) -> Result<TenantView, TraceSourceError> {
         let mut view = held.view.clone();
         held.remove_skipped(&mut view);
         if !held.elsewhere.is_empty() {
@@ -132,9 +136,9 @@ impl Inner {
         &self,
         job: &Arc<QueryJob>,
         held: &Held,
-        mut view: View,
+        mut view: TenantView,
         traces: &[TraceId],
-    ) -> Result<Answer, SourceError> {
+    ) -> Result<JobAnswer, TraceSourceError> {
         loop {
             let error = match self.run(job, view.traces(traces.to_vec())).await {
                 Ok(answer) => return Ok(answer),
@@ -143,7 +147,7 @@ impl Inner {
             let text = error.to_string();
             held.skip_damaged(error)?;
             if !held.remove_skipped(&mut view) {
-                return Err(SourceError::Failed(text));
+                return Err(TraceSourceError::Failed(text));
             }
         }
     }
@@ -152,32 +156,32 @@ impl Inner {
     pub(super) async fn places(
         &self,
         caller: &Caller,
-        need: Need,
-    ) -> Result<(Countable, Live, Coverage), SourceError> {
+        need: RequiredCoverage,
+    ) -> Result<(Countable, Live, Coverage), TraceSourceError> {
         let mut lists = 1;
         loop {
             let blocks = self.querier.countable(&caller.tenant);
             let blocks = blocks.map_err(|error| block_error(&error))?;
             if !blocks.commits.are_settled() {
-                return Err(SourceError::Unavailable(UNSETTLED.to_owned()));
+                return Err(TraceSourceError::Unavailable(UNSETTLED.to_owned()));
             }
             let coverage = Coverage::new(caller.clone(), Arc::clone(&blocks.commits), need);
             match self.live(&coverage).await {
                 Ok(live) => return Ok((blocks, live, coverage)),
-                Err(SourceError::Outdated(_)) if lists < LISTS_MAX => lists += 1,
+                Err(TraceSourceError::Outdated(_)) if lists < LISTS_MAX => lists += 1,
                 Err(error) => return Err(error),
             }
         }
     }
 
     /// What is not committed: what every shard has, or where others have it.
-    async fn live(&self, coverage: &Coverage) -> Result<Live, SourceError> {
+    async fn live(&self, coverage: &Coverage) -> Result<Live, TraceSourceError> {
         let shards = match &self.workers {
             Workers::Shards { shards, .. } => shards,
             Workers::Others(others) => {
                 let live = others
                     .live_stores
-                    .live_data(coverage, Extent::Uncommitted)
+                    .live_data(coverage, RecordExtent::Uncommitted)
                     .await?;
                 return Ok(Live::Elsewhere(live));
             }

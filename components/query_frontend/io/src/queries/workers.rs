@@ -11,8 +11,8 @@ use vivace_messages::Message;
 use vivace_messages::{ask_error, block_error};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Gaps, Gathered, LiveData, QueryJob, Request, Source, wire};
-use vivace_querier::{Answer, FoundMemory, Querier};
-use vivace_query_frontend::{Coverage, SourceError};
+use vivace_querier::{FoundMemory, JobAnswer, Querier};
+use vivace_query_frontend::{Coverage, TraceSourceError};
 use vivace_shards::peer::{Peers, RemoteError};
 use vivace_shards::shard_id;
 use vivace_shards::time::{Instant, sleep};
@@ -70,7 +70,7 @@ impl Workers {
         querier: &Querier,
         job: &Arc<QueryJob>,
         source: Source,
-    ) -> Result<Answer, SourceError> {
+    ) -> Result<JobAnswer, TraceSourceError> {
         match self {
             Self::Shards { shards, next } => {
                 let shard = next.get() % shards.count();
@@ -96,7 +96,7 @@ impl Workers {
                 match others.ask(&request).await? {
                     (answer, gaps) if gaps.is_empty() => partial(querier, &job, &answer),
                     // Queriers fail a job rather than leave something out.
-                    (_, gaps) => Err(SourceError::Failed(gaps.to_string())),
+                    (_, gaps) => Err(TraceSourceError::Failed(gaps.to_string())),
                 }
             }
         }
@@ -110,7 +110,7 @@ impl Workers {
         job: &Arc<QueryJob>,
         coverage: &Coverage,
         live: &LiveData,
-    ) -> Result<Option<Answer>, SourceError> {
+    ) -> Result<Option<JobAnswer>, TraceSourceError> {
         let request = Request::RunLive {
             job: Arc::clone(job),
             live: live.clone(),
@@ -128,7 +128,7 @@ impl Workers {
         coverage: &Coverage,
         live: &[LiveData],
         traces: &[TraceId],
-    ) -> Result<Vec<SpanBatch>, SourceError> {
+    ) -> Result<Vec<SpanBatch>, TraceSourceError> {
         if live.is_empty() {
             return Ok(Vec::new());
         }
@@ -151,7 +151,7 @@ impl Workers {
         &self,
         coverage: &Coverage,
         live: &[LiveData],
-    ) -> Result<Vec<Vec<TraceId>>, SourceError> {
+    ) -> Result<Vec<Vec<TraceId>>, TraceSourceError> {
         if live.is_empty() {
             return Ok(Vec::new());
         }
@@ -166,10 +166,10 @@ impl Workers {
             .await
     }
 
-    fn live_stores(&self) -> Result<&LiveStores, SourceError> {
+    fn live_stores(&self) -> Result<&LiveStores, TraceSourceError> {
         match self {
             Self::Others(others) => Ok(&others.live_stores),
-            Self::Shards { .. } => Err(SourceError::Failed(
+            Self::Shards { .. } => Err(TraceSourceError::Failed(
                 "internal error: all live data is in this process".into(),
             )),
         }
@@ -177,19 +177,19 @@ impl Workers {
 }
 
 impl Others {
-    async fn ask(&self, request: &Request) -> Result<(Bytes, Gaps), SourceError> {
+    async fn ask(&self, request: &Request) -> Result<(Bytes, Gaps), TraceSourceError> {
         let message = wire::encode_request(request);
-        let message = message.map_err(|error| SourceError::Failed(error.to_string()))?;
+        let message = message.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
         ask_querier(self.queriers.as_deref(), &self.connections, message).await
     }
 
     /// What blocks have of a trace, and which of them could not be read.
     #[boxed]
-    pub async fn find(&self, request: &Request) -> Result<(Gathered, Gaps), SourceError> {
+    pub async fn find(&self, request: &Request) -> Result<(Gathered, Gaps), TraceSourceError> {
         let (answer, gaps) = self.ask(request).await?;
         let found = wire::decode_gathered(&answer);
         Ok((
-            found.map_err(|error| SourceError::Failed(error.to_string()))?,
+            found.map_err(|error| TraceSourceError::Failed(error.to_string()))?,
             gaps,
         ))
     }
@@ -200,7 +200,7 @@ async fn ask_querier(
     queriers: Option<&Joined>,
     connections: &Connections,
     message: Bytes,
-) -> Result<(Bytes, Gaps), SourceError> {
+) -> Result<(Bytes, Gaps), TraceSourceError> {
     let mut tries = 0;
     loop {
         let querier = next_querier(queriers, connections).await?;
@@ -220,7 +220,7 @@ async fn ask_querier(
 async fn next_querier(
     queriers: Option<&Joined>,
     connections: &Connections,
-) -> Result<SocketAddr, SourceError> {
+) -> Result<SocketAddr, TraceSourceError> {
     let since = Instant::now();
     loop {
         let queriers = queriers.map(Joined::now).unwrap_or_default();
@@ -228,7 +228,7 @@ async fn next_querier(
             return Ok(queriers[turn]);
         }
         if since.elapsed() >= QUERIER_WAIT {
-            return Err(SourceError::Unavailable(
+            return Err(TraceSourceError::Unavailable(
                 "no querier is connected to this query frontend: see querier.frontend_worker.frontend_address".into(),
             ));
         }
@@ -240,14 +240,14 @@ pub(super) fn partial(
     querier: &Querier,
     job: &Arc<QueryJob>,
     answer: &Bytes,
-) -> Result<Answer, SourceError> {
+) -> Result<JobAnswer, TraceSourceError> {
     let plan = querier.plan(job).map_err(|error| block_error(&error))?;
     let partial = wire::decode_partial(answer, plan.metrics());
-    let partial = partial.map_err(|error| SourceError::Failed(error.to_string()))?;
+    let partial = partial.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
     let mut memory = FoundMemory::default();
     let charged = memory.grows(answer.len());
     charged.map_err(|error| block_error(&error))?;
-    Ok(Answer { partial, memory })
+    Ok(JobAnswer { partial, memory })
 }
 
 #[cfg(test)]
@@ -262,7 +262,7 @@ mod tests {
     use vivace_shards::{BoxError, Class, peer, shutdown};
 
     use super::*;
-    use vivace_querier_io::Joining;
+    use vivace_querier_io::JoinMessage;
 
     const PORT: u16 = 9095;
 
@@ -296,7 +296,7 @@ mod tests {
             async move {
                 let (joined, connections) =
                     (Joined::default(), Connections::new(Class::Query, None));
-                let joining = Joining {
+                let joining = JoinMessage {
                     address: None,
                     port: PORT,
                     leaves: false,

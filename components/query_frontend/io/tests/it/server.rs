@@ -29,10 +29,10 @@ use vivace_protocol::internal::{
     Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, wire,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Blocks, Caches, Part, Querier, StoreError};
-use vivace_query_frontend::SourceError;
+use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, Querier, QuerierCaches};
+use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{
-    DeferredSources, Deps, FromSamplers, RecentRange, Samplers, Workers, connect, frontend,
+    DeferredSources, FromSamplers, FrontendDeps, RecentRange, Samplers, Workers, connect, frontend,
 };
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::http::client::{Client, Version};
@@ -175,7 +175,7 @@ fn fragments(batches: &[SpanBatch], trace: TraceId) -> Vec<Fragment> {
     batches.iter().filter_map(of).collect()
 }
 
-impl Blocks for Store {
+impl BlockSource for Store {
     fn of_tenant(&self, tenant: &str) -> Result<Arc<[Arc<BlockMeta>]>, String> {
         Ok(self.tenants[tenant].blocks.clone().into())
     }
@@ -194,19 +194,19 @@ impl Blocks for Store {
     fn read<'a>(
         &'a self,
         key: &'a str,
-        part: Part,
-    ) -> LocalBoxFuture<'a, Result<Bytes, StoreError>> {
+        part: ObjectPart,
+    ) -> LocalBoxFuture<'a, Result<Bytes, ObjectReadError>> {
         Box::pin(async move {
             vivace_shards::time::sleep(self.latency).await;
             self.reads.borrow_mut().push(key.into());
             if self.unavailable.iter().any(|one| one == key) {
                 let (text, retryable) = ("unavailable".into(), true);
-                return Err(StoreError::Other { text, retryable });
+                return Err(ObjectReadError::Other { text, retryable });
             }
-            let object = self.objects.get(key).ok_or(StoreError::NotFound)?;
+            let object = self.objects.get(key).ok_or(ObjectReadError::NotFound)?;
             let range = part.range().unwrap_or(0..object.len() as u64);
             if range.end > object.len() as u64 {
-                return Err(StoreError::Damaged("truncated".into()));
+                return Err(ObjectReadError::Damaged("truncated".into()));
             }
             if key.ends_with(vivace_block::keys::DATA) {
                 self.data_bytes.update(|sum| sum + range.end - range.start);
@@ -250,7 +250,7 @@ impl Samplers for Store {
         &'a self,
         _: &'a QueryJob,
         _: &'a RecentRange,
-    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FromSamplers<Option<Bytes>>, TraceSourceError>> {
         unreachable!("no tenant has policies")
     }
 
@@ -363,7 +363,7 @@ impl Server {
         caches: Option<vivace_cache::Caches>,
     ) -> Result<Self, BoxError> {
         let store = Rc::new(store);
-        let querier = Querier::new(store.clone(), Caches::new(cache_bytes));
+        let querier = Querier::new(store.clone(), QuerierCaches::new(cache_bytes));
         let (own_store, own_querier) = (Rc::clone(&store), querier.clone());
         let here = move |message| receive(&own_store, &own_querier, message);
         let (late, redactions) = (DeferredSources::default(), Arc::<Redactions>::default());
@@ -371,13 +371,13 @@ impl Server {
         let limits = SharedLimits::start(Arc::new(store.config.clone()), false)?;
         let limits = Rc::new(ShardLimits::new(Arc::new(limits)));
         let frontend = frontend(&limits, &late, |_| false)?;
-        let deps = Deps {
+        let deps = FrontendDeps {
             samplers: Some(store.clone()),
             workers: Workers::of_process(Inboxes::new(1).peers(here)),
             querier,
             limits,
             redactions,
-            live_store: vivace_live_store::Shared::new(1, "all"),
+            live_store: vivace_live_store::SharedLiveState::new(1, "all"),
             caches,
             build: "test".into(),
         };

@@ -143,7 +143,7 @@ impl Script {
         &self,
         tenant: &str,
         make: impl AsyncFn(Step) -> T + Clone + 'static,
-    ) -> Jobs<T> {
+    ) -> FrontendJobs<T> {
         let steps = self
             .0
             .jobs
@@ -157,7 +157,7 @@ impl Script {
             let gaps = gaps.clone();
             let (state, make) = (Rc::clone(&self.0), make.clone());
             let busy = Rc::new(Cell::new(step.busy));
-            Job {
+            FrontendJob {
                 bytes: 10,
                 newest: step.newest,
                 run: Box::new(move || {
@@ -177,10 +177,10 @@ impl Script {
                         running.ended = true;
                         if busy.get() > 0 {
                             busy.set(busy.get() - 1);
-                            return Err(SourceError::Busy("busy".into()));
+                            return Err(TraceSourceError::Busy("busy".into()));
                         }
                         if step.fails {
-                            return Err(SourceError::Failed("broken".into()));
+                            return Err(TraceSourceError::Failed("broken".into()));
                         }
                         if let Some(gap) = step.gap {
                             gaps.add(gap, "broken");
@@ -197,7 +197,7 @@ impl Script {
                 }),
             }
         });
-        Jobs {
+        FrontendJobs {
             jobs: jobs.collect(),
             blocks,
             block_bytes: u64::from(blocks) * 1000,
@@ -211,7 +211,7 @@ impl QuerySource for Script {
         &'a self,
         caller: &'a Caller,
         spec: Rc<SearchSpec>,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Vec<TraceResult>>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Vec<TraceResult>>, TraceSourceError>> {
         let SearchQuestion {
             query,
             window,
@@ -234,7 +234,7 @@ impl QuerySource for Script {
         _: &'a Caller,
         _: Rc<SearchSpec>,
         mut found: Vec<TraceResult>,
-    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<TraceResult>, TraceSourceError>> {
         let ids = found.iter().map(|trace| trace.trace_id);
         self.0.completed.borrow_mut().extend(ids);
         let false_friends = self.0.false_friends.borrow();
@@ -249,7 +249,7 @@ impl QuerySource for Script {
         &'a self,
         caller: &'a Caller,
         question: MetricsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<Partials>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         self.0
             .specs
             .borrow_mut()
@@ -267,7 +267,7 @@ impl QuerySource for Script {
         &'a self,
         caller: &'a Caller,
         question: TagsQuestion,
-    ) -> LocalBoxFuture<'a, Result<Jobs<FoundTags>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<FoundTags>, TraceSourceError>> {
         self.0.specs.borrow_mut().push(format!("{question:?}"));
         let jobs = self.jobs(&caller.tenant, async |step: Step| step.tags);
         async { Ok(jobs) }.boxed_local()
@@ -278,7 +278,7 @@ impl QuerySource for Script {
         _: &'a Query,
         _: TraceId,
         _: &'a [Fragment],
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 8]>, TraceSourceError>> {
         let matching = self.0.matching.borrow().clone();
         async { Ok(matching) }.boxed_local()
     }
@@ -371,14 +371,14 @@ impl TraceSource for Script {
         &'a self,
         _: &'a Caller,
         _: TraceId,
-    ) -> LocalBoxFuture<'a, Result<Recent, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
         let mut recent = Recent {
             fragments: self.0.fragments.borrow().clone(),
             ..Recent::default()
         };
         if let Some(partition) = self.0.outage.get() {
             recent.gaps.add(Gap::Partition(partition), "down");
-            recent.outage = Some(SourceError::Unavailable("down".into()));
+            recent.outage = Some(TraceSourceError::Unavailable("down".into()));
         }
         async { Ok(recent) }.boxed_local()
     }
@@ -391,7 +391,7 @@ impl TraceSource for Script {
         &'a self,
         _: &'a Caller,
         _: &'a BlockLookup,
-    ) -> LocalBoxFuture<'a, Result<FromBlocks, SourceError>> {
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         let found = FromBlocks {
             gaps: self.0.block_gaps.borrow().clone(),
             ..FromBlocks::default()
@@ -413,9 +413,9 @@ pub struct World {
     pub address: SocketAddr,
 }
 
-pub fn deps(script: &Script, config: QueryConfig) -> Deps {
+pub fn deps(script: &Script, config: QueryConfig) -> ApiDeps {
     let state = Rc::clone(&script.0);
-    Deps {
+    ApiDeps {
         prefix: String::new(),
         api_timeout: Duration::from_secs(30),
         duration_slo: Duration::ZERO,
@@ -427,7 +427,7 @@ pub fn deps(script: &Script, config: QueryConfig) -> Deps {
         limits: Rc::new(ShardLimits::new(Arc::clone(&state.limits.0))),
         is_sampled: Box::new(move |tenant| state.sampled.borrow().contains(tenant)),
         external: None,
-        queries: Some(Queries {
+        queries: Some(QueryDeps {
             source: Rc::new(script.clone()),
             config,
         }),
@@ -451,11 +451,11 @@ impl World {
     pub fn start_over(config: QueryConfig, source: Rc<dyn QuerySource>) -> Self {
         let script = Script::default();
         let mut deps = deps(&script, config.clone());
-        deps.queries = Some(Queries { source, config });
+        deps.queries = Some(QueryDeps { source, config });
         Self::serve(script, deps)
     }
 
-    fn serve(script: Script, deps: Deps) -> Self {
+    fn serve(script: Script, deps: ApiDeps) -> Self {
         let address: SocketAddr = ADDRESS.parse().unwrap();
         let listener = TcpListener::bind(address, ListenOptions::default()).unwrap();
         let frontend = Frontend::new(deps);

@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use vivace_config::blocks::ring::KvStoreKind;
 use vivace_config::types::{Duration as Pause, millis, secs};
 use vivace_config::{Config, types::Csv};
-use vivace_ring::{Instance, Rings, Settings};
+use vivace_ring::{Instance, RingSettings, Rings};
 
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 pub type Result<T = ()> = std::result::Result<T, Error>;
 
 /// Settings of a process that joins through these members, with short times.
-pub fn settings(store: KvStoreKind, join: &[&str]) -> Settings {
-    let mut settings = Settings::new(&Config::default(), "host");
+pub fn settings(store: KvStoreKind, join: &[&str]) -> RingSettings {
+    let mut settings = RingSettings::new(&Config::default(), "host");
     settings.ring.kvstore.store = store;
     settings.partition_ring.kvstore.store = store;
     settings.ring.heartbeat_period = millis(200);

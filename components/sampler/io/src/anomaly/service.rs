@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_anomaly::limits::INTERVAL;
 use vivace_anomaly::{Detector, Episode, Evaluation};
 use vivace_boxed::boxed;
-use vivace_redaction::Redaction;
+use vivace_redaction::RunningRedaction;
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{BoxError, side};
 use vivace_storage::Storage;
@@ -32,7 +32,7 @@ struct Tenant {
     /// After a failed read or write.
     retry: u64,
     /// With the time at which each was last pending. Its traces may still be on their way to an episode.
-    redactions: Vec<(u64, Arc<Redaction>)>,
+    redactions: Vec<(u64, Arc<RunningRedaction>)>,
     series: Series,
 }
 
@@ -198,7 +198,7 @@ impl AnomalyService {
     }
 
     /// Those that are pending, or were a moment ago.
-    fn redactions(&self, tenant: &str) -> Vec<Arc<Redaction>> {
+    fn redactions(&self, tenant: &str) -> Vec<Arc<RunningRedaction>> {
         let (now, pending) = (
             unix_seconds(),
             self.shared.redactions.of(tenant).ok().flatten(),
@@ -328,7 +328,7 @@ impl AnomalyService {
 }
 
 /// True: an episode had one of their traces.
-fn redact(detector: &Detector, redactions: &[Arc<Redaction>]) -> bool {
+fn redact(detector: &Detector, redactions: &[Arc<RunningRedaction>]) -> bool {
     !redactions.is_empty()
         && detector.remove_examples(|id| redactions.iter().any(|one| one.traces.contains(id)))
 }

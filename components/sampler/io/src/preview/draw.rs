@@ -3,7 +3,7 @@
 use foldhash::{HashMap, HashSet};
 use vivace_model::{Sizes, SpanBatchBuilder, TraceId};
 use vivace_query_frontend_io::RecentRange;
-use vivace_sampler::Sample;
+use vivace_sampler::PreviewSample;
 use vivace_shards::memory::{Kind, charge};
 use vivace_shards::{BoxError, breathe};
 
@@ -28,7 +28,7 @@ pub async fn answer(
     if partition.recent.end() < range.end {
         return Err("the sampler has restarted, and is reading the partition again".into());
     }
-    let sample = Sample {
+    let sample = PreviewSample {
         seed: draw.seed,
         highest: draw.highest,
     };
@@ -61,7 +61,7 @@ async fn read(
     partition: &Partition,
     tenant: &str,
     range: &RecentRange,
-    sample: Sample,
+    sample: PreviewSample,
 ) -> Result<Drawn, BoxError> {
     let recent = &partition.recent;
     let detector = context.shared.learning.detectors().get(tenant);

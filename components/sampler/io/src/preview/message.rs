@@ -12,7 +12,7 @@ pub struct Draw {
     /// None asks for the ranges.
     #[prost(message, optional, tag = 2)]
     pub range: Option<Range>,
-    /// See `vivace_sampler::Sample`.
+    /// See `vivace_sampler::PreviewSample`.
     #[prost(fixed64, tag = 3)]
     pub seed: u64,
     #[prost(fixed64, tag = 4)]

@@ -19,7 +19,7 @@ use vivace_model::{Partitions, SpanBatch};
 use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::Gaps;
 use vivace_query_frontend_io::{DeferredSources, Samplers as _};
-use vivace_sampler::{Arrival, Preview, Report};
+use vivace_sampler::{Preview, PreviewReport, TraceArrival};
 use vivace_sampling::PolicySet;
 use vivace_shards::breathe;
 use vivace_shards::memory::{self, Charge, Kind, OverBudget};
@@ -146,7 +146,7 @@ impl Run<'_> {
     async fn take(
         &mut self,
         batches: &[SpanBatch],
-        arrivals: Vec<Arrival>,
+        arrivals: Vec<TraceArrival>,
     ) -> Result<(), PolicyApiError> {
         let bytes = self.preview.bytes() + arrivals.len() as u64 * Preview::TRACE_BYTES;
         self.charge.try_resize(bytes).map_err(busy)?;
@@ -156,7 +156,7 @@ impl Run<'_> {
 }
 
 struct Outcome {
-    report: Report,
+    report: PreviewReport,
     source: &'static str,
     /// Unix seconds. The window is empty without traffic.
     start: u64,

@@ -4,7 +4,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_policy_store::PolicyApiError;
 use vivace_query_frontend_io::RecentRange;
-use vivace_sampler::{Arrival, Sample};
+use vivace_sampler::{PreviewSample, TraceArrival};
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{BoxError, breathe};
 
@@ -41,7 +41,7 @@ impl Run<'_> {
         }
         let rate = PREVIEW_COPIED_BYTES as f64 / bytes_of(&ranges) as f64;
         self.preview
-            .lower_sample(Sample::with_rate(Sample::SEED, rate));
+            .lower_sample(PreviewSample::with_rate(PreviewSample::SEED, rate));
         // Oldest first: they are about to expire.
         ranges.sort_by_key(|range| range.newest);
         let (tenant, since) = (self.tenant, self.start);
@@ -118,7 +118,7 @@ impl Run<'_> {
             }
             breathe().await;
         }
-        let arrivals = drawn.traces.iter().map(|trace| Arrival {
+        let arrivals = drawn.traces.iter().map(|trace| TraceArrival {
             id: TraceId((u128::from(trace.high) << 64 | u128::from(trace.low)).to_be_bytes()),
             second: trace.second,
             partition,

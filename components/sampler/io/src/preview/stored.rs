@@ -11,9 +11,9 @@ use vivace_model::{Partitions, SpanBatchBuilder, TraceId};
 use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps, SearchQuestion};
 use vivace_protocol::trace::Fragment;
-use vivace_query_frontend::{QuerySource as _, SearchSpec, SourceError, TraceSource as _};
+use vivace_query_frontend::{QuerySource as _, SearchSpec, TraceSource as _, TraceSourceError};
 use vivace_query_frontend_io::DeferredSources;
-use vivace_sampler::{Arrival, Sample};
+use vivace_sampler::{PreviewSample, TraceArrival};
 use vivace_shards::breathe;
 use vivace_shards::time::Instant;
 
@@ -32,7 +32,7 @@ const JOBS_AT_ONCE: usize = 2;
 /// By their rank in the sample: the lowest ones, each with the Unix second of its start.
 type Listed = BTreeMap<u64, (TraceId, u64)>;
 
-fn failed(error: SourceError) -> PolicyApiError {
+fn failed(error: TraceSourceError) -> PolicyApiError {
     PolicyApiError::unavailable(format!("failed to read the stored traces: {error}"))
 }
 
@@ -71,7 +71,7 @@ impl Run<'_> {
             let (fragments, gaps) = fragments.map_err(failed)?;
             self.missing.add_gaps(&gaps);
             append(&mut builder, &fragments).await?;
-            arrivals.push(Arrival {
+            arrivals.push(TraceArrival {
                 id,
                 second: second.max(self.start),
                 partition: partitions.of_trace(self.tenant, id),
@@ -89,7 +89,7 @@ impl Run<'_> {
     }
 
     fn end_sample_before(&mut self, rank: u64) {
-        self.preview.lower_sample(Sample {
+        self.preview.lower_sample(PreviewSample {
             highest: rank.saturating_sub(1),
             ..self.preview.sample()
         });
@@ -102,7 +102,7 @@ impl Run<'_> {
         caller: &Caller,
         window: RangeInclusive<u64>,
         listed: &mut Listed,
-    ) -> Result<usize, SourceError> {
+    ) -> Result<usize, TraceSourceError> {
         let question = SearchQuestion {
             query: "{}".into(),
             window,
@@ -150,7 +150,7 @@ async fn find(
     caller: &Caller,
     id: TraceId,
     start_seconds: i64,
-) -> Result<(Vec<Fragment>, Gaps), SourceError> {
+) -> Result<(Vec<Fragment>, Gaps), TraceSourceError> {
     let mut recent = source.find_recent(caller, id).await?;
     let lookup = BlockLookup {
         start_seconds: start_seconds - 1,

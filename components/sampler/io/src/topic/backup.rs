@@ -1,7 +1,7 @@
 //! The newest finished step of a partition, without its keeps, in the bucket. If Kafka loses the decision log, the sampler goes on from
 //! there instead of deciding the whole adaptive topic again.
 
-use vivace_sampler::{Part, Step, StepError};
+use vivace_sampler::{Step, StepError, TenantStep};
 use vivace_shards::BoxError;
 use vivace_storage::Storage;
 
@@ -42,7 +42,7 @@ impl Backup {
 
 /// A forwarded step, with nothing left to do.
 pub fn position_of(step: &Step) -> Step {
-    let border = |part: &Part| Part {
+    let border = |part: &TenantStep| TenantStep {
         tenant: part.tenant.clone(),
         from: part.to,
         to: part.to,

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_config::Config;
-use vivace_follower::{Checkpoint, Checkpoints, DecodeError, Event, Follower, Retrier, decode};
-use vivace_ingest_log::{self as log, Handle, Service};
-use vivace_kafka::Record;
+use vivace_follower::{
+    Checkpoint, Checkpoints, Follower, FollowerEvent, RecordDecodeError, Retrier, decode,
+};
+use vivace_ingest_log::{self as log, Handle, LogService};
+use vivace_kafka::KafkaRecord;
 use vivace_live_store::Admission;
 use vivace_live_store_io::embedded_settings;
 use vivace_protocol::record;
@@ -27,7 +29,7 @@ const AHEAD_PAUSE: Duration = Duration::from_millis(10);
 /// The folder of one partition's copy. It is locked from the first `open` on.
 pub struct Folder {
     config: log::Config,
-    deps: log::Deps,
+    deps: log::LogDeps,
     partition: u32,
 }
 
@@ -45,8 +47,8 @@ impl Folder {
             scrub_bytes_per_second: 0,
             ..ingest
         };
-        let deps = log::Deps {
-            shared: log::Shared::new(),
+        let deps = log::LogDeps {
+            shared: log::SharedLogState::new(),
             owned: Rc::new(move |_| vec![partition]),
         };
         Self {
@@ -58,7 +60,7 @@ impl Folder {
 
     /// An empty copy that begins at an offset.
     pub async fn open(&self, first: u64) -> Result<Handle, BoxError> {
-        let start = || Service::start(self.config.clone(), self.deps.clone());
+        let start = || LogService::start(self.config.clone(), self.deps.clone());
         let mut copy = start().await?;
         if copy.end_offset(self.partition)? > 0 {
             self.discard(&copy).await?;
@@ -92,12 +94,12 @@ impl Copying<'_> {
                 sleep(AHEAD_PAUSE).await;
             }
             let records = match follower.next().await {
-                Event::Records(records) => records,
-                Event::Gone => Vec::new(),
-                Event::Diverged(_) => {
+                FollowerEvent::Records(records) => records,
+                FollowerEvent::Gone => Vec::new(),
+                FollowerEvent::Diverged(_) => {
                     return "the adaptive topic was truncated or recreated".into();
                 }
-                Event::Closed => return vivace_kafka::Error::Closed.into(),
+                FollowerEvent::Closed => return vivace_kafka::Error::Closed.into(),
             };
             // Before any of them can be decided.
             if let Some(last) = records.last() {
@@ -117,7 +119,7 @@ impl Copying<'_> {
     }
 
     /// Takes in those of some records that are not here yet, and the gaps up to the offset `next`.
-    async fn copy(&self, records: &[Record], next: u64) -> Result<(), BoxError> {
+    async fn copy(&self, records: &[KafkaRecord], next: u64) -> Result<(), BoxError> {
         let RecentStore {
             log,
             store,
@@ -149,11 +151,11 @@ impl Copying<'_> {
                         ticket,
                     ));
                 }
-                Err(newer @ DecodeError::Newer(_)) => {
+                Err(newer @ RecordDecodeError::Newer(_)) => {
                     group.finish().await?;
                     return Err(newer.into());
                 }
-                Err(DecodeError::Invalid(error)) => {
+                Err(RecordDecodeError::Invalid(error)) => {
                     store.skipped(*partition, record.offset, &error)
                 }
             }

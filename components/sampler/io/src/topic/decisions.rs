@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use vivace_follower::{Health, Partition, Retrier, needs_operator};
-use vivace_kafka::Record;
+use vivace_follower::{HealthReporter, Retrier, TopicPartition, needs_operator};
+use vivace_kafka::KafkaRecord;
 use vivace_sampler::Step;
 use vivace_shards::time::timeout;
 use vivace_shards::{BoxError, breathe};
@@ -12,23 +12,24 @@ use crate::index::Restored;
 use crate::limits::FETCH_PATIENCE;
 
 pub struct Decisions {
-    partition: Partition,
+    partition: TopicPartition,
     /// Every record below this offset is known.
     next: u64,
-    health: Health,
+    health: HealthReporter,
 }
 
 impl Decisions {
     /// Reads the steps that the decision index needs.
     pub async fn restore(
-        partition: Partition,
+        partition: TopicPartition,
         restored: &mut Restored,
-        health: Health,
+        health: HealthReporter,
     ) -> Result<Self, BoxError> {
         let (kept, number) = (partition.range().await?, partition.number);
         if !kept.is_empty() {
             let from = index_start(&partition, &kept).await?;
-            let each = |record: Record| Ok(restored.read(number, record.offset, &record.value)?);
+            let each =
+                |record: KafkaRecord| Ok(restored.read(number, record.offset, &record.value)?);
             read(&partition, from..kept.end, each).await?;
         }
         Ok(Self {
@@ -56,7 +57,7 @@ impl Decisions {
         }
         // Others have come between: earlier tries of this write, or steps of another sampler.
         let mut first = None;
-        let find = |other: Record| {
+        let find = |other: KafkaRecord| {
             if first.is_none()
                 && Step::decode(&other.value).is_ok_and(|other| other.number >= step.number)
             {
@@ -77,7 +78,7 @@ impl Decisions {
     }
 
     async fn produce(&self, record: &bytes::Bytes) -> u64 {
-        let Partition { kafka, number, .. } = &self.partition;
+        let TopicPartition { kafka, number, .. } = &self.partition;
         let mut retrier = Retrier::new(*number);
         loop {
             match kafka.produce(*number, "", vec![record.clone()]).await {
@@ -105,7 +106,7 @@ impl Decisions {
 }
 
 /// The offset from which a log has all keeps that have not expired. `kept`: the offsets that Kafka has.
-pub async fn index_start(partition: &Partition, kept: &Range<u64>) -> Result<u64, BoxError> {
+pub async fn index_start(partition: &TopicPartition, kept: &Range<u64>) -> Result<u64, BoxError> {
     if kept.is_empty() {
         return Ok(kept.end);
     }
@@ -119,9 +120,9 @@ pub async fn index_start(partition: &Partition, kept: &Range<u64>) -> Result<u64
 }
 
 pub async fn read(
-    partition: &Partition,
+    partition: &TopicPartition,
     offsets: Range<u64>,
-    mut each: impl FnMut(Record) -> Result<(), BoxError>,
+    mut each: impl FnMut(KafkaRecord) -> Result<(), BoxError>,
 ) -> Result<(), BoxError> {
     let mut reader = partition.kafka.read(partition.number, offsets.start)?;
     loop {

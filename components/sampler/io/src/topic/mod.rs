@@ -9,7 +9,7 @@ mod partition;
 use std::rc::Rc;
 
 use vivace_config::Config;
-use vivace_follower::{Health, Retrier};
+use vivace_follower::{HealthReporter, Retrier};
 use vivace_kafka::Kafka;
 use vivace_shards::time::sleep;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
@@ -83,7 +83,7 @@ pub fn ordinal(config: &Config, host: &str) -> Result<u32, BoxError> {
 pub(crate) fn start(
     context: &Rc<Context>,
     member: ClusterSampler,
-    health: impl Fn() -> Health + 'static,
+    health: impl Fn() -> HealthReporter + 'static,
 ) -> Result<Vec<Task<()>>, BoxError> {
     let topics = context
         .shared

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use vivace_follower::{self as follower, Retrier};
-use vivace_kafka::{Kafka, Record};
+use vivace_kafka::{Kafka, KafkaRecord};
 use vivace_sampler::{Adopted, Step};
 use vivace_shards::BoxError;
 use vivace_shards::time::{sleep, timeout};
@@ -92,7 +92,7 @@ async fn round(
         };
         if readers.iter().any(has_news) {
             let kafka = kafka.clone();
-            let log = follower::Partition {
+            let log = follower::TopicPartition {
                 kafka,
                 topic,
                 number,
@@ -105,7 +105,7 @@ async fn round(
 }
 
 async fn catch_up(
-    log: &follower::Partition,
+    log: &follower::TopicPartition,
     counts: &[u32],
     readers: &[&Partition],
 ) -> Result<(), BoxError> {
@@ -126,7 +126,7 @@ async fn catch_up(
     }
     // The partitions whose queue has run full. They go on in the next round.
     let mut full = BTreeSet::new();
-    let each = |record: Record| {
+    let each = |record: KafkaRecord| {
         // The log's own sampler reports a record that cannot be decoded.
         let step = Step::decode(&record.value).unwrap_or_default();
         for &one in readers {

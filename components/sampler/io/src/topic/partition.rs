@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
 use vivace_follower::{
-    self as follower, Checkpoint, Checkpoints, Divergence, Follower, Health, Retrier,
+    self as follower, Checkpoint, Checkpoints, Divergence, Follower, HealthReporter, Retrier,
     needs_operator, records_lost,
 };
 use vivace_ingest_log::Handle;
 use vivace_kafka::Kafka;
-use vivace_sampler::{Position, Step};
+use vivace_sampler::{Step, StepPosition};
 use vivace_shards::BoxError;
 use vivace_shards::time::{Instant, sleep, timeout};
 
@@ -53,7 +53,7 @@ pub async fn run(
     topics: SamplingTopics,
     member: ClusterSampler,
     number: u32,
-    health: Health,
+    health: HealthReporter,
 ) {
     let own = Own {
         folder: Folder::new(&context.shared.config, number),
@@ -99,13 +99,13 @@ struct Own<'c> {
     topics: SamplingTopics,
     member: ClusterSampler,
     number: u32,
-    health: Health,
+    health: HealthReporter,
     folder: Folder,
 }
 
 /// What a session begins with.
 struct Start {
-    spans: follower::Partition,
+    spans: follower::TopicPartition,
     decisions: Decisions,
     backup: Backup,
     restored: Restored,
@@ -192,7 +192,7 @@ impl Own<'_> {
         }
     }
 
-    async fn open(&self, kafka: &Kafka, name: &str) -> Result<follower::Partition, BoxError> {
+    async fn open(&self, kafka: &Kafka, name: &str) -> Result<follower::TopicPartition, BoxError> {
         let (topic, number) = (kafka.open().await?, self.number);
         if number >= topic.partitions {
             let why = format!(
@@ -202,7 +202,7 @@ impl Own<'_> {
             return Err(Blocked(why).into());
         }
         let kafka = kafka.clone();
-        Ok(follower::Partition {
+        Ok(follower::TopicPartition {
             kafka,
             topic,
             number,
@@ -320,7 +320,7 @@ fn checkpoints_of(step: &Step) -> Checkpoints {
 
 /// Waits until the copy has the records that the last step knows. Fails if Kafka has lost some of them since they were verified.
 async fn reach(
-    spans: &follower::Partition,
+    spans: &follower::TopicPartition,
     recent: &RecentStore,
     last: &Step,
 ) -> Result<(), BoxError> {
@@ -359,7 +359,7 @@ async fn save(backup: &Backup, finished: &RefCell<Option<Step>>) -> Infallible {
 }
 
 struct TopicLogs<'l> {
-    spans: &'l follower::Partition,
+    spans: &'l follower::TopicPartition,
     decisions: Decisions,
     checkpoints: &'l RefCell<Checkpoints>,
     finished: &'l RefCell<Option<Step>>,
@@ -372,9 +372,9 @@ impl Logs for TopicLogs<'_> {
         ends.ok()?.ok()?.get(&number).copied()
     }
 
-    fn position(&self) -> Position {
+    fn position(&self) -> StepPosition {
         let checkpoints = self.checkpoints.borrow();
-        Position {
+        StepPosition {
             log: self.spans.topic.key,
             checkpoints: checkpoints
                 .as_slice()

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use vivace_protocol::internal::{Gap, QueryJob, Source, wire};
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{FromSamplers, RecentRange};
 
 use super::message::{RangeJob, Window};
@@ -55,10 +55,10 @@ impl SamplerClient {
         &self,
         job: &QueryJob,
         range: &RecentRange,
-    ) -> Result<FromSamplers<Option<Bytes>>, SourceError> {
+    ) -> Result<FromSamplers<Option<Bytes>>, TraceSourceError> {
         let encoded = wire::encode_job(job, &Source::Live(Vec::new()));
         let question = Question::Run(RangeJob {
-            job: encoded.map_err(|error| SourceError::Failed(error.to_string()))?,
+            job: encoded.map_err(|error| TraceSourceError::Failed(error.to_string()))?,
             range: Some(range.into()),
         });
         let response = self.ask(range.partition, &job.caller.tenant, question, RANGE_TIMEOUT);
@@ -70,8 +70,8 @@ impl SamplerClient {
             Err(error) => add_gap(&mut found.gaps, range.partition, error),
             Ok(answer) => {
                 match answer.error {
-                    Some(why) if answer.is_busy => return Err(SourceError::Busy(why)),
-                    Some(why) => return Err(SourceError::Failed(why)),
+                    Some(why) if answer.is_busy => return Err(TraceSourceError::Busy(why)),
+                    Some(why) => return Err(TraceSourceError::Failed(why)),
                     None => found.value = Some(answer.partial),
                 }
                 found.complete_since = answer.complete_since;

@@ -9,8 +9,8 @@ use vivace_engine::Met;
 use vivace_messages::block_error;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source, TraceSet};
-use vivace_querier::{Answer, Querier};
-use vivace_query_frontend::SourceError;
+use vivace_querier::{JobAnswer, Querier};
+use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 
@@ -28,7 +28,7 @@ pub struct Results<'j> {
 
 impl<'j> Results<'j> {
     /// `nothing`: the job's answer without any span.
-    pub fn new(job: &'j Arc<QueryJob>, nothing: Answer) -> Self {
+    pub fn new(job: &'j Arc<QueryJob>, nothing: JobAnswer) -> Self {
         Self {
             job,
             partial: nothing.partial,
@@ -52,7 +52,11 @@ impl<'j> Results<'j> {
     }
 
     /// No trace may be added twice.
-    pub async fn add(&mut self, querier: &Querier, part: WholeTraces) -> Result<(), SourceError> {
+    pub async fn add(
+        &mut self,
+        querier: &Querier,
+        part: WholeTraces,
+    ) -> Result<(), TraceSourceError> {
         let failed = |error| block_error(&error);
         let plan = querier.plan(self.job).map_err(failed)?;
         let question = &self.job.question;
@@ -87,7 +91,7 @@ impl<'j> Results<'j> {
         self.merge(querier.run(self.job, source).await.map_err(failed)?)
     }
 
-    fn merge(&mut self, answer: Answer) -> Result<(), SourceError> {
+    fn merge(&mut self, answer: JobAnswer) -> Result<(), TraceSourceError> {
         self.partial.cost.add(answer.partial.cost);
         let bytes = match (&mut self.partial.found, answer.partial.found) {
             (JobOutput::Traces(all), JobOutput::Traces(more)) => {
@@ -111,7 +115,7 @@ impl<'j> Results<'j> {
             }
             _ => {
                 let text = "internal error: the results of one job differ in type";
-                return Err(SourceError::Failed(text.into()));
+                return Err(TraceSourceError::Failed(text.into()));
             }
         };
         self.charge.try_resize(bytes as u64).map_err(no_memory)
@@ -124,7 +128,7 @@ async fn set_apart(
     part: &WholeTraces,
     needs_whole: bool,
     counts_spans: bool,
-) -> Result<TraceSet, SourceError> {
+) -> Result<TraceSet, TraceSourceError> {
     let all_spans = part.batches.iter().map(|batch| batch.view().span_count());
     let all_spans: usize = if counts_spans { all_spans.sum() } else { 0 };
     let _charge = try_charge(all_spans as u64 * SPAN_BYTES, Kind::Query).map_err(no_memory)?;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use prometheus::IntCounterVec;
 use vivace_messages::block_error;
 use vivace_protocol::internal::{Source, wire};
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::RecentRange;
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::{BoxError, memory};
@@ -92,15 +92,15 @@ pub async fn run(
     let outcome = run_on(context, partition, &job.job, &range, &mut answer).await;
     let result = match &outcome {
         Ok(()) => "success",
-        Err(SourceError::Busy(_)) => "busy",
+        Err(TraceSourceError::Busy(_)) => "busy",
         Err(_) => "error",
     };
     JOBS.with_label_values(&[result]).inc();
     match outcome {
         Ok(()) => answer.complete_since = complete_since(partition),
-        Err(SourceError::Unavailable(why)) => return Err(why.into()),
+        Err(TraceSourceError::Unavailable(why)) => return Err(why.into()),
         Err(error) => {
-            answer.is_busy = matches!(error, SourceError::Busy(_));
+            answer.is_busy = matches!(error, TraceSourceError::Busy(_));
             answer.error = Some(error.to_string());
         }
     }
@@ -113,8 +113,8 @@ async fn run_on(
     job: &Bytes,
     range: &RecentRange,
     answer: &mut Answer,
-) -> Result<(), SourceError> {
-    let failed = |error: wire::WireError| SourceError::Failed(error.to_string());
+) -> Result<(), TraceSourceError> {
+    let failed = |error: wire::WireError| TraceSourceError::Failed(error.to_string());
     let job = Arc::new(wire::decode_job(job).map_err(failed)?.0);
     let querier = &context.deps.querier;
     let mut reader = TraceReader::open(context, partition, &job.caller.tenant, range).await?;

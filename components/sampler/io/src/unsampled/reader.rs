@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tokio::sync::SemaphorePermit;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::TraceSet;
-use vivace_query_frontend::SourceError;
+use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::RecentRange;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
@@ -43,8 +43,8 @@ pub struct TraceReader<'r> {
     _permit: SemaphorePermit<'r>,
 }
 
-pub(super) fn no_memory(over: OverBudget) -> SourceError {
-    SourceError::Busy(format!("not enough memory to read recent spans: {over}"))
+pub(super) fn no_memory(over: OverBudget) -> TraceSourceError {
+    TraceSourceError::Busy(format!("not enough memory to read recent spans: {over}"))
 }
 
 impl<'r> TraceReader<'r> {
@@ -54,12 +54,13 @@ impl<'r> TraceReader<'r> {
         partition: &'r Partition,
         tenant: &'r str,
         range: &RecentRange,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<Self, TraceSourceError> {
         let permit = context.range_readers.acquire().await;
-        let permit = permit.map_err(|error| SourceError::Unavailable(error.to_string()))?;
+        let permit = permit.map_err(|error| TraceSourceError::Unavailable(error.to_string()))?;
         // Before the floor is looked at: a redaction ends only when the floor is above its records.
         let redaction = context.shared.redactions.of(tenant);
-        let redaction = redaction.map_err(|error| SourceError::Unavailable(error.to_string()))?;
+        let redaction =
+            redaction.map_err(|error| TraceSourceError::Unavailable(error.to_string()))?;
         let mut reader = Self {
             partition,
             tenant,
@@ -96,7 +97,7 @@ impl<'r> TraceReader<'r> {
     }
 
     /// The next traces. That is all of them, unless their spans outside the range exceed twice the size of a range.
-    pub async fn next(&mut self) -> Result<Option<WholeTraces>, SourceError> {
+    pub async fn next(&mut self) -> Result<Option<WholeTraces>, TraceSourceError> {
         while let Some(mut group) = self.groups.pop() {
             if let Some(traces) = self.gather(&group).await? {
                 return Ok(Some(traces));
@@ -140,7 +141,10 @@ impl<'r> TraceReader<'r> {
     }
 
     /// Reads records from the front of some ascending offsets, and takes those offsets off.
-    async fn read(&mut self, left: &mut &[u64]) -> Result<(Vec<SpanBatch>, Charge), SourceError> {
+    async fn read(
+        &mut self,
+        left: &mut &[u64],
+    ) -> Result<(Vec<SpanBatch>, Charge), TraceSourceError> {
         // The log reads ahead, and the last record goes beyond the size.
         let charge = try_charge(2 * RANGE_READ_BYTES, Kind::Query).map_err(no_memory)?;
         let floor = self.floor();
@@ -157,7 +161,7 @@ impl<'r> TraceReader<'r> {
     }
 
     /// None: they are too large together.
-    async fn gather(&mut self, group: &[TraceId]) -> Result<Option<WholeTraces>, SourceError> {
+    async fn gather(&mut self, group: &[TraceId]) -> Result<Option<WholeTraces>, TraceSourceError> {
         let (mut traces, mut offsets) = (TraceSet::default(), BTreeSet::new());
         traces.reserve(group.len());
         for id in group {
@@ -177,7 +181,7 @@ impl<'r> TraceReader<'r> {
                 let view = record.view();
                 let wanted = view.trace_runs().filter(|(id, _)| traces.contains(id));
                 let appended = builder.append_row_ranges(&view, wanted.map(|(_, rows)| rows));
-                appended.map_err(|full| SourceError::Failed(full.to_string()))?;
+                appended.map_err(|full| TraceSourceError::Failed(full.to_string()))?;
                 if builder.estimated_bytes() as u64 >= ZONE_BYTES
                     && let Some(batch) = builder.finish()
                 {

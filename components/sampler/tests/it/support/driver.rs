@@ -10,8 +10,8 @@ use vivace_model::{Partitions, SpanBatch, StringId, TraceId};
 use vivace_pause::block_on;
 use vivace_sampler::limits::STEP_BYTES;
 use vivace_sampler::{
-    ActiveSet, Copier, Due, Joiner, Learning, Part, Pinning, RecentRecords, Record, Rows, Sampled,
-    Sampler, Selection, Settings, Step,
+    ActiveSet, AdaptiveRecord, Copier, DueRecords, Joiner, Learning, Pinning, RecentRecords,
+    RowSelection, Rows, Sampled, Sampler, SamplerSettings, Step, TenantStep,
 };
 use vivace_sampling::{PolicySet, Threshold, TraceState};
 
@@ -25,8 +25,8 @@ const IDLE_CONFIRMATION: u64 = 5 * SECOND;
 const INGEST_PARTITIONS: Partitions = Partitions::new(3);
 
 /// The defaults of the configuration, with ample memory.
-pub fn settings() -> Settings {
-    Settings {
+pub fn settings() -> SamplerSettings {
+    SamplerSettings {
         recent: Duration::from_secs(300),
         recent_bytes: 0,
         memory_bytes: 1 << 30,
@@ -94,7 +94,7 @@ pub struct Logged {
 
 pub struct Driver<'l> {
     log: &'l Log,
-    settings: Settings,
+    settings: SamplerSettings,
     /// None: each start learns anew.
     learning: Option<Learning>,
     pub sampler: Sampler,
@@ -132,7 +132,7 @@ impl RecentRecords for Recent<'_> {
         self.0.offsets_of(id).filter(is_own).collect()
     }
 
-    async fn read(&self, offsets: &mut &[u64]) -> Vec<Record> {
+    async fn read(&self, offsets: &mut &[u64]) -> Vec<AdaptiveRecord> {
         let part = offsets.split_off(..offsets.len().min(50)).unwrap();
         self.1.update(|count| count + part.len());
         let read = |at: &u64| self.0.records[*at as usize].clone();
@@ -164,7 +164,7 @@ impl<'l> Driver<'l> {
     }
 
     #[track_caller]
-    pub fn with(settings: Settings, log: &'l Log, document: &Value) -> Self {
+    pub fn with(settings: SamplerSettings, log: &'l Log, document: &Value) -> Self {
         Self {
             log,
             settings,
@@ -292,8 +292,8 @@ impl<'l> Driver<'l> {
             last = saved;
         }
         self.sampler.resume(&last);
-        let is_of_step = |record: &&Record| {
-            let has = |part: &Part| {
+        let is_of_step = |record: &&AdaptiveRecord| {
+            let has = |part: &TenantStep| {
                 (part.from..part.to).contains(&record.offset) && part.tenant == record.tenant
             };
             last.parts.iter().any(has)
@@ -408,9 +408,9 @@ impl<'l> Driver<'l> {
         }
     }
 
-    fn step(&mut self, due: &Due) {
+    fn step(&mut self, due: &DueRecords) {
         let read = |offset: &u64| self.log.records[*offset as usize].clone();
-        let records: Vec<Record> = due.offsets.iter().map(read).collect();
+        let records: Vec<AdaptiveRecord> = due.offsets.iter().map(read).collect();
         if let Some(mut unresolved) = self.sampler.unresolved(&records) {
             let recent = Recent(self.log, &self.joined_records);
             block_on(self.joiner.run(&mut unresolved, &records, &recent));
@@ -429,7 +429,7 @@ impl<'l> Driver<'l> {
         results[0]
     }
 
-    fn carry_out(&mut self, mut step: Step, records: &[Record]) {
+    fn carry_out(&mut self, mut step: Step, records: &[AdaptiveRecord]) {
         if self
             .crash
             .take_if(|crash| *crash == Crash::BeforeLogging)
@@ -456,7 +456,7 @@ impl<'l> Driver<'l> {
         }
     }
 
-    fn forward(&mut self, step: &Step, records: &[Record]) {
+    fn forward(&mut self, step: &Step, records: &[AdaptiveRecord]) {
         let mut of_tenants: BTreeMap<&str, Vec<&SpanBatch>> = BTreeMap::new();
         for record in records {
             of_tenants
@@ -485,12 +485,12 @@ impl<'l> Driver<'l> {
         }
     }
 
-    fn copy(&mut self, part: &Part, rows: Rows, batches: Vec<&SpanBatch>) {
+    fn copy(&mut self, part: &TenantStep, rows: Rows, batches: Vec<&SpanBatch>) {
         if batches.is_empty() {
             return;
         }
         let mut selection =
-            Selection::new(part, rows, batches.into_iter(), &INGEST_PARTITIONS, |_| {
+            RowSelection::new(part, rows, batches.into_iter(), &INGEST_PARTITIONS, |_| {
                 false
             });
         while let Some(batch) = selection.next(&mut self.copier).unwrap() {

@@ -4,7 +4,7 @@ use foldhash::HashMap;
 use vivace_model::{
     Owner, Partitions, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value,
 };
-use vivace_sampler::Record;
+use vivace_sampler::AdaptiveRecord;
 use vivace_testkit::span_row;
 
 use super::{MILLI, START};
@@ -121,7 +121,7 @@ pub fn tenant_name(tenant: u32) -> String {
 /// One partition, with all that it will ever get: a driver sees the records up to its wall clock.
 #[derive(Default)]
 pub struct Log {
-    pub records: Vec<Record>,
+    pub records: Vec<AdaptiveRecord>,
     /// Of each record, in Unix nanoseconds.
     pub times: Vec<u64>,
     /// The recent store's index: the last record of each trace, as a position in `links`.
@@ -203,7 +203,7 @@ impl Log {
             self.links.push((offset, before));
         }
         self.times.push(time);
-        self.records.push(Record {
+        self.records.push(AdaptiveRecord {
             offset,
             tenant: tenant_name(tenant),
             batch,

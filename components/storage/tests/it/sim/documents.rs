@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use vivace_shards::{BoxError, rand};
 use vivace_storage::sim::{Conditions, Effect, Faults, Operation, Quirks, SimStore};
 use vivace_storage::{
-    ConflictRetry, DocumentPollError, DocumentUpdate, Error, Fetched, Modification, ModifyError,
-    Storage, UpdateError, VerifiedWrite, Version, WriteAttempt,
+    ConditionalGet, ConflictRetry, DocumentPollError, DocumentUpdate, Error, Modification,
+    ModifyError, ObjectVersion, Storage, UpdateError, VerifiedWrite, WriteAttempt,
 };
 
 use super::{once, open, with_store};
@@ -34,7 +34,7 @@ fn stored_words(store: &SimStore) -> Vec<String> {
     store.objects().remove(KEY).map(parse).unwrap_or_default()
 }
 
-async fn read(storage: &Storage) -> Result<(Vec<String>, Option<Version>)> {
+async fn read(storage: &Storage) -> Result<(Vec<String>, Option<ObjectVersion>)> {
     let read = storage.read_document::<_, BoxError>(KEY, parse).await?;
     let (words, version) = read.unzip();
     Ok((words.unwrap_or_default(), version))
@@ -52,7 +52,7 @@ struct Append<'a> {
 }
 
 impl DocumentUpdate for Append<'_> {
-    type Stored = (Vec<String>, Option<Version>);
+    type Stored = (Vec<String>, Option<ObjectVersion>);
     type Output = ();
     type Error = BoxError;
     type WriteError = Error;
@@ -274,13 +274,13 @@ fn a_poll_parses_only_a_changed_document() -> Result {
         let (storage, limit) = (prepared().await, Duration::from_secs(1));
         let (_, version) = read(&storage).await?;
         let poll = || storage.poll_document(KEY, version.as_ref(), limit, parse);
-        assert_eq!(poll().await?, Fetched::Unchanged);
+        assert_eq!(poll().await?, ConditionalGet::Unchanged);
         add_rival(store);
-        assert!(matches!(poll().await?, Fetched::Changed(words, _) if words.len() == 3));
+        assert!(matches!(poll().await?, ConditionalGet::Changed(words, _) if words.len() == 3));
         store.inject(once(Operation::Get, KEY, Effect::Late(limit * 2)));
         assert!(matches!(poll().await, Err(DocumentPollError::TimedOut(_))));
         store.remove(KEY);
-        assert_eq!(poll().await?, Fetched::Absent);
+        assert_eq!(poll().await?, ConditionalGet::Absent);
         Ok(())
     })
 }

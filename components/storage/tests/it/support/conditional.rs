@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use vivace_storage::{Created, Fetched, Storage, VerifiedWrite};
+use vivace_storage::{ConditionalGet, Created, Storage, VerifiedWrite};
 
 use super::Result;
 
@@ -46,12 +46,12 @@ pub async fn writes_of_one(storage: &Storage) -> Result {
     let second = storage.put_if(key, bytes("2"), Some(&first)).await?;
     let second = second.ok_or("as it was")?;
     assert_ne!(first, second);
-    let changed = Fetched::Changed(bytes("2"), second.clone());
+    let changed = ConditionalGet::Changed(bytes("2"), second.clone());
     assert_eq!(storage.get_if_changed(key, None).await?, changed);
     assert_eq!(storage.get_if_changed(key, Some(&first)).await?, changed);
     assert_eq!(
         storage.get_if_changed(key, Some(&second)).await?,
-        Fetched::Unchanged
+        ConditionalGet::Unchanged
     );
     assert_eq!(storage.put_if(key, bytes("3"), Some(&first)).await?, None);
     assert_eq!(storage.get(key).await?, "2");
@@ -63,7 +63,7 @@ pub async fn writes_of_one(storage: &Storage) -> Result {
     assert_eq!(storage.get_versioned(key).await?, None);
     assert_eq!(
         storage.get_if_changed(key, Some(&second)).await?,
-        Fetched::Absent
+        ConditionalGet::Absent
     );
     Ok(())
 }

@@ -9,10 +9,12 @@ use std::time::Duration;
 use vivace_config::Config;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_distributor::forwarders::{ForwarderSettings, Forwarders};
-use vivace_distributor::kafka_receiver::Receivers;
+use vivace_distributor::kafka_receiver::KafkaReceivers;
 use vivace_distributor::usage::{Tracker, Usage};
-use vivace_distributor::{self as distributor, Intake, Observer, Route, Service};
-use vivace_policy_store::Policies;
+use vivace_distributor::{
+    self as distributor, DistributorService, Intake, PushRoute, RequestObserver,
+};
+use vivace_policy_store::PolicyStore;
 use vivace_sampler_gateway::SamplerGateway;
 use vivace_sampler_io::{SamplingState, SpanDestination};
 use vivace_shards::http::Router;
@@ -37,16 +39,16 @@ const NO_RECEIVER: &str =
 const POLICIES_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Where the requests of a tenant go.
-pub type Routing = Rc<dyn Fn(&str) -> Route>;
+pub type Routing = Rc<dyn Fn(&str) -> PushRoute>;
 
 /// What all shards share of the distributor.
 pub struct DistributorState {
-    shared: Arc<distributor::Shared>,
+    shared: Arc<distributor::SharedDistributorState>,
     /// The usage tracker and the forwarders of a process that receives spans.
     pub usage: Option<Usage>,
     forwarders: Vec<ForwarderSettings>,
     /// The consumers of the Kafka receivers. Only a server has any.
-    pub kafka_receivers: Arc<Receivers>,
+    pub kafka_receivers: Arc<KafkaReceivers>,
 }
 
 impl DistributorState {
@@ -58,7 +60,7 @@ impl DistributorState {
                 true => ForwarderSettings::all(config),
                 false => Vec::new(),
             },
-            shared: distributor::Shared::new(seed, SINGLE_TENANT),
+            shared: distributor::SharedDistributorState::new(seed, SINGLE_TENANT),
             kafka_receivers: Arc::default(),
         }
     }
@@ -68,7 +70,7 @@ impl DistributorState {
 /// embedded log.
 pub async fn through_samplers(
     sampling: &Arc<SamplingState>,
-    policies: &Policies,
+    policies: &PolicyStore,
     destination: SpanDestination,
     partitions: u32,
 ) -> Routing {
@@ -95,7 +97,7 @@ pub async fn start_microservice(
     state: &DistributorState,
     cluster: &Cluster,
     sampling: &Arc<SamplingState>,
-    policies: &Policies,
+    policies: &PolicyStore,
     destination: SpanDestination,
 ) -> Result<RunningModule, BoxError> {
     let route = match (&sampling.topics, destination) {
@@ -104,7 +106,7 @@ pub async fn start_microservice(
             through_samplers(sampling, policies, destination, 0).await
         }
         (None, SpanDestination::Log(sink)) => {
-            Rc::new(move |_: &str| Route::Partitions(Rc::clone(&sink)))
+            Rc::new(move |_: &str| PushRoute::Partitions(Rc::clone(&sink)))
         }
         (None, SpanDestination::Otlp(_)) => {
             return Err("internal error: a distributor does not forward".into());
@@ -185,7 +187,7 @@ fn receive(
     let mut servers = Servers::default();
     let limits = || Rc::clone(&shard.limits);
     let forwarders = Rc::new(Forwarders::new(&state.forwarders, limits()));
-    let mut observers: Vec<Rc<dyn Observer>> = Vec::new();
+    let mut observers: Vec<Rc<dyn RequestObserver>> = Vec::new();
     if !state.forwarders.is_empty() {
         observers.push(forwarders.clone());
     }
@@ -194,7 +196,7 @@ fn receive(
     }
     let service = |config| {
         let (limits, shares, route) = (limits(), shares.clone(), Rc::clone(&route));
-        let service = Service::new(
+        let service = DistributorService::new(
             config,
             Arc::clone(&state.shared),
             move |tenant| limits_of(&limits, tenant, shares()),
@@ -252,9 +254,9 @@ fn has_receiver(shard: &Shard) -> bool {
         || (config.starts_receivers_without_credentials() && !others.is_empty())
 }
 
-fn limits_of(limits: &ShardLimits, tenant: &str, shares: u64) -> distributor::TenantLimits {
+fn limits_of(limits: &ShardLimits, tenant: &str, shares: u64) -> distributor::DistributorLimits {
     let limits = limits.of(tenant);
-    distributor::TenantLimits {
+    distributor::DistributorLimits {
         // A limit never becomes none.
         rate_limit_bytes: limits.rate_limit_bytes.div_ceil(shares),
         burst_size_bytes: limits.burst_size_bytes,

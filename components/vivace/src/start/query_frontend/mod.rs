@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use vivace_querier::Querier;
 use vivace_query_frontend_io::{
-    Connections, DeferredSources, Deps, LiveStores, Others, Queries, Workers,
+    Connections, DeferredSources, FrontendDeps, LiveStores, Others, ShardQueries, Workers,
 };
 use vivace_sampler_io::SamplerClient;
 use vivace_shards::{BoxError, Class};
@@ -28,9 +28,9 @@ pub fn connect(
     workers: Workers,
     querier: Querier,
     samplers: Rc<SamplerClient>,
-) -> Queries {
+) -> ShardQueries {
     shard.set(Module::QueryFrontend, State::Starting);
-    let deps = Deps {
+    let deps = FrontendDeps {
         workers,
         querier,
         limits: Rc::clone(&shard.limits),

@@ -119,7 +119,8 @@ pub async fn pin(trace: [u8; 16], expected: u16) -> Result {
 pub async fn redact(port: u16, traces: Vec<[u8; 16]>) -> Result<String> {
     let http = Client::connect(([127, 0, 0, 1], port).into(), Version::Http2).await?;
     let connection = grpc::client::Client::new(http);
-    let scheduler = vivace_backend_scheduler::grpc::Client::new(connection, ANSWER_MOST);
+    let scheduler =
+        vivace_backend_scheduler::grpc::SchedulerGrpcClient::new(connection, ANSWER_MOST);
     let criteria = Criteria::TraceIds(traces);
     let began = Instant::now();
     loop {

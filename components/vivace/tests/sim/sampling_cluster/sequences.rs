@@ -71,7 +71,7 @@ fn the_step_of_a_twin_counts_if_it_is_first() -> Result {
     // The number is the first field, behind the magic number, the version and its tag.
     let steps = cluster.decisions.records(0);
     let number =
-        |step: &vivace_kafka::Record| prost::encoding::decode_varint(&mut &step.value[7..]);
+        |step: &vivace_kafka::KafkaRecord| prost::encoding::decode_varint(&mut &step.value[7..]);
     let numbers: BTreeSet<u64> = steps.iter().flat_map(number).collect();
     assert!(numbers.len() < steps.len(), "no step was written twice");
     Ok(())

@@ -18,7 +18,7 @@ use crate::blocks::parquet::{
     physical,
 };
 use crate::blocks::sidecar::Sidecar;
-use crate::blocks::source::Source;
+use crate::blocks::source::ObjectSource;
 use crate::blocks::verify::{Order, widen};
 use crate::limits::{DICTIONARY_HEADER_BYTES, MAX_BLOOM_SHARDS};
 
@@ -83,7 +83,7 @@ pub(crate) struct Facts {
 
 /// Reads footers and indexes; of pages only the headers of dictionaries, and those only if asked for.
 pub(crate) fn inspect(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     dictionaries: bool,
 ) -> Result<Facts, BlockError> {
@@ -128,7 +128,7 @@ pub(crate) fn inspect(
 }
 
 fn read_index(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
 ) -> Result<Option<Result<RowGroupIndex, String>>, BlockError> {
     let bytes = source.read(&place.key(BlockObject::Index))?;
@@ -136,7 +136,7 @@ fn read_index(
 }
 
 fn read_blooms(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     meta: &BlockMeta,
 ) -> Result<Vec<BloomFacts>, BlockError> {

@@ -1,12 +1,12 @@
 //! What is wrong with a file.
 
-use crate::blocks::source::SourceError;
+use crate::blocks::source::ObjectSourceError;
 
 /// Why a part of `data.parquet` cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
     #[error(transparent)]
-    Source(#[from] SourceError),
+    Source(#[from] ObjectSourceError),
     /// Not as Parquet has it.
     #[error("{0}")]
     Malformed(String),

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::{Chunk, ColumnIndex, FileError, Footer, OffsetIndex};
-use crate::blocks::source::Source;
+use crate::blocks::source::ObjectSource;
 use crate::limits::{MAX_CHUNK_BYTES, MAX_FOOTER_BYTES, MAX_PAGE_INDEX_BYTES};
 
 const MAGIC: &[u8] = b"PAR1";
@@ -14,7 +14,7 @@ const TRAILER_BYTES: u64 = 8;
 
 /// `data.parquet` of a block.
 pub(crate) struct DataFile<'s> {
-    source: &'s dyn Source,
+    source: &'s dyn ObjectSource,
     key: String,
     pub size: u64,
     pub footer_size: u64,
@@ -23,7 +23,7 @@ pub(crate) struct DataFile<'s> {
 
 impl<'s> DataFile<'s> {
     /// Reads the footer of a file of `size` bytes.
-    pub fn open(source: &'s dyn Source, key: String, size: u64) -> Result<Self, FileError> {
+    pub fn open(source: &'s dyn ObjectSource, key: String, size: u64) -> Result<Self, FileError> {
         let at = |error: FileError| error.at(&key);
         let Some(trailer_at) = size.checked_sub(TRAILER_BYTES).filter(|at| *at >= 4) else {
             return Err(at(FileError::malformed(format!(
@@ -92,7 +92,7 @@ impl<'s> DataFile<'s> {
     }
 }
 
-fn read(source: &dyn Source, key: &str, range: Range<u64>) -> Result<Bytes, FileError> {
+fn read(source: &dyn ObjectSource, key: &str, range: Range<u64>) -> Result<Bytes, FileError> {
     let expected = range.end - range.start;
     let bytes = source.read_range(key, range.clone())?;
     if bytes.len() as u64 != expected {

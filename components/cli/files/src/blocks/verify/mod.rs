@@ -32,13 +32,13 @@ use self::trace::Row;
 use self::tree::Tree;
 use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::parquet::{DataFile, FileError};
-use crate::blocks::source::Source;
+use crate::blocks::source::ObjectSource;
 use crate::limits::ROWS_AT_A_TIME;
 
 /// Looks at everything of a block. `check_tenant`: whether the tenant of the place is known, and not only that of the
 /// meta. Progress goes to `progress`, a line for each row group. An error: the block cannot be read.
 pub(crate) fn verify(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     check_tenant: bool,
     progress: &mut dyn Write,

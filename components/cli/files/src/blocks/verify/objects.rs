@@ -11,7 +11,7 @@ use super::report::{Check, Report};
 use crate::blocks::block::BlockLocation;
 use crate::blocks::parquet::Footer;
 use crate::blocks::sidecar::{Sidecar, check_section};
-use crate::blocks::source::{Source, SourceError};
+use crate::blocks::source::{ObjectSource, ObjectSourceError};
 use crate::limits::MAX_BLOOM_SHARDS;
 
 /// What follows from the meta alone, and from the sizes of the file.
@@ -138,11 +138,11 @@ pub(super) struct Blooms {
 
 impl Blooms {
     pub fn read(
-        source: &dyn Source,
+        source: &dyn ObjectSource,
         place: &BlockLocation,
         meta: &BlockMeta,
         report: &mut Report,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<Self, ObjectSourceError> {
         let count = meta.bloom_shard_count();
         report.expect(Check::BloomShards, count <= MAX_BLOOM_SHARDS, || {
             format!("bloomShards is {count}; only {MAX_BLOOM_SHARDS} are checked")
@@ -192,12 +192,12 @@ impl Blooms {
 }
 
 pub(super) fn check_sidecar(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     meta: &BlockMeta,
     row_groups: usize,
     report: &mut Report,
-) -> Result<(), SourceError> {
+) -> Result<(), ObjectSourceError> {
     match Sidecar::read(source, place, meta)? {
         Sidecar::None => report.skip(Check::Sidecar, "the block has no sidecar"),
         Sidecar::UnknownFormat => report.skip(Check::Sidecar, "its format is unknown"),
@@ -220,11 +220,11 @@ pub(super) fn check_sidecar(
 
 /// `last_ids`: none where the last row of a row group could not be read.
 pub(super) fn check_index(
-    source: &dyn Source,
+    source: &dyn ObjectSource,
     place: &BlockLocation,
     last_ids: &[Option<TraceId>],
     report: &mut Report,
-) -> Result<(), SourceError> {
+) -> Result<(), ObjectSourceError> {
     let key = place.key(BlockObject::Index);
     let Some(bytes) = source.read(&key)? else {
         report.skip(Check::Index, "the block has no index");

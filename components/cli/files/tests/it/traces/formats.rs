@@ -2,7 +2,7 @@ use std::io::Write;
 
 use prost::Message;
 use serde_json::{Value, json};
-use vivace_cli_files::traces::{InputError, Sink, SinkError, read};
+use vivace_cli_files::traces::{InputError, SinkError, TraceSink, read};
 use vivace_protocol::tempopb::{self, ScopeSpans, Span};
 
 use crate::traces::samples::{self, NAMES};
@@ -28,7 +28,7 @@ struct Collected {
     ignored: Vec<bool>,
 }
 
-impl Sink for Collected {
+impl TraceSink for Collected {
     fn request(&mut self, request: &[u8]) -> Result<(), SinkError> {
         for group in Request::decode(request)
             .map_err(|_| SinkError::Stop)?

@@ -9,7 +9,7 @@ use std::time::Duration;
 use vivace_block::Commits;
 use vivace_commits::is_commit_of_log;
 use vivace_kafka::{Error, Kafka};
-use vivace_query_frontend::Need;
+use vivace_query_frontend::RequiredCoverage;
 use vivace_shards::time::{sleep, timeout, unix_nanos};
 use vivace_shards::{Class, Task, spawn};
 
@@ -43,7 +43,11 @@ impl Ends {
     }
 
     /// The end offsets of those of some partitions that have a leader.
-    pub async fn of(&self, partitions: &[u32], need: Need) -> Result<BTreeMap<u32, u64>, String> {
+    pub async fn of(
+        &self,
+        partitions: &[u32],
+        need: RequiredCoverage,
+    ) -> Result<BTreeMap<u32, u64>, String> {
         let ends = self.kafka.ends_of_available(partitions);
         let ends = self.in_time(ends, need).await;
         if let Err(error) = &ends
@@ -71,7 +75,7 @@ impl Ends {
         let since = Duration::from_nanos(unix_nanos()).saturating_sub(age);
         let since = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
         let first = self.kafka.offset_at(partition, since);
-        let is_idle = self.in_time(first, Need::Nothing).await? >= end;
+        let is_idle = self.in_time(first, RequiredCoverage::Nothing).await? >= end;
         if is_idle {
             self.idle.borrow_mut().insert(partition, end);
         }
@@ -85,7 +89,7 @@ impl Ends {
             return Ok(true);
         }
         let starts = self
-            .in_time(self.kafka.starts(&[partition]), Need::Nothing)
+            .in_time(self.kafka.starts(&[partition]), RequiredCoverage::Nothing)
             .await?;
         let start = starts.get(&partition).copied().unwrap_or(0);
         let lost = (offsets.end, start >= offsets.end);
@@ -104,18 +108,18 @@ impl Ends {
     /// Whether a partition is still the log that it was committed in. An error: that can't be told.
     pub async fn has_commit(&self, commits: &Commits, partition: u32) -> Result<bool, String> {
         let verdict = is_commit_of_log(&self.kafka, commits, partition);
-        let verdict = self.in_time(verdict, Need::Nothing).await?;
+        let verdict = self.in_time(verdict, RequiredCoverage::Nothing).await?;
         verdict.ok_or_else(|| "the block builders' consumer group does not have it".to_owned())
     }
 
     async fn in_time<T>(
         &self,
         request: impl Future<Output = Result<T, Error>>,
-        need: Need,
+        need: RequiredCoverage,
     ) -> Result<T, String> {
         let wait = match (need, self.is_down.get()) {
-            (Need::Nothing, true) => WAIT_WHILE_DOWN,
-            (Need::Nothing, false) | (Need::LiveData, true) => WAIT,
+            (RequiredCoverage::Nothing, true) => WAIT_WHILE_DOWN,
+            (RequiredCoverage::Nothing, false) | (RequiredCoverage::LiveData, true) => WAIT,
             // The client has a timeout of its own.
             _ => return request.await.map_err(|error| error.to_string()),
         };
@@ -150,15 +154,15 @@ mod tests {
             topic.away_until(Instant::now() + Duration::from_secs(60));
             for most in [WAIT, WAIT_WHILE_DOWN, WAIT_WHILE_DOWN] {
                 let began = Instant::now();
-                assert!(ends.of(&[0], Need::Nothing).await.is_err());
+                assert!(ends.of(&[0], RequiredCoverage::Nothing).await.is_err());
                 assert!(began.elapsed() < most + Duration::from_millis(50));
             }
             let began = Instant::now();
-            assert!(ends.of(&[0], Need::LiveData).await.is_err());
+            assert!(ends.of(&[0], RequiredCoverage::LiveData).await.is_err());
             assert!(began.elapsed() < WAIT + Duration::from_millis(50));
             sleep(Duration::from_secs(80)).await;
             assert!(!ends.is_down.get());
-            assert_eq!(ends.of(&[0], Need::Nothing).await?[&0], 0);
+            assert_eq!(ends.of(&[0], RequiredCoverage::Nothing).await?[&0], 0);
             Ok(())
         });
         run.unwrap();

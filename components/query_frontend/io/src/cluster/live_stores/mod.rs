@@ -18,7 +18,7 @@ use vivace_config::Config;
 use vivace_kafka::Kafka;
 use vivace_protocol::internal::{Gap, Gaps, LiveData, Request, wire};
 use vivace_querier_io::addresses_of;
-use vivace_query_frontend::{Coverage, Extent, SourceError};
+use vivace_query_frontend::{Coverage, RecordExtent, TraceSourceError};
 use vivace_ring::{PartitionState, Rings};
 use vivace_shards::dns::host_of;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
@@ -84,8 +84,8 @@ impl LiveStores {
     pub async fn live_data(
         &self,
         coverage: &Coverage,
-        extent: Extent,
-    ) -> Result<Vec<LiveData>, SourceError> {
+        extent: RecordExtent,
+    ) -> Result<Vec<LiveData>, TraceSourceError> {
         let Some(of_kafka) = &self.0.ends else {
             return Ok(Vec::new());
         };
@@ -132,7 +132,7 @@ impl LiveStores {
         of_kafka: &Ends,
         coverage: &Coverage,
         live: LiveData,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), TraceSourceError> {
         let Some(partition) = live.ranges.first().map(|range| range.partition) else {
             return Ok(());
         };
@@ -140,7 +140,7 @@ impl LiveStores {
         let request = Request::ListLive { caller, live };
         let cause = match timeout(IDLE_CHECK_WAIT, self.ask_owners(partition, &request)).await {
             Ok(Ok((_, gaps))) if gaps.is_empty() => return Ok(()),
-            Ok(Err(SourceError::Outdated(cause))) => cause,
+            Ok(Err(TraceSourceError::Outdated(cause))) => cause,
             _ => match of_kafka.has_commit(&coverage.commits, partition).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => "the Kafka log was truncated or recreated".to_owned(),
@@ -162,9 +162,11 @@ impl LiveStores {
         coverage: &Coverage,
         live: &LiveData,
         request: &Request,
-    ) -> Result<Option<Bytes>, SourceError> {
+    ) -> Result<Option<Bytes>, TraceSourceError> {
         let Some(partition) = live.ranges.first().map(|range| range.partition) else {
-            return Err(SourceError::Failed("internal error: no live data".into()));
+            return Err(TraceSourceError::Failed(
+                "internal error: no live data".into(),
+            ));
         };
         let gap = Gap::Partition(partition);
         if coverage.is_skipped(gap) {
@@ -172,11 +174,11 @@ impl LiveStores {
         }
         match self.ask_owners(partition, request).await {
             Ok((answer, gaps)) => return coverage.lacks(&gaps).map(|()| Some(answer)),
-            Err(SourceError::Outdated(cause)) => {
+            Err(TraceSourceError::Outdated(cause)) => {
                 self.skip_unless_outdated(coverage, partition, cause)
                     .await?;
             }
-            Err(error @ (SourceError::Unavailable(_) | SourceError::Incomplete(_))) => {
+            Err(error @ (TraceSourceError::Unavailable(_) | TraceSourceError::Incomplete(_))) => {
                 coverage.skip_outage(gap, error)?;
             }
             Err(error) => return Err(error),
@@ -191,11 +193,11 @@ impl LiveStores {
         parts: &[LiveData],
         request: impl Fn(LiveData) -> Request,
         read: impl Fn(&Bytes) -> Result<T, wire::WireError>,
-    ) -> Result<Vec<T>, SourceError> {
+    ) -> Result<Vec<T>, TraceSourceError> {
         let asked = parts.iter().map(async |part| {
             let answer = self.ask(coverage, part, &request(part.clone())).await?;
             let answer = answer.as_ref().map(&read).transpose();
-            answer.map_err(|error| SourceError::Failed(error.to_string()))
+            answer.map_err(|error| TraceSourceError::Failed(error.to_string()))
         });
         Ok(try_join_all(asked).await?.into_iter().flatten().collect())
     }
@@ -207,7 +209,7 @@ impl LiveStores {
         coverage: &Coverage,
         partition: u32,
         cause: String,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), TraceSourceError> {
         let Inner {
             blocklist,
             waited_in_vain,
@@ -220,7 +222,7 @@ impl LiveStores {
         loop {
             let newest = blocklist.for_queries(&coverage.caller.tenant).commits;
             if border(&newest) != border(&coverage.commits) {
-                return Err(SourceError::Outdated(cause));
+                return Err(TraceSourceError::Outdated(cause));
             }
             if waited_in_vain.get().is_some_and(is_recent) {
                 break;
@@ -244,9 +246,9 @@ impl LiveStores {
         &self,
         partition: u32,
         request: &Request,
-    ) -> Result<(Bytes, Gaps), SourceError> {
+    ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let message = wire::encode_request(request);
-        let message = message.map_err(|error| SourceError::Failed(error.to_string()))?;
+        let message = message.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
         let mut owners = self.owners(partition)?.into_iter();
         let mut asked = FuturesUnordered::new();
         let mut last = None;
@@ -268,7 +270,7 @@ impl LiveStores {
                 Either::Left((Some(Ok(answer)), _)) => return Ok(answer),
                 // One that began late may not have what others have.
                 Either::Left((Some(Err(error)), _)) => match last {
-                    Some(SourceError::Outdated(_)) => {}
+                    Some(TraceSourceError::Outdated(_)) => {}
                     _ => last = Some(error),
                 },
                 Either::Left((None, _)) | Either::Right(_) => {}
@@ -292,7 +294,7 @@ impl LiveStores {
     }
 
     /// The addresses of healthy owners, in the order in which they are asked.
-    fn owners(&self, partition: u32) -> Result<Vec<String>, SourceError> {
+    fn owners(&self, partition: u32) -> Result<Vec<String>, TraceSourceError> {
         let (ring, instances) = (self.0.rings.partitions(), self.0.rings.instances());
         let now = i64::try_from(unix_nanos() / 1_000_000_000).unwrap_or(i64::MAX);
         let mut zones: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -322,15 +324,19 @@ impl LiveStores {
 }
 
 impl Inner {
-    async fn ask_one(&self, owner: String, message: Bytes) -> Result<(Bytes, Gaps), SourceError> {
+    async fn ask_one(
+        &self,
+        owner: String,
+        message: Bytes,
+    ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let addresses = match owner.parse() {
             Ok(address) => vec![address],
             Err(_) => addresses_of(&owner)
                 .await
-                .map_err(SourceError::Unavailable)?,
+                .map_err(TraceSourceError::Unavailable)?,
         };
         let address = addresses.first().ok_or_else(|| {
-            SourceError::Unavailable(format!("live store {owner} resolves to no address"))
+            TraceSourceError::Unavailable(format!("live store {owner} resolves to no address"))
         })?;
         let connection = self.connections.to(*address, Some(host_of(&owner)));
         let answer = connection.ask(message).await;
@@ -339,8 +345,8 @@ impl Inner {
     }
 }
 
-fn nobody(partition: u32) -> SourceError {
-    SourceError::Unavailable(format!(
+fn nobody(partition: u32) -> TraceSourceError {
+    TraceSourceError::Unavailable(format!(
         "no live store of partition {partition} is healthy: recent spans can't be read"
     ))
 }

@@ -15,7 +15,7 @@ use vivace_pause::{block_on, never};
 use vivace_protocol::otlp::{ScanOptions, Scanner, json_to_protobuf};
 
 use crate::blocks::block::BlockLocation;
-use crate::blocks::source::{ListedBlock, Source, SourceError};
+use crate::blocks::source::{ListedBlock, ObjectSource, ObjectSourceError};
 use crate::blocks::verify::report::{Check, Report};
 use crate::blocks::verify::verify;
 
@@ -27,29 +27,29 @@ const START: u64 = 1_700_000_000_000_000_000;
 #[derive(Clone, Default)]
 pub struct Bucket(pub BTreeMap<String, Bytes>);
 
-impl Source for Bucket {
-    fn tenants(&self) -> Result<Vec<String>, SourceError> {
+impl ObjectSource for Bucket {
+    fn tenants(&self) -> Result<Vec<String>, ObjectSourceError> {
         Ok(vec![TENANT.to_owned()])
     }
 
-    fn blocks(&self, _: &str) -> Result<Vec<ListedBlock>, SourceError> {
+    fn blocks(&self, _: &str) -> Result<Vec<ListedBlock>, ObjectSourceError> {
         Ok(vec![ListedBlock {
             id: BLOCK,
             compacted: false,
         }])
     }
 
-    fn size(&self, key: &str) -> Result<Option<u64>, SourceError> {
+    fn size(&self, key: &str) -> Result<Option<u64>, ObjectSourceError> {
         Ok(self.0.get(key).map(|bytes| bytes.len() as u64))
     }
 
-    fn read(&self, key: &str) -> Result<Option<Bytes>, SourceError> {
+    fn read(&self, key: &str) -> Result<Option<Bytes>, ObjectSourceError> {
         Ok(self.0.get(key).cloned())
     }
 
-    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, SourceError> {
+    fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, ObjectSourceError> {
         let Some(bytes) = self.0.get(key) else {
-            return Err(SourceError::new(key, "there is none"));
+            return Err(ObjectSourceError::new(key, "there is none"));
         };
         let place = |at: u64| (at as usize).min(bytes.len());
         Ok(bytes.slice(place(range.start)..place(range.end)))

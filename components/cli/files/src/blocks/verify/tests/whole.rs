@@ -9,9 +9,9 @@ use vivace_testkit::fuzz_iterations;
 use super::base::{Objects, place, written};
 use super::forge::Forge;
 use crate::blocks::block::{BlockError, BlockLocation};
-use crate::blocks::folder::Folder;
+use crate::blocks::folder::LocalFolder;
 use crate::blocks::parquet::{DataFile, Pages};
-use crate::blocks::source::Source;
+use crate::blocks::source::ObjectSource;
 use crate::blocks::verify::report::Check;
 use crate::blocks::verify::verify;
 
@@ -32,9 +32,9 @@ fn blocks_put_together_again_keep_all_rules() {
 }
 
 /// Tempo's own blocks.
-fn recorded(format: Format) -> (Folder, BlockLocation) {
+fn recorded(format: Format) -> (LocalFolder, BlockLocation) {
     let blocks = vivace_test_data::conformance().join("blocks");
-    let folder = Folder::new(blocks.join(format.as_str()));
+    let folder = LocalFolder::new(blocks.join(format.as_str()));
     let tenant = "single-tenant".to_owned();
     let block = folder.blocks(&tenant).unwrap()[0].id;
     (folder, BlockLocation { tenant, block })
