@@ -1,4 +1,4 @@
-//! The sequences that commits in the bucket exist for, one by one. `components/block_builder/model` has the same in every order of their steps.
+//! The sequences that commits in the bucket exist for, one by one. `components/commits/model` has the same in every order of their steps.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
