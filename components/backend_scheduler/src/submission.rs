@@ -14,6 +14,7 @@ use crate::jobs::{Job, Stage, Task, nanos};
 use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH};
 use crate::redaction::batch::{AWAITS_LOG, Batch};
 use crate::redaction::submit::{check, include, overlaps};
+use crate::state::State;
 use crate::work_list::Trouble;
 use crate::{Hiding, Scheduler, SchedulerRefusal};
 
@@ -41,7 +42,7 @@ impl Scheduler {
     }
 
     /// As [`Self::redact`], with the number of matching traces. A query or a dry run that matches none starts nothing, so a corrected one
-    /// can follow at once. Trace IDs are redacted in any case: their spans may still arrive.
+    /// can follow at once. Trace IDs are redacted in any case: their spans may still arrive. The tenant's dry run, if any, is canceled.
     #[boxed]
     pub async fn count_and_redact(
         &self,
@@ -49,11 +50,12 @@ impl Scheduler {
         criteria: Criteria,
         dry_run: bool,
     ) -> Result<Submitted, SchedulerRefusal> {
+        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
+        self.inner.check_open()?;
+        self.inner.cancel_dry_run(tenant);
         if !dry_run && matches!(criteria, Criteria::Query { .. }) {
             return self.submit(tenant, criteria, false, true).await;
         }
-        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
-        self.inner.check_open()?;
         // Hidden traces would not be counted.
         self.inner.check_no_redaction(tenant)?;
         let traces = self.inner.deps.hider.count(tenant, &criteria).await;
@@ -149,6 +151,17 @@ impl Scheduler {
 }
 
 impl Inner {
+    /// Its jobs change nothing, so those that workers are running may go on. Their reports are rejected.
+    fn cancel_dry_run(&self, tenant: &str) {
+        let state = &mut *self.state.borrow_mut();
+        let batch = state.batches.get(tenant);
+        if let Some(batch) = batch.filter(|batch| batch.dry_run && batch.is_durable) {
+            let id = Arc::clone(&batch.id);
+            tracing::info!(msg = "dry run canceled", tenant, batch = &*id);
+            forget_batch(state, tenant, &id);
+        }
+    }
+
     fn check_no_redaction(&self, tenant: &str) -> Result<(), SchedulerRefusal> {
         match self.state.borrow().batches.get(tenant) {
             None => Ok(()),
@@ -286,16 +299,19 @@ impl Drop for Undo<'_> {
         let state = &mut *self.inner.state.borrow_mut();
         let batch = state.batches.get(self.tenant);
         let is_done = batch.is_none_or(|batch| batch.id != *self.batch || batch.is_durable);
-        if is_done {
-            return;
+        if !is_done {
+            forget_batch(state, self.tenant, self.batch);
         }
-        state.batches.remove(self.tenant);
-        let ours =
-            |job: &&Job| matches!(&job.task, Task::Redaction { batch, .. } if batch == self.batch);
-        let jobs = state.jobs.iter().filter(ours);
-        let jobs: Vec<String> = jobs.map(|job| job.id.clone()).collect();
-        for job in jobs {
-            state.jobs.forget(&job);
-        }
+    }
+}
+
+/// Removes all its jobs too: another redaction would skip the blocks that they hold.
+fn forget_batch(state: &mut State, tenant: &str, id: &Arc<str>) {
+    state.batches.remove(tenant);
+    let ours = |job: &&Job| matches!(&job.task, Task::Redaction { batch, .. } if batch == id);
+    let jobs = state.jobs.iter().filter(ours);
+    let jobs: Vec<String> = jobs.map(|job| job.id.clone()).collect();
+    for job in jobs {
+        state.jobs.forget(&job);
     }
 }

@@ -589,6 +589,44 @@ fn a_redaction_that_matches_nothing_starts_nothing() {
 }
 
 #[test]
+fn a_counted_redaction_cancels_a_dry_run_and_covers_its_blocks() {
+    simulate(|world, scheduler| async move {
+        let mut blocks = [3, 5, 7].map(|hours| world.add("t", hours * HOUR, true));
+        world.poll();
+        world.matching.set(Some(5));
+        let none = || Outcome::Redacted { traces_found: 0 };
+        scheduler.count_and_redact("t", ids(), true).await?;
+        let finished = scheduler.next("w").await?.ok_or("a job")?;
+        scheduler.update(&finished.id, none()).await?;
+        let running = scheduler.next("w").await?.ok_or("a job")?;
+
+        let uncounted = scheduler.redact("t", ids(), false).await;
+        assert!(matches!(
+            uncounted,
+            Err(SchedulerRefusal::UnderRedaction { .. })
+        ));
+        let applied = scheduler.count_and_redact("t", ids(), false).await?;
+        assert_eq!(applied.jobs, 3);
+        let late = scheduler.update(&running.id, none()).await;
+        assert!(matches!(late, Err(SchedulerRefusal::UnknownJob { .. })));
+
+        let mut redacted = Vec::new();
+        for _ in blocks {
+            let job = scheduler.next("w").await?.ok_or("a job")?;
+            match &job.work {
+                Work::Redaction(one) if !one.dry_run => redacted.push(one.block),
+                other => panic!("{other:?}"),
+            }
+            scheduler.update(&job.id, none()).await?;
+        }
+        blocks.sort();
+        redacted.sort();
+        assert_eq!(redacted, blocks);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_redaction_stays_open_until_kafka_is_back() {
     simulate(|world, scheduler| async move {
         let block = world.add("t", 3 * HOUR, true);

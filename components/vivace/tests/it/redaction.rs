@@ -202,11 +202,7 @@ fn redacted_traces_are_gone_at_once_and_for_good() -> Result {
     assert_eq!(search(&server, "{}")?.len(), 4);
     let text = redact(&server, &[])?;
     assert_eq!(search(&server, "{}")?.len(), 4, "only counted: {text}");
-    // One at a time.
-    let begun = eventually(Duration::from_secs(30), || {
-        Ok(redact(&server, &["--apply"]).is_ok())
-    });
-    begun.map_err(|error| format!("{error}: {:?}", redact(&server, &["--apply"])))?;
+    redact(&server, &["--apply"])?;
     check_hidden(&server)?;
     let (mut last, mut was_there) = (Vec::new(), false);
     let gone = eventually(Duration::from_secs(90), || {
