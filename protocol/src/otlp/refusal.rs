@@ -78,7 +78,7 @@ impl RefusalKind {
 
     /// Corrects the kind of a code by the text that another server sent with it.
     pub fn refine(self, text: &str) -> Self {
-        let text = text.to_ascii_lowercase();
+        let text = without_span_name(text);
         let says = |phrases: &[&str]| phrases.iter().any(|phrase| text.contains(phrase));
         match self {
             // A missing tenant is a 503, an empty one a 400.
@@ -100,11 +100,15 @@ pub const LIVE_TRACES_EXCEEDED: &str = "live_traces_exceeded";
 
 /// Whether the message of another server's partial success has [`LIVE_TRACES_EXCEEDED`] among its reasons.
 pub fn reports_trace_limit(message: &str) -> bool {
+    without_span_name(message).contains(LIVE_TRACES_EXCEEDED)
+}
+
+/// In lower case. The quoted name of an invalid span is the user's text, not a reason.
+fn without_span_name(message: &str) -> String {
     let message = message.to_ascii_lowercase();
-    // The quoted name of an invalid span is no reason.
     let (before, rest) = message.split_once(" (span \"").unwrap_or((&message, ""));
     let after = rest.rsplit('"').next().unwrap_or_default();
-    before.contains(LIVE_TRACES_EXCEEDED) || after.contains(LIVE_TRACES_EXCEEDED)
+    format!("{before} {after}")
 }
 
 #[cfg(test)]
@@ -117,6 +121,7 @@ mod tests {
         #[rustfmt::skip]
         let cases = [
             (400, "trace ids must be 128 bit", Invalid),
+            (400, "invalid span id (span \"renew ssl certificate\", spans[0])", Invalid),
             (500, "grpc: error unmarshalling request: EOF", Invalid),
             (413, "", TooLarge),
             (400, "http: request body too large", TooLarge),
