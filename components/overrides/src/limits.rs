@@ -29,6 +29,9 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub const WRITE_ATTEMPTS: u32 = 12;
 pub const WRITE_BACKOFF: Duration = Duration::from_secs(1);
 
+/// Revisions that an object remembers. A write whose response was lost is recognized if no more than these followed it.
+pub const EARLIER_REVISIONS: usize = 16;
+
 /// A shorter `poll_interval` is raised to this.
 pub const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use vivace_shards::rand;
 use xxhash_rust::xxh64::xxh64;
 
 use crate::document::OverridesDocument;
-use crate::limits::OBJECT_BYTES;
+use crate::limits::{EARLIER_REVISIONS, OBJECT_BYTES};
 use crate::schema::Origin;
 
 pub const FOLDER: &str = "overrides/";
@@ -29,10 +28,30 @@ pub fn etag(object: &[u8]) -> String {
     format!("{:016x}", xxh64(object, 0))
 }
 
-/// Without a document, a tombstone. The random revision makes the bytes of each write unique.
-pub fn encode(document: Option<&OverridesDocument>) -> Bytes {
-    let revision = format!("{:016x}", rand::u64());
-    let own = json!({"format": FORMAT, "revision": revision, "deleted": document.is_none()});
+/// The revision of an object, then those that it has replaced. Tempo's objects have none.
+pub fn revisions(object: &[u8]) -> Vec<u64> {
+    if too_large(object.len() as u64).is_some() {
+        return Vec::new();
+    }
+    let value: Value = serde_json::from_slice(object).unwrap_or_default();
+    let own = &value["vivace"];
+    let earlier = own["earlier"].as_array().into_iter().flatten();
+    std::iter::once(&own["revision"])
+        .chain(earlier)
+        .filter_map(|revision| u64::from_str_radix(revision.as_str()?, 16).ok())
+        .collect()
+}
+
+/// Without a document, a tombstone. A random `revision` makes the bytes of each write unique.
+pub fn encode(document: Option<&OverridesDocument>, revision: u64, earlier: &[u64]) -> Bytes {
+    let hex = |revision: &u64| format!("{revision:016x}");
+    let earlier: Vec<String> = earlier.iter().take(EARLIER_REVISIONS).map(hex).collect();
+    let own = json!({
+        "format": FORMAT,
+        "revision": hex(&revision),
+        "earlier": earlier,
+        "deleted": document.is_none(),
+    });
     let text = match document.map(OverridesDocument::to_string) {
         // A document always has members: its sections.
         Some(text) => format!("{},\"vivace\":{own}}}", &text[..text.len() - 1]),

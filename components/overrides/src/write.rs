@@ -73,6 +73,7 @@ pub enum Change {
 pub struct Stored {
     pub bytes: Bytes,
     version: ObjectVersion,
+    revisions: Vec<u64>,
     /// None for a tombstone; an error if the object is unusable.
     pub document: Result<Option<OverridesDocument>, String>,
 }
@@ -118,11 +119,12 @@ impl Change {
     }
 }
 
-/// A change of a tenant's object. It is recognized by its bytes, which have a random revision.
+/// A change of a tenant's object. It is recognized by its random revision, which later writes list as an earlier one.
 struct TenantUpdate<'a> {
     overrides: &'a Overrides,
     tenant: &'a str,
     change: Arc<Change>,
+    revision: u64,
 }
 
 impl DocumentUpdate for TenantUpdate<'_> {
@@ -146,9 +148,10 @@ impl DocumentUpdate for TenantUpdate<'_> {
             Arc::clone(&self.change),
             tenant.to_owned(),
         );
-        let prepare = move || own.prepare(&name, &change, stored.as_ref());
-        let document = side::blocking(prepare).await??;
-        let (key, bytes) = (object::key(tenant), object::encode(document.as_deref()));
+        let revision = self.revision;
+        let prepare = move || own.prepare(&name, &change, revision, stored.as_ref());
+        let (document, bytes) = side::blocking(prepare).await??;
+        let key = object::key(tenant);
         let output = (document.clone(), object::etag(&bytes));
         let written = overrides
             .storage()?
@@ -173,24 +176,29 @@ impl DocumentUpdate for TenantUpdate<'_> {
         Ok(WriteAttempt::Done(output))
     }
 
-    /// `write` has compared the bytes already. After the pause another writer could have replaced them.
-    fn is_applied(&self, _: &Option<Stored>) -> bool {
-        false
+    /// Another writer has replaced the object since. The next poll puts its document in force.
+    fn is_applied(&self, stored: &Option<Stored>) -> bool {
+        stored
+            .as_ref()
+            .is_some_and(|stored| stored.revisions.contains(&self.revision))
     }
 }
 
 impl Overrides {
     pub(crate) async fn read(&self, tenant: &str) -> Result<Option<Stored>, OverridesApiError> {
         let key = object::key(tenant);
-        let decode = |bytes: Bytes| (object::decode(&bytes), bytes);
+        let decode = |bytes: Bytes| (object::decode(&bytes), object::revisions(&bytes), bytes);
         let read = self
             .storage()?
             .read_document::<_, OverridesApiError>(&key, decode);
-        Ok(read.await?.map(|((document, bytes), version)| Stored {
-            bytes,
-            version,
-            document,
-        }))
+        Ok(read
+            .await?
+            .map(|((document, revisions, bytes), version)| Stored {
+                bytes,
+                version,
+                revisions,
+                document,
+            }))
     }
 
     /// The new document with its entity tag. It is durable, and in force in this process.
@@ -203,6 +211,7 @@ impl Overrides {
             overrides: self,
             tenant,
             change: Arc::new(change),
+            revision: rand::u64(),
         };
         let updated = self.storage()?.update_document(RETRY, update).await;
         updated.map_err(|error| match error {
@@ -212,23 +221,28 @@ impl Overrides {
         })
     }
 
-    /// Runs beside the shards.
+    /// The new document and its object. Runs beside the shards.
     fn prepare(
         &self,
         tenant: &str,
         change: &Change,
+        revision: u64,
         stored: Option<&Stored>,
-    ) -> Result<Option<Arc<OverridesDocument>>, OverridesApiError> {
-        let Some(document) = change.apply(stored)? else {
-            return Ok(None);
+    ) -> Result<(Option<Arc<OverridesDocument>>, Bytes), OverridesApiError> {
+        let document = change.apply(stored)?;
+        let earlier = stored.map_or(&[][..], |stored| &stored.revisions);
+        let bytes = object::encode(document.as_ref(), revision, earlier);
+        let Some(document) = document else {
+            return Ok((None, bytes));
         };
         if let Change::Patch(_) = change {
             check(&document, self.config()).map_err(OverridesApiError::invalid)?;
         }
-        let bytes = object::encode(Some(&document)).len();
         let state = self.state();
-        let admitted = state.totals().replace(state.size_of(tenant), Some(bytes));
+        let admitted = state
+            .totals()
+            .replace(state.size_of(tenant), Some(bytes.len()));
         admitted.map_err(|why| OverridesApiError(StatusCode::INSUFFICIENT_STORAGE, why))?;
-        Ok(Some(Arc::new(document)))
+        Ok((Some(Arc::new(document)), bytes))
     }
 }

@@ -1,5 +1,8 @@
 //! What is in force: stored formats, other processes, outages, the overrides file.
 
+use std::time::Duration;
+
+use futures_util::future::join;
 use serde_json::{Value, json};
 use vivace_overrides::limits::{OBJECT_BYTES, TOTAL_BYTES};
 use vivace_shards::testing::on_shard;
@@ -51,6 +54,7 @@ fn stored_formats_are_read_and_written() {
         let without_revision = |object: &[u8]| {
             let mut value: Value = serde_json::from_slice(object).unwrap();
             assert!(value["vivace"]["revision"].take().is_string());
+            value["vivace"].as_object_mut().unwrap().remove("earlier");
             value
         };
         let etag = own.patch("{}").await.etag;
@@ -129,6 +133,35 @@ fn a_write_that_meets_its_own_first_attempt_succeeds() {
         }
         assert_eq!(own.get().await.etag, etag);
     });
+}
+
+#[test]
+fn a_write_that_another_has_replaced_before_its_retry_is_not_applied_again() {
+    let interval = |text| json!({"metrics_generator": {"collection_interval": text}});
+    for (method, etag) in [("PATCH", ""), ("POST", "0")] {
+        simulate(1, async move |store| {
+            let (own, other) = (Frontend::start(), Frontend::start());
+            own.overrides.until_loaded().await;
+            other.overrides.until_loaded().await;
+            // The write is stored, its repetition is rejected, and reading it back takes a while.
+            store.inject(Fault::new(Operation::Put, KEY, Effect::Repeated, 1));
+            let late = Effect::Late(Duration::from_secs(2));
+            store.inject(Fault::new(Operation::Get, KEY, late, 2));
+            let replace = async {
+                while !store.objects().contains_key(KEY) {
+                    sleep(Duration::from_millis(1)).await;
+                }
+                other.patch(interval("40s")).await
+            };
+            let first = own.send("a", method, etag, interval("20s"));
+            let (first, second) = join(first, replace).await;
+            assert_eq!((first.status, second.status), (200, 200), "{method}");
+            let stored = own.get().await;
+            assert_eq!(stored.etag, second.etag);
+            let stored = &stored.json()["metrics_generator"];
+            assert_eq!(stored["collection_interval"], "40s");
+        });
+    }
 }
 
 #[test]
