@@ -1,4 +1,4 @@
-//! The options of every command that calls a server: token and TLS.
+//! The options of every command that calls a server: token and TLS. Their files are read with blocking calls; no server uses these.
 
 use clap::Args;
 use reqwest::{Client, ClientBuilder, Identity, Url};

@@ -47,6 +47,8 @@ pub fn build<E>(
 }
 
 /// A client with a timeout for each request. An empty `ca_file` means the system's certificates.
+///
+/// Blocks while it reads the certificates, so build it once, not for each request.
 pub fn new(url: &str, ca_file: &str, timeout: Duration) -> Result<Client, String> {
     with_ca_file(url, ca_file, None, &|builder| builder.timeout(timeout))
 }
