@@ -60,6 +60,11 @@ impl NestedSets {
         &self.nodes
     }
 
+    /// By place, as computed last: the parent's place, also of what no root reaches.
+    pub fn parents(&self) -> impl Iterator<Item = Option<u32>> {
+        (self.links.iter()).map(|links| (links.parent != NONE).then_some(links.parent))
+    }
+
     /// The tree of a trace whose spans lie at places from 0 on; children are numbered in the order of places. `by_id` has the
     /// big-endian id and place of each, sorted; `child` tells about the span at a place, and `times` its start and duration, which
     /// matter only where IDs repeat. By place.
