@@ -13,6 +13,10 @@ const HEADER_BYTES: usize = 24;
 const WORD_BYTES: usize = 8;
 /// Taken for a share of mistakes that is none.
 const DEFAULT_FALSE_POSITIVE: f64 = 0.01;
+/// A filter that fits into one shard gets this many times the bits that it needs: at 5 bytes an id, 4 lookups in a million open the
+/// block in vain instead of 1 in 100. Small blocks are many, and opening one costs more than these bytes.
+const SPARE_BITS: u64 = 4;
+const MIN_BITS: u64 = 1_024;
 
 /// Why bytes are not a bloom shard.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -58,7 +62,7 @@ pub struct BloomBuilder {
 impl BloomBuilder {
     /// Sized for `estimated_objects` ids (0 counts as 1) of which a share of `false_positive` (above 0 and below 1;
     /// else 0.01) may be found although they are not there, in shards of `shard_bytes` bytes (at least 1, and at most
-    /// [`MAX_BLOOM_SHARD_BYTES`]).
+    /// [`MAX_BLOOM_SHARD_BYTES`]). Few ids get one smaller shard.
     pub fn new(estimated_objects: u64, false_positive: f64, shard_bytes: u64) -> Self {
         let objects = estimated_objects.max(1) as f64;
         let false_positive = if false_positive > 0.0 && false_positive < 1.0 {
@@ -66,9 +70,11 @@ impl BloomBuilder {
         } else {
             DEFAULT_FALSE_POSITIVE
         };
-        let bits = shard_bytes.clamp(1, MAX_BLOOM_SHARD_BYTES) * 8;
         let ln2 = std::f64::consts::LN_2;
         let all_bits = (-objects * false_positive.ln() / (ln2 * ln2)).ceil();
+        let ample = (all_bits as u64).saturating_mul(SPARE_BITS).max(MIN_BITS);
+        let bits = ample.div_ceil(8).min(shard_bytes);
+        let bits = bits.clamp(1, MAX_BLOOM_SHARD_BYTES) * 8;
         // From f64 to integer, what is too large becomes the largest.
         let hashes = ((ln2 * all_bits / objects).ceil() as u64).clamp(1, MAX_BLOOM_HASHES);
         let shards = ((all_bits / bits as f64).ceil() as u64).clamp(1, MAX_BLOOM_SHARDS.into());
@@ -318,6 +324,20 @@ mod tests {
         assert_eq!((small.shard_count(), small.bits, small.hashes), (3, 160, 7));
         let most = BloomBuilder::new(u64::MAX, 0.01, 8);
         assert_eq!((most.shard_count(), most.hashes), (1000, 7));
+    }
+
+    #[test]
+    fn few_ids_get_a_small_filter_that_is_rarely_wrong() {
+        let id = |number: u64| TraceId(u128::from(number).to_be_bytes());
+        for (ids, bytes) in [(1, 128), (26, 128), (1_000, 4_793), (30_000, 102_400)] {
+            let mut builder = BloomBuilder::new(ids, 0.01, 102_400);
+            (0..ids).for_each(|number| builder.add(id(number)));
+            assert_eq!((builder.shard_count(), builder.bits), (1, bytes * 8));
+            let shard = BloomShard::parse(builder.finish().remove(0)).unwrap();
+            assert!((0..ids).all(|number| shard.contains(id(number))));
+            let mistakes = (ids..ids + 100_000).filter(|&number| shard.contains(id(number)));
+            assert!(mistakes.count() < 20, "{ids} ids");
+        }
     }
 
     #[test]
