@@ -5,8 +5,10 @@ mod dimension;
 mod gate;
 mod header;
 mod limits;
+mod scrape;
 
 pub use dimension::Dimension;
 pub use gate::{Authority, TableGate};
 pub use header::TenantHeader;
 pub use limits::{ExtraCheck, LimitsError, ShardLimits, SharedLimits, UserOverrides, check};
+pub use scrape::render_metrics;

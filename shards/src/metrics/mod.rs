@@ -23,6 +23,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
 use prometheus::{
     Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter,
     IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
@@ -88,9 +89,13 @@ pub fn register(collector: Box<dyn Collector>) -> Result<(), prometheus::Error> 
 
 /// All metrics of the process as Prometheus text, sorted by name.
 pub fn render() -> String {
-    let families = registry().gather();
+    encode(&registry().gather())
+}
+
+/// These metrics as Prometheus text.
+pub fn encode(families: &[MetricFamily]) -> String {
     let mut text = String::with_capacity(64 * 1024);
-    if let Err(error) = TextEncoder::new().encode_utf8(&families, &mut text) {
+    if let Err(error) = TextEncoder::new().encode_utf8(families, &mut text) {
         // Only a collector that hands out an empty family gets here; what was written so far is valid.
         tracing::error!(%error, "failed to encode metrics; the response is incomplete");
     }
