@@ -3,6 +3,9 @@
 /// Bytes of a `meta.json`: that of a block with all dedicated columns takes about 5 KiB.
 pub const MAX_META_BYTES: usize = 1 << 20;
 
+/// Bytes of the largest `data.parquet` that gets no sidecar. The first read of such a file returns all of it.
+pub const SMALL_BLOCK_BYTES: u64 = 64 << 10;
+
 /// Entries of `dedicatedColumns`. The slots of version 5 hold 75, but more may stand there.
 pub const MAX_DEDICATED_COLUMNS: usize = 1_000;
 

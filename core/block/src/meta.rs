@@ -8,7 +8,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 use crate::dedicated::DedicatedColumn;
-use crate::limits::MAX_META_BYTES;
+use crate::limits::{MAX_META_BYTES, SMALL_BLOCK_BYTES};
 use crate::{Format, Origin, Replaces, UnknownFormat, meta_json};
 
 /// Spans that end this long after their block was written come from a clock that is wrong.
@@ -80,6 +80,11 @@ impl BlockMeta {
             0 => 10,
             count => count,
         }
+    }
+
+    /// Whether a scan costs about as little as reading a sidecar would. Nobody writes one for such a block, or asks the bucket for one.
+    pub fn is_small(&self) -> bool {
+        self.size <= SMALL_BLOCK_BYTES
     }
 
     /// Whether it may be deleted when nobody has said for how long blocks are kept: Vivace made all of it, and deletes blocks.

@@ -23,8 +23,9 @@ pub struct Options {
     pub zstd_level: i32,
     /// Share of ids that a bloom filter may find by mistake, above 0 and below 1.
     pub bloom_false_positive: f64,
+    /// The most that a shard takes: a block of few traces has a smaller one.
     pub bloom_shard_bytes: u64,
-    /// Whether the caller builds a sidecar from the finished block.
+    /// Whether the caller builds a sidecar from the finished block, unless that is small.
     pub sidecar: bool,
     /// Commit that the writing program was built from, for the file's `created_by`.
     pub build: &'static str,

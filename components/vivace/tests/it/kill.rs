@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use vivace_bench::data::{Random, Shape};
+use vivace_block::BlockMeta;
 use vivace_testkit::eventually;
 
 use crate::common::{self, Options, Result, Server};
@@ -83,7 +84,9 @@ fn acknowledged_spans_survive_kills_while_blocks_are_made() -> Result {
         blocks += 1;
         eventually(PUBLISHED_MAX, || Ok(folder.join("meta.json").exists()))
             .map_err(|error| format!("{folder:?} is an orphan: {error}"))?;
-        assert!(folder.join("sidecar-0").exists(), "{folder:?}");
+        let meta = BlockMeta::from_json(&std::fs::read(folder.join("meta.json"))?)?;
+        let has_sidecar = folder.join("sidecar-0").exists();
+        assert_eq!(has_sidecar, !meta.is_small(), "{folder:?}");
         let verified = vivace_block(&["verify", &folder.display().to_string()])?;
         assert!(verified.status.success(), "{folder:?}: {verified:?}");
         let traces = vivace_block(&["cat", &folder.display().to_string()])?;

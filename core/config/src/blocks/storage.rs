@@ -83,7 +83,7 @@ block! {
     pub struct BlockFormat {
         /// False positive rate of the trace ID bloom filters, between 0 and 1.
         bloom_filter_false_positive: f64 = 0.01;
-        /// Size of each bloom filter shard, in bytes.
+        /// Size of each bloom filter shard, in bytes. A block of few traces gets one smaller shard.
         bloom_filter_shard_size_bytes: u64 = 102_400;
         /// Format of new blocks. `vParquet3` is read-only: blocks are then written as `vParquet4`.
         version: BlockVersion = BlockVersion::VParquet5;
@@ -92,7 +92,7 @@ block! {
         /// zstd compression level of Parquet pages, from 1 (fastest) to 19 (smallest).
         #[effect(own())]
         zstd_level: u32 = 3;
-        /// Write a sidecar with each new block: indexes and summaries that speed up queries. Blocks are complete without it.
+        /// Write a sidecar with each new block of more than 64 KiB: indexes and summaries that speed up queries. Blocks are complete without it.
         #[effect(own())]
         write_sidecars: bool = true;
         /// Attributes stored in dedicated Parquet columns, which speeds up queries on them. At most 20 string and 5 integer

@@ -137,7 +137,8 @@ fn a_block_without_readable_rows_is_named_in_every_answer() -> Result {
     ];
     for damage in damages {
         let (server, block) = damaged(|block| {
-            fs::remove_file(block.join("sidecar-0"))?;
+            // It would answer some queries in place of the rows. Small blocks have none.
+            assert!(!block.join("sidecar-0").exists());
             damage(&block.join("data.parquet"))
         })?;
         check_lookup(&server, SPLIT, &block)?;
