@@ -17,6 +17,7 @@ mod replaces;
 pub mod schema;
 pub mod tenant_index;
 mod time;
+mod trace_index;
 mod well_known;
 
 pub use commits::{Commits, Countable, Generation, LogIds, Origin};
@@ -24,4 +25,5 @@ pub use format::{Format, UnknownFormat};
 pub use meta::{BlockMeta, MetaError};
 pub use replaces::Replaces;
 pub use time::ZERO_TIME;
+pub use trace_index::TraceIndexObject;
 pub use well_known::WellKnown;
