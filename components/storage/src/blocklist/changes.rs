@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use uuid::Uuid;
-use vivace_block::BlockMeta;
+use vivace_block::{BlockMeta, TraceIndexObject};
 
 use super::tenant::TenantBlocks;
 
@@ -13,6 +13,8 @@ pub(super) enum Change {
     Added(Arc<BlockMeta>),
     Compacted(Uuid, DateTime<Utc>),
     Removed(Uuid),
+    IndexAdded(TraceIndexObject),
+    IndexRemoved(Uuid),
 }
 
 impl Change {
@@ -32,6 +34,11 @@ impl Change {
             Self::Added(meta) => blocks.add(Arc::clone(meta)),
             Self::Compacted(block, at) => blocks.compact(*block, *at),
             Self::Removed(block) => blocks.remove(*block),
+            Self::IndexAdded(index) => {
+                blocks.trace_indexes.retain(|one| one.id != index.id);
+                blocks.trace_indexes.push(*index);
+            }
+            Self::IndexRemoved(id) => blocks.trace_indexes.retain(|one| one.id != *id),
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use tokio::sync::Notify;
 use uuid::Uuid;
-use vivace_block::{BlockMeta, Commits, Countable};
+use vivace_block::{BlockMeta, Commits, Countable, TraceIndexObject};
 use vivace_shards::time::{self, Instant};
 
 use changes::{Change, Journal};
@@ -267,6 +267,23 @@ impl Blocklist {
         let removed = update.removed.into_iter().map(Change::Removed);
         let changes = added.chain(compacted).chain(removed);
         self.state().change(tenant, changes);
+    }
+
+    /// Adds a trace index that was just written.
+    pub fn add_trace_index(&self, tenant: &str, index: TraceIndexObject) {
+        self.state().change(tenant, [Change::IndexAdded(index)]);
+    }
+
+    /// Removes a trace index that was just deleted.
+    pub fn remove_trace_index(&self, tenant: &str, id: Uuid) {
+        self.state().change(tenant, [Change::IndexRemoved(id)]);
+    }
+
+    /// The tenants that have trace indexes, with or without blocks, in order.
+    pub fn tenants_with_trace_indexes(&self) -> Vec<String> {
+        let state = self.state();
+        let some = (state.tenants.iter()).filter(|(_, t)| !t.blocks.trace_indexes.is_empty());
+        some.map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether the store has been looked through once since the start, and what an earlier release began is committed. Before, answers from

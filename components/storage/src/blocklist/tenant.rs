@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use uuid::Uuid;
-use vivace_block::BlockMeta;
 use vivace_block::dedicated::DedicatedColumn;
+use vivace_block::{BlockMeta, TraceIndexObject};
 
 use super::now;
 
@@ -27,6 +27,8 @@ pub struct TenantBlocks {
     pub compacted: Vec<CompactedBlock>,
     /// In order: blocks that would be live, but whose meta is damaged.
     pub unreadable: Vec<Uuid>,
+    /// The trace indexes beside the blocks. Any of them may be stale or gone.
+    pub trace_indexes: Vec<TraceIndexObject>,
 }
 
 fn order(meta: &BlockMeta) -> (Reverse<DateTime<Utc>>, Uuid) {
@@ -43,6 +45,7 @@ impl TenantBlocks {
             live,
             compacted,
             unreadable: Vec::new(),
+            trace_indexes: Vec::new(),
         };
         blocks.share_columns();
         let replaced = blocks.replaced();

@@ -6,8 +6,8 @@ mod orphans;
 use chrono::{DateTime, Utc};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use uuid::Uuid;
-use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
+use vivace_block::{BlockMeta, TraceIndexObject};
 use vivace_boxed::boxed;
 
 use crate::blocklist::now;
@@ -28,6 +28,8 @@ pub struct BlockIds {
     pub fresh: Vec<(Uuid, DateTime<Utc>)>,
     /// In order: the live blocks once more, with the time at which each meta was written.
     pub written: Vec<(Uuid, DateTime<Utc>)>,
+    /// In order.
+    pub trace_indexes: Vec<TraceIndexObject>,
 }
 
 impl BlockIds {
@@ -47,7 +49,13 @@ impl BlockIds {
         }
     }
 
+    fn add_trace_index(&mut self, file_name: &str, info: &ObjectInfo) {
+        let index = TraceIndexObject::parse(file_name, info.size, info.last_modified);
+        self.trace_indexes.extend(index);
+    }
+
     fn sorted(mut self) -> Self {
+        self.trace_indexes.sort_unstable();
         self.live.sort_unstable();
         self.compacted.sort_unstable();
         self.fresh.sort_unstable();
@@ -77,7 +85,12 @@ impl Storage {
         let mut ids = BlockIds::default();
         match &self.0 {
             Backend::Local(local) => {
-                for (name, index, info) in local.in_folders(&folder, METAS).await? {
+                let suffix = TraceIndexObject::SUFFIX;
+                for (name, index, info) in local.in_folders(&folder, METAS, suffix).await? {
+                    let Some(index) = index else {
+                        ids.add_trace_index(&name, &info);
+                        continue;
+                    };
                     let object = METAS.get(index).and_then(|name| BlockObject::parse(name));
                     if let (Some(block), Some(object)) = (keys::parse_block_id(&name), object) {
                         ids.add(block, object, &info);
@@ -85,10 +98,15 @@ impl Storage {
                 }
             }
             _ => {
-                let is_meta = |key: &str| METAS.iter().any(|name| key.ends_with(name));
-                for (key, info) in self.list_blocks(&folder, is_meta).await? {
+                let is_wanted = |key: &str| {
+                    METAS.iter().any(|name| key.ends_with(name))
+                        || key.ends_with(TraceIndexObject::SUFFIX)
+                };
+                for (key, info) in self.list_blocks(&folder, is_wanted).await? {
                     if let Some((block, object)) = keys::parse_block_object(tenant, &key) {
                         ids.add(block, object, &info);
+                    } else if let Some(file_name) = key.strip_prefix(&folder) {
+                        ids.add_trace_index(file_name, &info);
                     }
                 }
             }

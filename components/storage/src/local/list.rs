@@ -82,19 +82,23 @@ pub(super) fn walk(path: &Path, base: &str, with_unfinished: bool) -> io::Result
     Ok(objects)
 }
 
-/// Which of the named files each folder under `path` holds.
+/// Which of the named files each folder under `path` holds, and the files of `path` itself that end with `suffix`.
 pub(super) fn in_folders(
     path: &Path,
     names: &[&str],
-) -> io::Result<Vec<(String, usize, ObjectInfo)>> {
+    suffix: &str,
+) -> io::Result<Vec<(String, Option<usize>, ObjectInfo)>> {
     let mut found = Vec::new();
     for (folder, entry) in entries(path, false)? {
         if !is_folder(&entry)? {
+            if folder.ends_with(suffix) {
+                found.extend(head(&entry.path())?.map(|info| (folder, None, info)));
+            }
             continue;
         }
         for (index, name) in names.iter().enumerate() {
             if let Some(info) = head(&entry.path().join(name))? {
-                found.push((folder.clone(), index, info));
+                found.push((folder.clone(), Some(index), info));
             }
         }
     }

@@ -242,13 +242,15 @@ impl Local {
         self.look("", move |path| list::files(path, &prefix)).await
     }
 
-    /// Which of the named files the folders under `prefix` hold: (folder, index of the name, information).
+    /// Which of the named files the folders under `prefix` hold: (folder, index of the name, information). Files beside
+    /// the folders that end with `suffix` come without an index.
     pub(crate) async fn in_folders(
         &self,
         prefix: &str,
         names: &'static [&'static str],
-    ) -> Result<Vec<(String, usize, ObjectInfo)>, Error> {
-        self.look(prefix, move |path| list::in_folders(path, names))
+        suffix: &'static str,
+    ) -> Result<Vec<(String, Option<usize>, ObjectInfo)>, Error> {
+        self.look(prefix, move |path| list::in_folders(path, names, suffix))
             .await
     }
 }

@@ -106,6 +106,7 @@ impl Poller {
             compacted: compacted_ids,
             fresh,
             mut written,
+            trace_indexes,
         } = ids;
         written.extend(&fresh);
         written.sort_unstable();
@@ -189,6 +190,7 @@ impl Poller {
             pause(step).await;
         }
         let mut blocks = TenantBlocks::new(live, compacted);
+        blocks.trace_indexes = trace_indexes;
         note_unreadable(tenant, &mut blocks, unreadable, &known);
         Ok((blocks, fresh))
     }
