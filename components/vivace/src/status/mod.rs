@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use http::{Method, StatusCode};
 use vivace_shards::http::{Methods, RequestContext, Response, Router, response};
-use vivace_shards::metrics;
 
 pub use cluster::add_downscale;
 pub use table::ascii_table;
@@ -142,7 +141,7 @@ pub fn add_metrics(router: Router) -> Router {
         response::with_type(
             StatusCode::OK,
             "text/plain; version=0.0.4; charset=utf-8",
-            metrics::render(),
+            vivace_tenants::render_metrics(),
         )
     })
 }
