@@ -3,6 +3,7 @@
 //! A trace is a request through a shop of twelve services. Its spans are split over two export requests (as two
 //! collectors would send them), so a trace stays together only if the server brings it together.
 
+pub mod calls;
 pub mod shop;
 mod template;
 pub mod varied;

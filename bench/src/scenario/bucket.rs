@@ -11,6 +11,8 @@ use super::Error;
 pub struct Bucket {
     /// Blocks with rows.
     pub blocks: u64,
+    /// All objects.
+    pub objects: u64,
     /// Bytes of all objects.
     pub bytes: u64,
     /// Bytes of the objects with the rows.
@@ -46,6 +48,7 @@ impl Bucket {
                 self.walk(&entry.path())?;
                 continue;
             }
+            self.objects += 1;
             self.bytes += metadata.len();
             let name = entry.file_name().to_string_lossy().into_owned();
             let kind = name.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -88,7 +91,7 @@ mod tests {
             (2, 169, 150)
         );
         assert_eq!((bucket.by_name["bloom-"], bucket.data.len()), (9, 2));
-        assert_eq!(bucket.replaced_bytes, 27);
+        assert_eq!((bucket.objects, bucket.replaced_bytes), (6, 27));
         Ok(())
     }
 }

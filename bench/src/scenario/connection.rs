@@ -20,6 +20,8 @@ pub struct Connection {
     prefix: String,
     /// A whole line, or empty.
     authorization: String,
+    /// The same.
+    tenant: String,
     stream: Option<BufReader<TcpStream>>,
 }
 
@@ -42,6 +44,7 @@ impl Connection {
             address: address.ok_or_else(|| Error::Failed(format!("{url}: no address")))?,
             prefix: prefix.trim_end_matches('/').to_owned(),
             authorization: String::new(),
+            tenant: String::new(),
             stream: None,
         })
     }
@@ -52,6 +55,11 @@ impl Connection {
             authorization: format!("Authorization: Bearer {token}\r\n"),
             ..self
         }
+    }
+
+    /// Further requests are for this tenant.
+    pub fn set_tenant(&mut self, tenant: &str) {
+        self.tenant = format!("X-Scope-OrgID: {tenant}\r\n");
     }
 
     /// Status and body.
@@ -85,7 +93,8 @@ impl Connection {
         let (prefix, address, authorization) = (&self.prefix, self.address, &self.authorization);
         let what = format!("{method} http://{address}{prefix}{path}");
         let mut head = format!(
-            "{method} {prefix}{path} HTTP/1.1\r\nHost: {address}\r\n{authorization}{headers}Content-Length: {}\r\n\r\n",
+            "{method} {prefix}{path} HTTP/1.1\r\nHost: {address}\r\n{authorization}{}{headers}Content-Length: {}\r\n\r\n",
+            self.tenant,
             body.len()
         )
         .into_bytes();

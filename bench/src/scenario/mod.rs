@@ -23,10 +23,12 @@ mod sampling;
 mod scale;
 mod server;
 mod shards;
+mod small_tenants;
 mod stages;
 mod start;
 mod storage;
 mod summary;
+mod whole_traces;
 
 use thiserror::Error;
 
@@ -36,6 +38,7 @@ pub use results::{deciding, rewrite};
 pub use scale::ScaleOptions;
 pub use server::{External, S3, Server, Setup};
 pub use summary::{Measured, Row, Summary, Table, TableRow, Target};
+pub use whole_traces::WholeTracesOptions;
 
 /// Why a scenario has no result.
 #[derive(Debug, Error)]
@@ -109,12 +112,14 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Sampling => times(repeat, &sampling::sampling),
         Scenario::Receivers => times(repeat, &receivers::receivers),
         Scenario::Gateway => times(repeat, &gateway::gateway),
+        Scenario::SmallTenants => times(repeat, &small_tenants::small_tenants),
         // Its data is the same each time.
         Scenario::Storage => Ok(vec![storage::storage(options)?]),
         // These repeat by themselves.
         Scenario::Explorer => times(1, &|_| explorer::explorer()),
         Scenario::Queries => queries::queries(options),
         Scenario::Scale => scale::scale(options),
+        Scenario::WholeTraces => whole_traces::whole_traces(options),
         Scenario::CutTraces => queries::cut_traces(options),
     }
 }

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 
+use super::Error;
 use super::cluster::kafka_home;
 use super::scale::ScaleOptions;
-use super::server::External;
+use super::server::{External, sibling};
+use super::whole_traces::WholeTracesOptions;
 use crate::load::Protocol;
 
 /// One scenario.
@@ -53,6 +55,10 @@ pub enum Scenario {
     CutTraces,
     /// Ingest with compaction and queries at up to 60 million spans, beside another binary and ClickHouse. Runs only when it is named.
     Scale,
+    /// Queries over whole traces in a day of millions of traces, within a memory limit. Runs only when it is named.
+    WholeTraces,
+    /// Thousands of tenants with three spans each: bytes in the bucket, lines of /metrics and memory.
+    SmallTenants,
     /// The web page in Chromium, with traces of up to 50,000 spans. Runs only when it is named.
     Explorer,
 }
@@ -108,6 +114,12 @@ pub struct Options {
     /// Blocks of the many-blocks scenario.
     #[arg(long, default_value_t = 1_000)]
     pub many_blocks: u64,
+    /// Tenants of the small-tenants scenario.
+    #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub tenants: u64,
+    /// The vivace binary that whole-traces and small-tenants measure [default: the one beside this program].
+    #[arg(long)]
+    pub binary: Option<PathBuf>,
     /// Spans per second of the fair scenario; 0 = half of what full speed is.
     #[arg(long, default_value_t = 0)]
     pub mixed_rate: u64,
@@ -183,6 +195,9 @@ pub struct Options {
     /// Those of the scale scenario.
     #[command(flatten)]
     pub scale: ScaleOptions,
+    /// Those of the whole-traces scenario.
+    #[command(flatten)]
+    pub whole_traces: WholeTracesOptions,
 }
 
 impl Options {
@@ -197,10 +212,22 @@ impl Options {
         })
     }
 
+    /// The absolute path of `--binary`, or of its default.
+    pub(super) fn binary(&self) -> Result<PathBuf, Error> {
+        match &self.binary {
+            Some(path) => path.canonicalize().map_err(Error::at(path)),
+            None => sibling("vivace"),
+        }
+    }
+
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
-            Scenario::Explorer | Scenario::Sampling | Scenario::Gateway | Scenario::Scale => false,
+            Scenario::Explorer
+            | Scenario::Sampling
+            | Scenario::Gateway
+            | Scenario::Scale
+            | Scenario::WholeTraces => false,
             Scenario::Cluster => kafka_home(self).is_some(),
             _ => true,
         };
@@ -226,6 +253,8 @@ impl Options {
             Scenario::Gateway,
             Scenario::Receivers,
             Scenario::Scale,
+            Scenario::WholeTraces,
+            Scenario::SmallTenants,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);
         asked.into_iter().filter(possible).collect()

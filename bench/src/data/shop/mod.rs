@@ -3,7 +3,7 @@
 //! A trace is a page request of 4 to 25 spans, or a health check of one: HTTP, gRPC, SQL, a model and a Kafka topic. Attribute cardinality
 //! ranges from two values to one for each order. About 3 % of spans fail. The same seed, chunk and window give the same bytes.
 
-mod otlp;
+pub(super) mod otlp;
 mod services;
 #[cfg(test)]
 mod tests;

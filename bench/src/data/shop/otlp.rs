@@ -126,7 +126,7 @@ fn span(out: &mut Vec<u8>, span: &Span<'_>) {
     }
 }
 
-fn attributes(out: &mut Vec<u8>, field: u8, list: Attributes<'_>) {
+pub(crate) fn attributes(out: &mut Vec<u8>, field: u8, list: Attributes<'_>) {
     for (key, one) in list {
         message(out, field, |out| {
             bytes(out, 1, key.as_bytes());
@@ -150,22 +150,22 @@ fn value(out: &mut Vec<u8>, of: &Value<'_>) {
 }
 
 /// All field numbers here are below 16, so a key is one byte.
-fn varint(out: &mut Vec<u8>, field: u8, number: u64) {
+pub(crate) fn varint(out: &mut Vec<u8>, field: u8, number: u64) {
     out.push(field << 3 | VARINT);
     encode_varint(number, out);
 }
 
-fn fixed64(out: &mut Vec<u8>, field: u8, number: u64) {
+pub(crate) fn fixed64(out: &mut Vec<u8>, field: u8, number: u64) {
     out.push(field << 3 | FIXED64);
     out.extend_from_slice(&number.to_le_bytes());
 }
 
-fn bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
+pub(crate) fn bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     message(out, field, |out| out.extend_from_slice(bytes));
 }
 
 /// Leaves one byte for the length, and moves the content if the length needs more.
-fn message(out: &mut Vec<u8>, field: u8, content: impl FnOnce(&mut Vec<u8>)) {
+pub(crate) fn message(out: &mut Vec<u8>, field: u8, content: impl FnOnce(&mut Vec<u8>)) {
     out.extend_from_slice(&[field << 3 | DELIMITED, 0]);
     let from = out.len();
     content(out);

@@ -14,7 +14,10 @@ pub struct Family {
 /// The place of a column: its section, and its scenario's number there. `queries-SPANS-BLOCKS` are columns of `queries`.
 pub fn place(column: &str) -> Option<(usize, usize)> {
     let of = |scenario: &Scenario| {
-        let has_variants = matches!(scenario, Scenario::Queries | Scenario::CutTraces);
+        let has_variants = matches!(
+            scenario,
+            Scenario::Queries | Scenario::CutTraces | Scenario::WholeTraces
+        );
         let rest = column.strip_prefix(&scenario.name());
         rest.is_some_and(|rest| rest.is_empty() || (has_variants && rest.starts_with('-')))
     };
@@ -47,6 +50,31 @@ pub const FAMILIES: &[Family] = &[
             "ingest CPU, % of baseline",
             "peak RSS, MiB",
             "bucket size, % of baseline",
+        ],
+    },
+    Family {
+        title: "Whole traces",
+        scenarios: &[Scenario::WholeTraces],
+        figures: &[
+            "queries refused",
+            "peak RSS, MiB",
+            "searches that stop early, cold, ms",
+            "searches that stop early, warm, ms",
+            "queries that see every trace, cold, ms",
+            "queries that see every trace, warm, ms",
+            "lookups, cold, ms",
+        ],
+    },
+    Family {
+        title: "Small tenants",
+        scenarios: &[Scenario::SmallTenants],
+        figures: &[
+            "tenants",
+            "blocks",
+            "objects",
+            "bucket, MiB",
+            "lines of /metrics",
+            "RSS a tenant, KiB",
         ],
     },
     Family {

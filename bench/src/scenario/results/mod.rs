@@ -15,7 +15,7 @@ use super::summary::{Row, Summary, Table, Target, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 9] = [
+const ASIDE: [&str; 10] = [
     "--only",
     "--repeat",
     "--results",
@@ -23,6 +23,7 @@ const ASIDE: [&str; 9] = [
     "--data",
     "--kafka-home",
     "--collector",
+    "--binary",
     "--scale-keep",
     "--chdb-python",
 ];

@@ -31,9 +31,9 @@ const LOOK: Duration = Duration::from_millis(500);
 /// How long the server may go without finishing a block or a job.
 const STALL_MAX: Duration = Duration::from_secs(1_800);
 const SENDERS: usize = 4;
-/// The load pauses while more spans than these are not in blocks, which bounds the ingest log. It looks every so many requests.
+/// The load pauses while more spans than these are not in blocks, which bounds the ingest log. It looks every so many spans.
 const BACKLOG_SPANS: u64 = 1_000_000;
-const LOOK_REQUESTS: u64 = 400;
+const LOOK_SPANS: u64 = 200_000;
 
 /// A binary, and the folder with its bucket for one dataset.
 #[derive(Debug, Clone)]
@@ -77,13 +77,29 @@ impl Subject {
 
     /// Loads the bucket anew, unless this binary has loaded it.
     pub fn ingest(&self, options: &Options, dataset: &Dataset) -> Result<(), Error> {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(&fs::read(&self.program).map_err(Error::at(&self.program))?);
-        let program = hasher.finish();
+        let program = self.hash_of_program()?;
         if self.ingested().is_some_and(|old| old.program == program) {
             return Ok(());
         }
         eprintln!("  {}: ingest, {}", dataset.name(), self.name);
+        let mut requests = shop::requests(SEED, dataset.chunks, dataset.window());
+        self.load(options, (dataset.spans(), CHUNK_SPANS / 2), &mut requests)
+    }
+
+    fn hash_of_program(&self) -> Result<u64, Error> {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&fs::read(&self.program).map_err(Error::at(&self.program))?);
+        Ok(hasher.finish())
+    }
+
+    /// Loads the bucket anew with requests that have `spans` spans together, and about `request_spans` each.
+    pub fn load(
+        &self,
+        options: &Options,
+        (spans, request_spans): (u64, u64),
+        requests: &mut dyn Iterator<Item = Vec<u8>>,
+    ) -> Result<(), Error> {
+        let program = self.hash_of_program()?;
         clear(&self.folder)?;
         let setup = Setup {
             yaml: YAML.into(),
@@ -96,16 +112,15 @@ impl Subject {
         let server = Server::start_with(options, &setup)?;
         let pid = server.at().pid;
         let (began, idle) = (Instant::now(), cpu_time(pid)?);
-        send(&server, dataset)?;
+        send(&server, requests, request_spans)?;
         let (ended, cpu) = wait_for_rest(&server, &self.bucket().join(TENANT))?;
         let process = Process::read(pid);
         let process = process.ok_or_else(|| Error::Failed("the server has exited".into()))?;
         let built = server.samples()?.stored().spans_in_blocks;
         drop(server);
-        if built != dataset.spans() as f64 {
-            let sent = dataset.spans();
+        if built != spans as f64 {
             return Err(Error::Failed(format!(
-                "{built} of {sent} spans went into blocks"
+                "{built} of {spans} spans went into blocks"
             )));
         }
         let replaced = Bucket::read(&self.bucket())?.replaced_bytes;
@@ -128,7 +143,11 @@ impl Subject {
 }
 
 /// As fast as the server builds blocks.
-fn send(server: &Server, dataset: &Dataset) -> Result<(), Error> {
+fn send(
+    server: &Server,
+    requests: &mut dyn Iterator<Item = Vec<u8>>,
+    request_spans: u64,
+) -> Result<(), Error> {
     let address = server.at().otlp_http.to_string();
     std::thread::scope(|scope| {
         let (queue, bodies) = flume::bounded::<Vec<u8>>(SENDERS);
@@ -140,10 +159,9 @@ fn send(server: &Server, dataset: &Dataset) -> Result<(), Error> {
                 })
             })
             .collect();
-        let requests = shop::requests(SEED, dataset.chunks, dataset.window());
         for (sent, body) in (0_u64..).zip(requests) {
-            if sent.is_multiple_of(LOOK_REQUESTS) {
-                wait_for_builder(server, sent * CHUNK_SPANS / 2)?;
+            if sent.is_multiple_of(LOOK_SPANS.div_ceil(request_spans)) {
+                wait_for_builder(server, sent * request_spans)?;
             }
             // A sender ends only after an error.
             if queue.receiver_count() < SENDERS || queue.send(body).is_err() {
@@ -215,11 +233,12 @@ fn is_merged(tenant: &Path) -> Result<bool, Error> {
         .all(|hour| hours.insert(hour)))
 }
 
-/// Deletes compacted blocks, the tenant index that lists them, and the scheduler's state.
+/// Deletes compacted blocks, the tenant index that lists them, and the scheduler's state. Trace indexes stay.
 fn keep_live_blocks(bucket: &Path) -> Result<(), Error> {
     let tenant = bucket.join(TENANT);
     for path in entries(bucket)?.into_iter().chain(entries(&tenant)?) {
-        if path == tenant || path.join("meta.json").exists() {
+        let is_trace_index = path.extension().is_some_and(|end| end == "traceindex");
+        if path == tenant || is_trace_index || path.join("meta.json").exists() {
             continue;
         }
         let removed = match path.is_dir() {

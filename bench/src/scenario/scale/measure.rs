@@ -7,6 +7,7 @@ use super::dataset::Dataset;
 use super::ingest::Subject;
 use super::list::Query;
 use super::store::Store;
+use crate::load::Process;
 use crate::scenario::connection::Connection;
 use crate::scenario::cpu::cpu_time;
 use crate::scenario::summary::median;
@@ -62,6 +63,16 @@ impl Vivace {
         subject: &Subject,
         latency: Option<Duration>,
     ) -> Result<Self, Error> {
+        Self::start_with(options, subject, latency, "")
+    }
+
+    /// The same with more configuration.
+    pub fn start_with(
+        options: &Options,
+        subject: &Subject,
+        latency: Option<Duration>,
+        yaml: &str,
+    ) -> Result<Self, Error> {
         if subject.ingested().is_none() {
             let folder = subject.folder.display();
             return Err(Error::Failed(format!(
@@ -71,7 +82,7 @@ impl Vivace {
         let store = latency.map(|latency| Store::start(subject.bucket(), latency));
         let store = store.transpose()?;
         let setup = Setup {
-            yaml: YAML.into(),
+            yaml: format!("{YAML}{yaml}"),
             store: store.as_ref().map(|store| store.bucket.clone()),
             program: Some(subject.program.clone()),
             bucket: Some(subject.bucket()),
@@ -94,6 +105,35 @@ impl Vivace {
         self.connection = self.server.connect()?;
         Ok(())
     }
+
+    /// Whether `fetch` counts requests and bytes. On a local disk only the answer tells them.
+    pub fn counts_reads(&self) -> bool {
+        self.store.is_some()
+    }
+
+    /// The cost and the body of a 200.
+    pub fn fetch(&mut self, path: &str) -> Result<(Cost, Vec<u8>), Error> {
+        let pid = self.server.at().pid;
+        let reads = || self.store.as_ref().map_or((0, 0), Store::reads);
+        let (before, used, began) = (reads(), cpu_time(pid)?, Instant::now());
+        let body = self.connection.fetch(path)?;
+        let took = began.elapsed();
+        std::thread::sleep(ACCOUNTING);
+        let (cpu, after) = (cpu_time(pid)?.saturating_sub(used), reads());
+        let cost = Cost {
+            ms: took.as_secs_f64() * 1e3,
+            cpu_ms: cpu.as_secs_f64() * 1e3,
+            requests: (after.0 - before.0) as f64,
+            kib: (after.1 - before.1) as f64 / 1024.0,
+        };
+        Ok((cost, body))
+    }
+
+    /// In bytes, since its last start.
+    pub fn peak_rss(&self) -> Result<u64, Error> {
+        let peak = Process::read(self.server.at().pid).map(|process| process.peak_rss);
+        peak.ok_or_else(|| Error::Failed("the server has exited".into()))
+    }
 }
 
 impl Target for Vivace {
@@ -102,22 +142,11 @@ impl Target for Vivace {
     }
 
     fn run(&mut self, query: &Query, dataset: &Dataset) -> Result<(Cost, Answer), Error> {
-        let (path, pid) = (query.path(dataset), self.server.at().pid);
-        let reads = || self.store.as_ref().map(Store::reads);
-        let (read, used, began) = (reads(), cpu_time(pid)?, Instant::now());
-        let body = self.connection.fetch(&path)?;
-        let took = began.elapsed();
-        std::thread::sleep(ACCOUNTING);
-        let cpu = cpu_time(pid)?.saturating_sub(used);
-        let counted = (read.zip(reads())).map(|(from, to)| (to.0 - from.0, to.1 - from.1));
+        let (mut cost, body) = self.fetch(&query.path(dataset))?;
         let answer = Answer::from_json(query.kind, &body).map_err(Error::Failed)?;
-        let (requests, bytes) = counted.unwrap_or(answer.reads);
-        let cost = Cost {
-            ms: took.as_secs_f64() * 1e3,
-            cpu_ms: cpu.as_secs_f64() * 1e3,
-            requests: requests as f64,
-            kib: bytes as f64 / 1024.0,
-        };
+        if !self.counts_reads() {
+            (cost.requests, cost.kib) = (answer.reads.0 as f64, answer.reads.1 as f64 / 1024.0);
+        }
         Ok((cost, answer))
     }
 }

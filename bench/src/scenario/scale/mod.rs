@@ -15,10 +15,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use self::clickhouse::ClickHouse;
-use self::dataset::Dataset;
-use self::ingest::Subject;
+pub use self::dataset::Dataset;
+pub use self::ingest::Subject;
 use self::list::{LARGE, NEEDLES, Query};
-use self::measure::{Line, Meter, Target, Vivace};
+pub use self::measure::{Cost, Vivace};
+use self::measure::{Line, Meter, Target};
 use self::options::Phase;
 pub use self::options::ScaleOptions;
 use self::report::Size;
@@ -38,12 +39,24 @@ enum Role {
 
 /// The figures that have targets, then a table for each size and phase.
 pub fn scale(options: &Options) -> Result<Vec<Summary>, Error> {
+    in_kept_folder(options, |keep| measure_sizes(options, keep))
+}
+
+/// Calls `run` with the absolute path of `--scale-keep`, or of a temporary folder.
+pub fn in_kept_folder(
+    options: &Options,
+    run: impl FnOnce(&Path) -> Result<Vec<Summary>, Error>,
+) -> Result<Vec<Summary>, Error> {
     let scale = &options.scale;
     let temporary = tempfile::tempdir_in(options.data.clone().unwrap_or_else(std::env::temp_dir));
     let temporary = temporary.map_err(Error::io("data folder"))?;
     let keep = scale.scale_keep.as_deref().unwrap_or(temporary.path());
     fs::create_dir_all(keep).map_err(Error::at(keep))?;
-    let keep = absolute(keep)?;
+    run(&absolute(keep)?)
+}
+
+fn measure_sizes(options: &Options, keep: &Path) -> Result<Vec<Summary>, Error> {
+    let scale = &options.scale;
     let main = scale.scale_spans.len().clamp(1, 2) - 1;
     let (mut sizes, mut problems) = (Vec::new(), Vec::new());
     for (at, &spans) in scale.scale_spans.iter().enumerate() {
@@ -52,7 +65,7 @@ pub fn scale(options: &Options) -> Result<Vec<Summary>, Error> {
             std::cmp::Ordering::Equal => Role::Main,
             std::cmp::Ordering::Greater => Role::Large,
         };
-        let dataset = Dataset::open(&keep, spans, scale.scale_hour_spans)?;
+        let dataset = Dataset::open(keep, spans, scale.scale_hour_spans)?;
         let meter = Meter {
             dataset: &dataset,
             problems: &mut problems,
