@@ -182,6 +182,17 @@ impl Generator {
         true
     }
 
+    /// Begins a batch that counts nowhere, and neither do later copies of its spans.
+    pub(crate) fn begin_remembering(&mut self, arrived_ms: i64) {
+        self.selection.begin(arrived_ms);
+    }
+
+    /// Some more spans of that batch; false: there are none left.
+    pub(crate) fn remember_some(&mut self, batch: &SpanBatch, arrived_ms: i64) -> bool {
+        let (view, mut uncounted) = (batch.view(), SpanCounts::default());
+        (self.selection.next(&view, arrived_ms, &mut uncounted)).is_some()
+    }
+
     /// Says that the next batches are in samples already, with all that happened until then: they only have to be known, for
     /// copies of their spans and other sides of their calls. None: they are not.
     pub fn set_counted(&mut self, until: Option<CountedUntil>) {

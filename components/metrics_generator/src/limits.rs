@@ -28,6 +28,9 @@ pub const SHARD_STALL_TIMEOUT: Duration = Duration::from_secs(45);
 pub const ENDS_INTERVAL: Duration = Duration::from_secs(1);
 pub const ENDS_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// How long a collection waits for the check of the leases, and a shutdown for their release.
+pub const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// A shard expires the edges of all tenants this often, in arrival time.
 pub const EXPIRY_INTERVAL_MS: i64 = 1000;
 

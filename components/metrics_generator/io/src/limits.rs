@@ -80,3 +80,8 @@ pub const REFUSALS_LOGGED: u32 = 10;
 
 /// Names of metrics whose types are remembered for an endpoint.
 pub const METADATA_NAMES: usize = 10_000;
+
+/// A sampler's lease on a partition lasts two collection intervals and this long, which covers a restart. No lease is taken to be longer
+/// than that of the longest interval.
+pub const LEASE_GRACE: Duration = Duration::from_secs(60);
+pub const LONGEST_LEASE: Duration = Duration::from_secs(660);

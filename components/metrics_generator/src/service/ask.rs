@@ -26,6 +26,8 @@ pub enum ShardRequest {
     },
     /// No tenant has a processor any more.
     End,
+    /// The last commit is made. The reply is told when the log knows.
+    Release(Reply<()>),
 }
 
 /// Where reading begins.
@@ -69,6 +71,8 @@ pub struct Counted {
     pub positions: BTreeMap<u32, Position>,
     /// By partition: no earlier checkpoint holds beyond this offset.
     pub rewound: BTreeMap<u32, u64>,
+    /// Another process has taken over a partition, and the shard has stopped reading.
+    pub is_fenced: bool,
 }
 
 pub struct CountedTenant {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use vivace_config::TenantLimits;
-use vivace_shards::mailbox::{Sender, oneshot};
+use vivace_shards::mailbox::{Reply, Sender, oneshot};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, side};
@@ -33,6 +33,8 @@ pub struct Collector<S: SampleSinks> {
     last: Instant,
     /// The offsets of the last collection, while its samples are at risk.
     uncommitted: Option<BTreeMap<u32, u64>>,
+    /// Another process has taken over a partition.
+    is_fenced: bool,
     metrics: CollectorMetrics,
 }
 
@@ -63,11 +65,13 @@ impl<S: SampleSinks> Collector<S> {
             known: HashMap::new(),
             last: Instant::now(),
             uncommitted: None,
+            is_fenced: false,
             metrics: CollectorMetrics::new(),
         }
     }
 
-    /// Works until the process stops. Whatever was counted by then is durable.
+    /// Works until the process stops, and whatever was counted by then is durable. It also returns when another process has taken over
+    /// a partition. Then the counts since the last collection are discarded, as by a crash.
     pub async fn run(mut self, stop: Signal) {
         let mut checkpoints = None;
         while checkpoints.is_none() && !stop.is_set() {
@@ -79,7 +83,7 @@ impl<S: SampleSinks> Collector<S> {
                 }
             }
         }
-        while !stop.is_set() {
+        while !stop.is_set() && !self.is_fenced {
             if self.overrides.any() {
                 // Counting goes on where it was before a start. Later it begins when the first tenant wants it.
                 let begin = Arc::new(Begin {
@@ -104,6 +108,9 @@ impl<S: SampleSinks> Collector<S> {
             if let Err(error) = closed.await {
                 tracing::error!(msg = "the metrics generator failed to shut down cleanly", %error);
             }
+        }
+        if stop.is_set() {
+            self.ask(ShardRequest::Release).await;
         }
     }
 
@@ -159,6 +166,9 @@ impl<S: SampleSinks> Collector<S> {
                 stop.wait().await;
                 return;
             }
+            if self.is_fenced {
+                return;
+            }
             if ends {
                 let began = Instant::now();
                 while self.uncommitted.is_some() && began.elapsed() < STOP_PATIENCE {
@@ -207,6 +217,10 @@ impl<S: SampleSinks> Collector<S> {
         let Some(answers) = answers.into_iter().collect::<Option<Vec<Counted>>>() else {
             return Err("a shard that processes spans has stopped".into());
         };
+        self.is_fenced = answers.iter().any(|answer| answer.is_fenced);
+        if self.is_fenced {
+            return Ok(());
+        }
         let round = self.due(answers, (now_ms, passed), &orders);
         let collected = self
             .with_outputs(move |outputs| outputs.collect(round))
@@ -245,21 +259,26 @@ impl<S: SampleSinks> Collector<S> {
 
     async fn commit(&self, offsets: BTreeMap<u32, u64>) {
         let committed = Arc::new(offsets);
-        let commits = self.shards.iter().map(|shard| {
+        let commit = |reply| ShardRequest::Commit {
+            offsets: Arc::clone(&committed),
+            reply,
+        };
+        self.ask(commit).await;
+    }
+
+    /// Waits until all shards have done it.
+    async fn ask(&self, request: impl Fn(Reply<()>) -> ShardRequest) {
+        let answers = self.shards.iter().map(|shard| {
             let (reply, done) = oneshot();
-            let offsets = Arc::clone(&committed);
+            let request = request(reply);
             async move {
                 // A shard that is gone commits nothing: it counts again after the next start.
-                if shard
-                    .send(ShardRequest::Commit { offsets, reply })
-                    .await
-                    .is_ok()
-                {
+                if shard.send(request).await.is_ok() {
                     let _ = done.await;
                 }
             }
         });
-        join_all(commits).await;
+        join_all(answers).await;
     }
 
     /// What happens to the tenants that are known.

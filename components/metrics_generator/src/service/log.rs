@@ -27,10 +27,22 @@ pub trait InputLog: 'static {
     /// Offsets mean something together with it only. It may change while the process runs.
     fn id(&self) -> u64;
 
+    /// Called before reading begins and before each collection. Acquires the partitions that other processes have released. False: another
+    /// one has taken over a partition of this shard, which no longer has it, and what was counted since the last collection is void.
+    fn claim(&self) -> impl Future<Output = Result<bool, BoxError>> {
+        async { Ok(true) }
+    }
+
+    /// Nothing more is counted: other processes may continue at the last commits.
+    fn release(&self) -> impl Future<Output = Result<(), BoxError>> {
+        async { Ok(()) }
+    }
+
     /// Those of this shard.
     fn partitions(&self) -> Vec<u32>;
 
-    /// Those that were added to this shard without a new start of the collector: [`InputLog::partitions`] has them too. None is ever removed.
+    /// Those that were added to this shard without a new start of the collector: [`InputLog::partitions`] has them too. Only a
+    /// claim that returns false removes one.
     fn added_partitions(&self) -> Vec<u32> {
         Vec::new()
     }

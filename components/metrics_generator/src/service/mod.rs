@@ -101,8 +101,13 @@ pub async fn collect<S: SampleSinks>(
     overrides: Rc<dyn OverridesSource>,
     stop: Signal,
 ) {
-    let shards = Arc::clone(&shared.senders);
-    Collector::new(common, overrides, shards, (sinks, log))
-        .run(stop)
-        .await;
+    loop {
+        let (shards, sinks) = (Arc::clone(&shared.senders), Arc::clone(&sinks));
+        Collector::new(common.clone(), Rc::clone(&overrides), shards, (sinks, log))
+            .run(stop.clone())
+            .await;
+        if stop.is_set() {
+            return;
+        }
+    }
 }

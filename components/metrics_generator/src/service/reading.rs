@@ -16,7 +16,7 @@ use super::log::{CountedOffset, InputLog, OverridesSource};
 use super::peers::{Pace, Peers};
 use super::running::Running;
 use super::tenants::{GeneratorEnvironment, Tenants};
-use crate::limits::ENDS_TIMEOUT;
+use crate::limits::{CLAIM_TIMEOUT, ENDS_TIMEOUT};
 
 /// The generators of a shard, and where they have read to.
 pub struct Reading<L: InputLog> {
@@ -85,6 +85,10 @@ impl<L: InputLog> Reading<L> {
                 orders,
                 reply,
             } => {
+                let is_fenced = matches!(state, State::Running(_)) && self.is_fenced().await;
+                if is_fenced {
+                    *state = State::Off;
+                }
                 let counted = match state {
                     State::Running(own) => {
                         if let Err(error) = own.add_partitions().await {
@@ -92,7 +96,10 @@ impl<L: InputLog> Reading<L> {
                         }
                         own.take(now_ms, &orders, self.most_bytes).await
                     }
-                    State::Starting(..) | State::Off => Counted::default(),
+                    State::Starting(..) | State::Off => Counted {
+                        is_fenced,
+                        ..Counted::default()
+                    },
                 };
                 // If nobody waits, the process stops: it is counted again after the next start.
                 let _ = reply.send(counted);
@@ -108,11 +115,29 @@ impl<L: InputLog> Reading<L> {
                 *state = State::Off;
                 self.log.let_go(&self.log.partitions());
             }
+            ShardRequest::Release(reply) => {
+                let released = timeout(CLAIM_TIMEOUT, self.log.release()).await;
+                if let Err(error) = released.unwrap_or_else(|late| Err(late.into())) {
+                    tracing::warn!(msg = "the metrics generator failed to release its partitions; another process gets them when their leases expire", %error);
+                }
+                // Nobody waits if the process stops.
+                let _ = reply.send(());
+            }
         }
+    }
+
+    /// Samples do not wait for a log that fails. No lease expires while the others cannot read it either.
+    async fn is_fenced(&self) -> bool {
+        let claimed = timeout(CLAIM_TIMEOUT, self.log.claim()).await;
+        let claimed = claimed.unwrap_or_else(|late| Err(late.into()));
+        let failed = |error: &BoxError| tracing::warn!(msg = "the metrics generator failed to check the leases of its partitions; retrying with each collection", %error);
+        matches!(claimed.inspect_err(failed), Ok(false))
     }
 
     async fn begin(&self, begin: &Arc<Begin>) -> Result<Running<L>, BoxError> {
         let pace = Pace::new(Arc::clone(&self.peers), self.shard);
+        // Nothing is counted yet, so a partition that was lost voids nothing.
+        while !self.log.claim().await? {}
         let partitions = self.log.partitions();
         let mut committed = match begin.at_end {
             true => BTreeMap::new(),

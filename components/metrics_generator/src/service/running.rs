@@ -215,6 +215,9 @@ impl<L: InputLog> Running<L> {
         if to_do == RecordAction::Remember {
             return tenant.remember(partition, &batch, arrived_ms).await;
         }
+        if to_do == RecordAction::RememberSpans {
+            return tenant.remember_spans(&batch, arrived_ms).await;
+        }
         self.metrics.received(&tenant.name, bytes);
         tenant.count(&batch, arrived_ms).await;
     }

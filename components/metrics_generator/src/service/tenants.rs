@@ -18,6 +18,7 @@ use crate::service_graphs::{CountedUntil, Watermark};
 use crate::settings::{GeneratorSettings, SettingsProblem, resolve};
 
 /// What does not change while the process runs.
+#[derive(Clone)]
 pub struct GeneratorEnvironment {
     pub config: MetricsGenerator,
     /// Name of this process.
@@ -56,6 +57,9 @@ pub enum RecordAction {
     Count,
     /// It was counted before a restart. Copies of its spans may come, and other sides of its calls.
     Remember,
+    /// It was counted by another process, or into a queue that is lost. Copies of its spans may come. Which of its calls are in samples
+    /// is not known.
+    RememberSpans,
     Nothing,
 }
 
@@ -73,8 +77,11 @@ impl Tenant {
         let is_sampled = own.is_some_and(|own| {
             offset < own.offset.min(valid_below) && !own.is_reused(offset, arrived_ms)
         });
-        if offset >= committed && !is_sampled {
-            return RecordAction::Count;
+        if !is_sampled {
+            return match offset >= committed {
+                true => RecordAction::Count,
+                false => RecordAction::RememberSpans,
+            };
         }
         let since = own.map(|own| own.watermark_ms().saturating_sub(self.settings.window_ms()));
         match since {
@@ -112,6 +119,14 @@ impl Tenant {
         }));
         self.count(batch, arrived_ms).await;
         self.generator.set_counted(None);
+    }
+
+    /// Knows the spans of a batch, so that their copies do not count.
+    pub async fn remember_spans(&mut self, batch: &SpanBatch, arrived_ms: i64) {
+        self.generator.begin_remembering(arrived_ms);
+        while self.generator.remember_some(batch, arrived_ms) {
+            breathe().await;
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod assignment;
 mod embedded_log;
+mod leases;
 mod sinks;
 mod topic_log;
 
@@ -27,6 +28,7 @@ use vivace_tenants::ShardLimits;
 
 pub use self::assignment::GroupAssignment;
 pub use self::embedded_log::EmbeddedLog;
+use self::leases::Leases;
 use self::sinks::Queues;
 use self::topic_log::{PartitionSource, TopicLog};
 use crate::Endpoints;
@@ -127,15 +129,22 @@ impl RunningGenerator {
         Self::start(context, log, Mode::Embedded)
     }
 
-    /// Counts a sampler's partitions of the adaptive topic. `partitions` returns those of this shard.
+    /// Counts a sampler's partitions of the adaptive topic, each once no other sampler does. `partitions` returns those of this shard.
     pub fn in_sampler(
         context: GeneratorContext,
         topic: InputTopic,
         partitions: Box<dyn Fn() -> Vec<u32>>,
     ) -> Result<Self, BoxError> {
         let samplers = &context.config.adaptive_traces.kafka.consumer_group;
-        let source = PartitionSource::Sampler(partitions, format!("{samplers}-{GROUP}"));
-        let log = context.topic_log(topic, source);
+        let registry = &context.config.metrics_generator.registry;
+        let leases = Leases::new(
+            topic.kafka.clone(),
+            format!("{samplers}-{GROUP}"),
+            partitions,
+            context.instance(true),
+            registry.collection_interval.as_std(),
+        );
+        let log = context.topic_log(topic, PartitionSource::Sampler(Box::new(leases)));
         Self::start(context, log, Mode::Sampler)
     }
 

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_follower::{Checkpoints, Cursor, Follower, HealthReporter, TopicPartition};
-use vivace_kafka::{Kafka, TopicMetadata};
+use vivace_kafka::{CommittedOffset, Kafka, TopicMetadata};
 use vivace_metrics_generator::service::{self, CountedOffset};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::{BoxError, shard_count, shard_id};
 
 use super::assignment::GroupAssignment;
 use super::embedded_log::PartitionReader;
+use super::leases::Leases;
 
 /// Names this consumer in the follower's logs and metrics.
 const CONSUMER: &str = "metrics-generator";
@@ -21,8 +22,24 @@ const CONSUMER: &str = "metrics-generator";
 /// Which partitions are read, and where their offsets are committed.
 pub enum PartitionSource {
     Member(Arc<GroupAssignment>),
-    /// The partitions of the shard's samplers, with a consumer group that has no members.
-    Sampler(Box<dyn Fn() -> Vec<u32>>, String),
+    Sampler(Box<Leases>),
+}
+
+/// The metadata of a commit begins with the first offset that is needed.
+pub fn committed_offset(commit: &CountedOffset) -> CommittedOffset {
+    CommittedOffset {
+        offset: commit.offset,
+        metadata: commit.needed.to_string(),
+    }
+}
+
+pub fn counted_offset(commit: &CommittedOffset) -> CountedOffset {
+    let needed = commit.metadata.split(' ').next().unwrap_or_default();
+    CountedOffset {
+        offset: commit.offset,
+        // Others than Vivace say nothing about it.
+        needed: needed.parse().unwrap_or(commit.offset),
+    }
 }
 
 pub struct TopicLog {
@@ -42,17 +59,43 @@ impl service::InputLog for TopicLog {
         self.topic.get().id
     }
 
+    async fn claim(&self) -> Result<bool, BoxError> {
+        let PartitionSource::Sampler(leases) = &self.source else {
+            return Ok(true);
+        };
+        let Some(free) = leases.check().await? else {
+            return Ok(false);
+        };
+        let mut commits = BTreeMap::new();
+        for (partition, commit) in free {
+            let commit = match commit {
+                Some(commit) => commit,
+                None => self.recent(partition).await?,
+            };
+            commits.insert(partition, commit);
+        }
+        leases.acquire(commits).await?;
+        Ok(true)
+    }
+
+    async fn release(&self) -> Result<(), BoxError> {
+        match &self.source {
+            PartitionSource::Member(_) => Ok(()),
+            PartitionSource::Sampler(leases) => Ok(leases.release().await?),
+        }
+    }
+
     fn partitions(&self) -> Vec<u32> {
         match &self.source {
             PartitionSource::Member(assigned) => assigned.of_shard(shard_id(), shard_count()),
-            PartitionSource::Sampler(partitions, _) => partitions(),
+            PartitionSource::Sampler(leases) => leases.held(),
         }
     }
 
     fn added_partitions(&self) -> Vec<u32> {
         match &self.source {
             PartitionSource::Member(_) => Vec::new(),
-            PartitionSource::Sampler(partitions, _) => partitions(),
+            PartitionSource::Sampler(leases) => leases.held(),
         }
     }
 
@@ -81,16 +124,12 @@ impl service::InputLog for TopicLog {
     ) -> Result<BTreeMap<u32, CountedOffset>, BoxError> {
         let found = match &self.source {
             PartitionSource::Member(assigned) => assigned.member()?.committed(partitions).await?,
-            PartitionSource::Sampler(_, group) => self.kafka.commits(group).await?,
+            PartitionSource::Sampler(leases) => leases.commits().await?,
         };
         let mut commits = BTreeMap::new();
         for &partition in partitions {
             let commit = match found.get(&partition) {
-                Some(found) => CountedOffset {
-                    offset: found.offset,
-                    // Others than Vivace say nothing about it.
-                    needed: found.metadata.parse().unwrap_or(found.offset),
-                },
+                Some(found) => counted_offset(found),
                 None => self.recent(partition).await?,
             };
             commits.insert(partition, commit);
@@ -99,20 +138,13 @@ impl service::InputLog for TopicLog {
     }
 
     async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), BoxError> {
-        let of_group = |(partition, commit): (&u32, &CountedOffset)| {
-            let commit = vivace_kafka::CommittedOffset {
-                offset: commit.offset,
-                metadata: commit.needed.to_string(),
-            };
-            (*partition, commit)
-        };
-        let commits: BTreeMap<_, _> = commits.iter().map(of_group).collect();
         match &self.source {
-            PartitionSource::Member(assigned) => Ok(assigned.member()?.commit(&commits).await?),
-            PartitionSource::Sampler(..) if commits.is_empty() => Ok(()),
-            PartitionSource::Sampler(_, group) => {
-                Ok(self.kafka.commit_all(group, &commits).await?)
+            PartitionSource::Member(assigned) => {
+                let commits =
+                    (commits.iter()).map(|(number, own)| (*number, committed_offset(own)));
+                Ok(assigned.member()?.commit(&commits.collect()).await?)
             }
+            PartitionSource::Sampler(leases) => Ok(leases.commit(commits).await?),
         }
     }
 
