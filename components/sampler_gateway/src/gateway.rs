@@ -29,7 +29,7 @@ impl SamplerGateway {
     /// `partitions`: of an embedded ingest log. A new adaptive log gets as many.
     pub fn new(shared: Arc<SamplingState>, destination: SpanDestination, partitions: u32) -> Self {
         let adaptive: Rc<dyn PartitionSink> = match &shared.topics {
-            Some(topics) => Rc::new(TopicSink::new(shared.config(), topics.spans.clone())),
+            Some(topics) => Rc::new(TopicSink::new(Arc::clone(&shared), topics.spans.clone())),
             None => Rc::new(EmbeddedSink::new(Arc::clone(&shared), partitions)),
         };
         Self {

@@ -16,25 +16,30 @@ pub const KEY: &str = "vivace_sampler=partitions.json";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts(BTreeMap<u32, Option<u64>>);
 
-fn unix_seconds() -> u64 {
+pub fn unix_seconds() -> u64 {
     unix_nanos() / 1_000_000_000
 }
 
 impl Counts {
+    /// None: no sampler has recorded its count.
+    pub async fn read(storage: &Storage) -> Result<Option<Self>, BoxError> {
+        Ok(match storage.get(KEY).await {
+            Err(error) if error.is_not_found() => None,
+            bytes => {
+                let failed = |error: &serde_json::Error| tracing::error!(key = KEY, %error, "failed to parse the numbers of partitions in the bucket; the next sampler that starts replaces them");
+                let parsed = serde_json::from_slice(&bytes?);
+                parsed.inspect_err(failed).ok().map(Self)
+            }
+        })
+    }
+
     /// Records in the bucket that a sampler runs with `current`. `assumed`: the count before, unless the bucket has one.
     pub async fn register(
         storage: &Storage,
         current: u32,
         assumed: Option<u32>,
     ) -> Result<Self, BoxError> {
-        let stored = match storage.get(KEY).await {
-            Err(error) if error.is_not_found() => None,
-            bytes => {
-                let failed = |error: &serde_json::Error| tracing::error!(key = KEY, %error, "failed to parse the numbers of partitions in the bucket; replacing them");
-                let parsed = serde_json::from_slice(&bytes?);
-                parsed.inspect_err(failed).ok().map(Self)
-            }
-        };
+        let stored = Self::read(storage).await?;
         let assumed = || Self(assumed.map(|count| (count, None)).into_iter().collect());
         let before = stored.clone().unwrap_or_else(assumed);
         let counts = before.with(current, unix_seconds());
@@ -57,6 +62,11 @@ impl Counts {
         let newest = former.into_iter().rev().take(FORMER_COUNTS);
         let newest = newest.map(|(until, count)| (count, Some(until)));
         Self(newest.chain([(current, None)]).collect())
+    }
+
+    /// Whether the sampler that has started last runs with this count.
+    pub fn is_current(&self, count: u32) -> bool {
+        self.0.get(&count) == Some(&None)
     }
 
     /// Those that matter now.

@@ -55,6 +55,15 @@ pub const NEIGHBOUR_READERS: usize = 3;
 /// Keeps and pins of other partitions that wait for one session.
 pub const WAITING_ADOPTIONS: usize = 1 << 17;
 
+/// A sampler gateway reads the routing schedule this often, which is also the timeout. Its first spans wait so long for it.
+pub const ROUTING_INTERVAL: Duration = Duration::from_secs(10);
+pub const ROUTING_PATIENCE: Duration = Duration::from_secs(2);
+/// From the first gateway with another number of partitions to the cutover: one `ROUTING_INTERVAL`, and room for slow requests and for
+/// clocks that are ahead.
+pub const CUTOVER_DELAY: Duration = Duration::from_secs(30);
+/// For so long after a cutover, spans that ended before it go by the former number.
+pub const FORMER_ROUTING_RETENTION: Duration = Duration::from_secs(1800);
+
 /// Forgotten records leave the disk with their segment. One that has not filled up after this time is ended.
 pub const LINGER: Duration = Duration::from_secs(600);
 /// Offsets of the decision log are remembered this far apart, to delete it by age.

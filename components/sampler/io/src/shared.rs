@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::{OnceCell, Semaphore, watch};
 use vivace_anomaly::Detectors;
 use vivace_boxed::boxed;
 use vivace_config::Config;
@@ -23,6 +23,7 @@ use vivace_storage::Storage;
 use crate::counts::{self, Counts};
 use crate::limits::{DISCOVERY_PAUSE, MAILBOX, NEIGHBOUR_READERS};
 use crate::message::{self, Message, Request, Response};
+use crate::routing::RoutingSchedule;
 use crate::topic::SamplingTopics;
 
 pub struct SamplingState {
@@ -41,6 +42,8 @@ pub struct SamplingState {
     /// Of a cluster's sampler, once it has restored a partition.
     pub(crate) counts: OnceCell<Counts>,
     pub(crate) neighbour_readers: Semaphore,
+    /// Of a cluster's sampler gateway. None: not known yet.
+    pub(crate) routing: watch::Sender<Option<Arc<RoutingSchedule>>>,
     /// Of a cluster's query frontend: a sampler has run.
     pub(crate) has_samplers: AtomicBool,
     pub(crate) previews: crate::preview::Running,
@@ -78,6 +81,7 @@ impl SamplingState {
             partitions: AtomicU32::new(0),
             counts: OnceCell::new(),
             neighbour_readers: Semaphore::new(NEIGHBOUR_READERS),
+            routing: watch::Sender::new(None),
             has_samplers: AtomicBool::new(false),
             previews: Default::default(),
             senders: senders.into(),

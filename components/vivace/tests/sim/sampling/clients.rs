@@ -161,8 +161,44 @@ impl Clients {
     /// Sends a span until it is acknowledged.
     pub async fn deliver(&self, trace: usize, kind: Kind) -> Result {
         let request = self.books.borrow_mut().request(&[(trace, kind)]);
+        self.deliver_request(request).await
+    }
+
+    /// Sends a request until it is acknowledged, also if it has been before.
+    pub async fn deliver_request(&self, request: usize) -> Result {
         let refused = || format!("request {request} is still refused");
         eventually(async || Ok((!self.send(request).await?).then(refused))).await
+    }
+
+    /// Each has one ordinary span.
+    pub async fn deliver_new_traces(&self, traces: usize) -> Result {
+        for _ in 0..traces {
+            let trace = self.books.borrow_mut().begin(SAMPLED, |_| true);
+            self.deliver(trace, Kind::Ordinary).await?;
+        }
+        Ok(())
+    }
+
+    /// An unsampled query counts each span once. All requests have to be acknowledged, and recent.
+    pub async fn verify_unsampled(&self) -> Result {
+        eventually(async || {
+            let now = unix_nanos() / 1_000_000_000;
+            let (start, end) = ((now - 3600).to_string(), now.to_string());
+            let query = "{ } | count_over_time() with(unsampled=true)";
+            let params = [("q", query), ("start", &start), ("end", &end)];
+            let json = match get(SAMPLED, &with_params("/api/metrics/query", &params)).await? {
+                Ok(json) => json,
+                Err(why) => return Ok(Some(why)),
+            };
+            let books = self.books.borrow();
+            let traces = books.traces.iter().filter(|trace| trace.tenant == SAMPLED);
+            let sent: usize = traces.map(|trace| trace.spans.len()).sum();
+            match json["series"][0]["value"].as_f64() == Some(sent as f64) {
+                true => Ok(None),
+                false => Err(format!("{sent} spans were sent, but the count is {json}").into()),
+            }
+        })
+        .await
     }
 
     /// Sends until told to stop, and at once looks up some of what is acknowledged.

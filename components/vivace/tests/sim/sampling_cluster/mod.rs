@@ -8,6 +8,7 @@
 //! names, and says what happens in it; with `RUST_LOG=info` also what the processes log.
 
 mod redaction;
+mod resends;
 mod sequences;
 mod troubles;
 mod world;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::troubles::change_partitions;
+use super::troubles::{change_partitions, skip_cutover};
 use super::world::{Layout, SAMPLERS, SCHEDULER, SamplingCluster};
 use crate::common::Result;
 use crate::sampling::books::{Kind, SAMPLED};
@@ -221,6 +221,7 @@ fn traces_stay_whole_when_the_number_of_partitions_changes() -> Result {
         pinned.iter().try_for_each(|trace| world.pin(*trace, 200))?;
         let dropped = begin(Kind::Ordinary)?;
         change_partitions(&cluster, true)?;
+        assert!(skip_cutover(&cluster)?);
         dropped.iter().try_for_each(|trace| world.find(*trace))?;
         deliver(&dropped, Kind::Error)?;
         world.verify()?;

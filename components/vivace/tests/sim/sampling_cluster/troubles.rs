@@ -137,6 +137,15 @@ pub fn change_partitions(cluster: &SamplingCluster, are_gateways_last: bool) -> 
     Ok(())
 }
 
+/// Gateways drop the former number, as half an hour after the cutover. The spans of a trace end together in these worlds, so only this
+/// sends its later ones to another partition. False: there was no schedule yet.
+pub fn skip_cutover(cluster: &SamplingCluster) -> Result<bool> {
+    let bucket = &cluster.world.cluster.bucket;
+    let is_removed = bucket.remove("vivace_sampler=routing.json");
+    cluster.world.go_on(Duration::from_secs(11))?;
+    Ok(is_removed)
+}
+
 pub fn happens(cluster: &SamplingCluster, trouble: Trouble) -> Result {
     let world = &cluster.world;
     let processes = &world.cluster;
@@ -198,7 +207,13 @@ pub fn happens(cluster: &SamplingCluster, trouble: Trouble) -> Result {
             world.go_on_for_some(5)?;
             roll(cluster, samplers[0], "replicas: 1", "replicas: 2")?;
         }
-        Trouble::Partitions => change_partitions(cluster, world.is_heads())?,
+        Trouble::Partitions => {
+            change_partitions(cluster, world.is_heads())?;
+            match world.is_heads() {
+                true => skip_cutover(cluster).map(drop)?,
+                false => world.go_on(Duration::from_secs(45))?,
+            }
+        }
         Trouble::Policies => {
             world.change_policies(*world.one_of(&[FLOOR, 50, 50, UNSAMPLED]))?;
             if world.is_heads() {
