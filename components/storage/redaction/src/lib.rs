@@ -48,7 +48,7 @@ struct Known {
 }
 
 /// In a cluster they are read so often, and count no longer than that: a redaction is acknowledged when everybody knows it.
-const READ_EVERY: Duration = Duration::from_secs(3);
+const READ_EVERY: Duration = Duration::from_secs(5);
 pub const VALID_FOR: Duration = Duration::from_secs(15);
 
 impl Redactions {
