@@ -5,6 +5,7 @@ mod entry;
 mod log;
 mod mirror;
 mod readers;
+mod rest;
 
 pub use entry::{CommitEntry, PartitionProgress};
 pub use log::{AppendOutcome, CommitHead, CommitLog, has_other_log, names_of_log};

@@ -1,6 +1,6 @@
 //! The commits of all partitions, for whoever lists blocks.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use vivace_storage::{CommitSource, Storage};
 
 use crate::log::{CommitLog, names_of_log};
 use crate::mirror::Mirror;
+use crate::rest::HighestEnds;
 
 /// So long a listing waits for Kafka.
 const KAFKA_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,11 +35,29 @@ pub struct BuilderCommits {
     /// The topic when Kafka answered last, unless an earlier release was committing then: with it, the bucket is enough.
     known: Cell<Option<TopicMetadata>>,
     failed: Cell<Option<Instant>>,
+    ends: RefCell<HighestEnds>,
 }
 
 impl CommitSource for BuilderCommits {
     fn commits(&self) -> LocalBoxFuture<'_, Result<Commits, String>> {
         async move { self.read().await.map_err(|error| error.to_string()) }.boxed_local()
+    }
+
+    fn is_at_rest<'a>(&'a self, known: &'a Commits) -> LocalBoxFuture<'a, bool> {
+        async move {
+            let Some((topic, mirrors)) = self.ask_kafka().await else {
+                return false;
+            };
+            if known.unknown || (topic.id, topic.key) != (known.log, known.key) {
+                return false;
+            }
+            let partitions: Vec<u32> = (0..topic.partitions).collect();
+            match timeout(VERIFY_TIMEOUT, self.kafka.ends(&partitions)).await {
+                Ok(Ok(ends)) => self.ends.borrow_mut().is_at_rest(known, &mirrors, &ends),
+                _ => false,
+            }
+        }
+        .boxed_local()
     }
 }
 
@@ -49,6 +68,7 @@ impl BuilderCommits {
             storage,
             known: Cell::default(),
             failed: Cell::default(),
+            ends: RefCell::default(),
         }
     }
 

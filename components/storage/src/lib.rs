@@ -26,7 +26,7 @@ pub use document::{
 };
 pub use error::Error;
 pub use info::{ObjectInfo, Objects};
-pub use poller::{CommitSource, Duties, PollReport, Poller};
+pub use poller::{CommitSource, Duties, PollReport, Poller, Sharing};
 pub use remote::Patience;
 pub use storage::Storage;
 pub use upload::Upload;

@@ -91,6 +91,16 @@ pub const MOST_METAS_AT_ONCE: usize = 1_000;
 /// Tenants polled at once, whatever `blocklist_poll_tenant_concurrency` says.
 pub const MOST_TENANTS_AT_ONCE: usize = 100;
 
+/// Without that setting, one tenant is polled at once for so many, up to the second number.
+pub const TENANTS_IN_A_ROW: usize = 100;
+pub const DEFAULT_TENANTS_AT_ONCE: usize = 32;
+
+/// Longest shared listing that is read, uncompressed. A block takes about 60 bytes.
+pub const SHARED_LISTING_BYTES: u64 = 128 << 20;
+
+/// A block with more bloom filters is listed to be deleted.
+pub const BLOOMS_DELETED_BY_NAME: u32 = 16;
+
 /// Age of what is deleted of tenants without blocks, when `empty_tenant_deletion_age` is 0.
 pub const DEFAULT_EMPTY_TENANT_AGE: Duration = Duration::from_secs(12 * 3600);
 
@@ -112,7 +122,7 @@ pub const COMMITS_SHARED: Duration = Duration::from_secs(5);
 /// First pause before a poll reads a meta again; the next ones are twice as long each.
 pub const META_RETRY: Duration = Duration::from_millis(50);
 
-/// Between its polls a process of a cluster reads the commits this often, to notice a truncated or recreated log. While Kafka can't be
+/// Between its polls a process of a cluster that answers queries looks this often for a truncated or recreated log. While Kafka can't be
 /// reached, and just after such a change, it polls this often.
 pub const COMMITS_WATCH: Duration = Duration::from_secs(10);
 

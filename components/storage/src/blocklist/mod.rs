@@ -97,6 +97,12 @@ pub(crate) struct IndexState {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Poll(u64);
 
+impl Poll {
+    pub(crate) fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
+}
+
 impl Default for Blocklist {
     fn default() -> Self {
         let state = State {
@@ -324,6 +330,14 @@ impl Blocklist {
         Some(since.elapsed())
     }
 
+    /// Whether a tenant was listed after these commits were fetched.
+    pub(crate) fn is_later_than(&self, tenant: &str, other: &Fetched) -> bool {
+        let state = self.state();
+        let own = state.tenants.get(tenant);
+        let own = own.and_then(|tenant| tenant.commits.as_ref());
+        own.is_some_and(|own| own.since > other.since || is_behind(&other.commits, &own.commits))
+    }
+
     /// Whether Kafka's log was truncated or recreated so recently that this list, or another process's, may lack the last blocks of the old one.
     pub fn is_after_new_log(&self) -> bool {
         let at = self.state().new_log_at;
@@ -446,6 +460,14 @@ impl Blocklist {
 pub(crate) fn is_new_log(before: &Commits, now: &Commits) -> bool {
     let differs = |partition: &u32| before.log_of(*partition) != now.log_of(*partition);
     !now.unknown && before.offsets.keys().any(differs)
+}
+
+/// Whether some partition is less far in `commits` than in `other`, in the same generation of the same log.
+pub(crate) fn is_behind(commits: &Commits, other: &Commits) -> bool {
+    other.offsets.iter().any(|(partition, offset)| {
+        commits.log_of(*partition) == other.log_of(*partition)
+            && commits.offsets.get(partition).copied().unwrap_or(0) < *offset
+    })
 }
 
 impl State {

@@ -78,22 +78,21 @@ impl Storage {
         if let Backend::Remote(remote) = &self.0
             && remote.listings() > 1
         {
-            let ranges = u64::from(remote.listings());
-            let most = u64::from(MOST_LISTINGS) / ranges;
-            let listings = split(0, END, ranges).map(|ids| self.list_range(&request, ids, most));
-            if let Some(found) = all(try_join_all(listings).await?) {
+            let parts = (remote.listings().into(), MOST_LISTINGS.into());
+            if let Some(found) = self.list_range(&request, (0, END), parts).await? {
                 return Ok(found);
             }
         }
         self.list_by_prefixes(request).await
     }
 
-    /// Lists a range of ids, in up to `most` parts at once. None: the store cannot begin a listing in the middle.
+    /// Lists a range of ids, in up to `most` parts at once, and in `least` if each then has two pages. None: the store cannot begin a
+    /// listing in the middle.
     async fn list_range(
         &self,
         whole: &PageRequest,
         (from, to): (u64, u64),
-        most: u64,
+        (least, most): (u64, u64),
     ) -> Result<Option<Objects>, Error> {
         let bound = |at: u64| (at > 0 && at < END).then(|| format!("{}{at:08x}", whole.prefix));
         let request = PageRequest {
@@ -101,7 +100,7 @@ impl Storage {
             ..whole.clone()
         };
         let first = self.page(&request).await?;
-        // Some stores start from the beginning all the same, and OneLake returns nothing. So does a small tenant, which is quick to list.
+        // Some stores start from the beginning all the same, and OneLake returns nothing.
         let has_skipped = |after: &String| match &first.keys {
             Some((key, _)) => key > after,
             None => first.next.is_some(),
@@ -113,7 +112,8 @@ impl Storage {
         let mut parts = Vec::new();
         if let Some(reached) = reached {
             let pages = (to - reached) / (reached - from + 1);
-            let count = (pages / PAGES_IN_A_ROW).clamp(1, most.max(1));
+            let count = (pages / PAGES_IN_A_ROW).max(least.min(pages / 2));
+            let count = count.clamp(1, most);
             // The first part goes on from the first page.
             parts.extend(split(reached, to, count).skip(1));
         }
@@ -121,7 +121,7 @@ impl Storage {
         let own = self.pages_from(first, request, until.as_deref());
         let others = parts
             .into_iter()
-            .map(|ids| Box::pin(self.list_range(whole, ids, 1)));
+            .map(|ids| Box::pin(self.list_range(whole, ids, (1, 1))));
         let (own, mut found) = futures_util::future::try_join(own, try_join_all(others)).await?;
         found.push(Some(own));
         Ok(all(found))

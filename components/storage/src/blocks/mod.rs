@@ -4,6 +4,7 @@ mod listing;
 mod orphans;
 
 use chrono::{DateTime, Utc};
+use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use uuid::Uuid;
 use vivace_block::keys::{self, BlockObject};
@@ -13,7 +14,7 @@ use vivace_boxed::boxed;
 use crate::blocklist::now;
 use crate::error::Error;
 use crate::info::{ObjectInfo, Objects};
-use crate::limits::DELETES_AT_ONCE;
+use crate::limits::{BLOOMS_DELETED_BY_NAME, DELETES_AT_ONCE};
 use crate::storage::{Backend, Storage};
 
 /// The blocks of a tenant as the store lists them. A block can be in both lists: somebody crashed between the two steps of marking it.
@@ -54,7 +55,7 @@ impl BlockIds {
         self.trace_indexes.extend(index);
     }
 
-    fn sorted(mut self) -> Self {
+    pub(crate) fn sorted(mut self) -> Self {
         self.trace_indexes.sort_unstable();
         self.live.sort_unstable();
         self.compacted.sort_unstable();
@@ -297,6 +298,7 @@ impl Storage {
     /// the rest.
     #[boxed]
     pub async fn delete_block(&self, tenant: &str, block: Uuid) -> Result<(), Error> {
+        let known = self.known_objects(tenant, block).await;
         for object in [
             BlockObject::FreshMeta,
             BlockObject::Meta,
@@ -304,6 +306,15 @@ impl Storage {
         ] {
             self.delete(&keys::block_object(tenant, block, object))
                 .await?;
+        }
+        if let Some(objects) = known {
+            let delete = |object| async move {
+                let key = keys::block_object(tenant, block, object);
+                self.delete(&key).await
+            };
+            return try_join_all(objects.into_iter().map(delete))
+                .await
+                .map(drop);
         }
         let folder = keys::block_folder(tenant, block);
         self.check(&folder)?;
@@ -315,6 +326,28 @@ impl Storage {
                 self.delete_objects(&folder, objects).await
             }
         }
+    }
+
+    /// The objects beside the meta of a compacted block that a cluster's builder has written without a sidecar. Most blocks are such, and
+    /// a listing costs as much as twelve reads.
+    async fn known_objects(&self, tenant: &str, block: Uuid) -> Option<Vec<BlockObject>> {
+        // Under any other id an earlier attempt may have left objects.
+        if self.is_local() || block.get_version() != Some(uuid::Version::Random) {
+            return None;
+        }
+        let meta = self.find_compacted_meta(tenant, block).await.ok()??;
+        let blooms = meta.bloom_shard_count();
+        if meta.origin.is_none() || blooms > BLOOMS_DELETED_BY_NAME {
+            return None;
+        }
+        let sidecar = keys::block_object(tenant, block, BlockObject::Sidecar(0));
+        let has_sidecar = self.head(&sidecar).await.ok()?.is_some();
+        let others = [
+            BlockObject::Data,
+            BlockObject::Index,
+            BlockObject::NoCompact,
+        ];
+        (!has_sidecar).then(|| (0..blooms).map(BlockObject::Bloom).chain(others).collect())
     }
 
     /// Deletes the objects of a block's sidecar, if there are any.

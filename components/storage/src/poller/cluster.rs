@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{LocalBoxFuture, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 use vivace_block::Commits;
 use vivace_shards::time::{Instant, sleep};
 
@@ -21,6 +21,11 @@ const REQUESTED_PAUSE: Duration = Duration::from_secs(2);
 pub trait CommitSource {
     /// As it is now, never as it was before the call.
     fn commits(&self) -> LocalBoxFuture<'_, Result<Commits, String>>;
+
+    /// True if it is certain, without a request to the bucket, that nothing has been committed since these.
+    fn is_at_rest<'a>(&'a self, _known: &'a Commits) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
 }
 
 /// What a poller does beside keeping its list.
@@ -43,6 +48,13 @@ impl Poller {
         self
     }
 
+    /// For a list that answers no queries: it learns of a truncated or recreated log at its next poll.
+    #[must_use]
+    pub fn without_log_watch(mut self) -> Self {
+        self.watches_log = false;
+        self
+    }
+
     /// What is committed before a listing begins. None in a process that makes all blocks itself.
     pub(super) async fn fetch_commits(&self) -> Result<Option<Fetched>, Error> {
         let Some(source) = &self.commits else {
@@ -59,9 +71,12 @@ impl Poller {
     }
 
     /// Waits for `pause`, or less where the list has turned out to be too old. `took`: how long the last poll lasted.
-    pub(super) async fn wait_for_next_poll(&self, pause: Duration, took: Duration) {
+    ///
+    /// True: nothing speaks against a listing that another process has made some time ago.
+    pub(super) async fn wait_for_next_poll(&self, pause: Duration, took: Duration) -> bool {
         if self.commits.is_none() {
-            return sleep(pause).await;
+            sleep(pause).await;
+            return true;
         }
         let is_unsettled = self.list.commits().unknown || self.list.is_after_new_log();
         let pause = match is_unsettled {
@@ -72,23 +87,34 @@ impl Poller {
             sleep(REQUESTED_PAUSE.max(took)).await;
             self.list.poll_requested().await;
         };
-        select(
-            pin!(sleep(pause)),
-            select(pin!(requested), pin!(self.new_log())),
-        )
-        .await;
+        let (due, requested, new_log) = (pin!(sleep(pause)), pin!(requested), pin!(self.new_log()));
+        let is_due = matches!(
+            select(due, select(requested, new_log)).await,
+            Either::Left(_)
+        );
+        is_due && !is_unsettled
     }
 
     /// Resolves when Kafka's log is no longer that of the list. Live stores then give up spans that the list has no blocks for.
     async fn new_log(&self) {
         loop {
             sleep(COMMITS_WATCH).await;
-            if let Ok(Some(fetched)) = self.fetch_commits().await
-                && is_new_log(&self.list.commits(), &fetched.commits)
-            {
+            if self.has_new_log().await {
                 return;
             }
         }
+    }
+
+    pub(super) async fn has_new_log(&self) -> bool {
+        let Some(source) = self.commits.as_ref().filter(|_| self.watches_log) else {
+            return false;
+        };
+        let known = self.list.commits();
+        if source.is_at_rest(&known).await {
+            return false;
+        }
+        let fetched = source.commits().await;
+        fetched.is_ok_and(|commits| is_new_log(&self.list.commits(), &commits))
     }
 
     /// Blocks are published some time after they are committed. A listing that takes longer may have a block that was compacted meanwhile

@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use vivace_config::blocks::storage::TraceStorage;
 
-use crate::limits::{DEFAULT_EMPTY_TENANT_AGE, MOST_METAS_AT_ONCE, MOST_TENANTS_AT_ONCE};
+use crate::limits::{
+    DEFAULT_EMPTY_TENANT_AGE, DEFAULT_TENANTS_AT_ONCE, MOST_METAS_AT_ONCE, MOST_TENANTS_AT_ONCE,
+    TENANTS_IN_A_ROW,
+};
 
 pub(super) struct Config {
     /// Zero: never.
     pub period: Duration,
     pub metas_at_once: usize,
-    pub tenants_at_once: usize,
+    /// None: by their number.
+    tenants_at_once: Option<usize>,
     /// Whether this process lists and writes indexes, or reads them.
     pub builder: bool,
     /// An index older than this is not used. None: any is.
@@ -25,6 +29,11 @@ pub(super) struct Config {
 }
 
 impl Config {
+    pub(super) fn tenants_at_once(&self, tenants: usize) -> usize {
+        let by_number = tenants.div_ceil(TENANTS_IN_A_ROW);
+        (self.tenants_at_once).unwrap_or(by_number.clamp(1, DEFAULT_TENANTS_AT_ONCE))
+    }
+
     pub(super) fn new(config: &TraceStorage, builder: bool) -> Self {
         let some = |duration: Duration| (duration > Duration::ZERO).then_some(duration);
         // 0 blocks at once would never find one.
@@ -37,10 +46,10 @@ impl Config {
         Self {
             period: config.blocklist_poll.as_std(),
             metas_at_once: at_once(metas, MOST_METAS_AT_ONCE),
-            tenants_at_once: at_once(
-                config.blocklist_poll_tenant_concurrency,
-                MOST_TENANTS_AT_ONCE,
-            ),
+            tenants_at_once: match config.blocklist_poll_tenant_concurrency {
+                0 => None,
+                tenants => Some(at_once(tenants, MOST_TENANTS_AT_ONCE)),
+            },
             builder,
             stale: some(config.blocklist_poll_stale_tenant_index.as_std()),
             fallback: config.blocklist_poll_fallback,

@@ -102,7 +102,7 @@ impl Poller {
 
     /// The fresh blocks that count in every list, even in one that is being made: those that this process has committed, or that were seen
     /// committed by others longer ago than a listing may take.
-    fn long_committed(
+    pub(super) fn long_committed(
         &self,
         tenant: &str,
         blocks: &TenantBlocks,

@@ -1,5 +1,6 @@
 //! Reading the metas of blocks that a listing has found. One that is damaged harms only its block.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,24 @@ pub(super) enum Read {
     Unreadable(Error),
 }
 
+/// Metas that came with a listing, and need not be read.
+#[derive(Default)]
+pub(super) struct GivenMetas {
+    metas: HashMap<Uuid, Arc<BlockMeta>>,
+    /// One that was not given has been deleted since the listing.
+    pub is_any_gone: bool,
+}
+
+impl GivenMetas {
+    pub fn new(metas: Vec<Arc<BlockMeta>>) -> Self {
+        let metas = metas.into_iter().map(|meta| (meta.block_id, meta));
+        Self {
+            metas: metas.collect(),
+            is_any_gone: false,
+        }
+    }
+}
+
 impl Poller {
     /// An error: the store is in trouble, not a single block.
     pub(super) async fn read_metas(
@@ -38,8 +57,16 @@ impl Poller {
         tenant: &str,
         blocks: impl IntoIterator<Item = Uuid>,
         names: &[BlockObject],
+        given: &mut GivenMetas,
     ) -> Result<Vec<(Uuid, Read)>, Error> {
-        let reads = blocks.into_iter().map(|block| async move {
+        let (mut found, mut unknown) = (Vec::new(), Vec::new());
+        for block in blocks {
+            match given.metas.remove(&block) {
+                Some(meta) => found.push((block, Read::Meta(meta, names[0]))),
+                None => unknown.push(block),
+            }
+        }
+        let reads = unknown.into_iter().map(|block| async move {
             let mut read = Read::Gone;
             for name in names {
                 match self.read_meta(tenant, block, *name).await {
@@ -53,10 +80,13 @@ impl Poller {
             }
             Ok((block, read))
         });
-        stream::iter(reads)
+        let read: Vec<(Uuid, Read)> = stream::iter(reads)
             .buffer_unordered(self.config.metas_at_once)
             .try_collect()
-            .await
+            .await?;
+        given.is_any_gone |= read.iter().any(|(_, read)| matches!(read, Read::Gone));
+        found.extend(read);
+        Ok(found)
     }
 
     /// Retries some times: of thousands of metas one that fails would otherwise cost all the others.

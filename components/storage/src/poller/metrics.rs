@@ -5,6 +5,7 @@ use vivace_shards::metrics::{counter_vec, histogram};
 
 pub(super) struct Metrics {
     pub duration: Histogram,
+    pub polls: IntCounterVec,
     pub errors: IntCounterVec,
     pub index_errors: IntCounterVec,
 }
@@ -20,6 +21,11 @@ impl Metrics {
                 "tempodb_blocklist_poll_duration_seconds",
                 "Records the amount of time to poll and update the blocklist.",
                 DURATION_BUCKETS,
+            ),
+            polls: counter_vec(
+                "vivace_blocklist_polls_total",
+                "Completed polls of the blocklist, by whether the process listed the bucket or read the shared listing.",
+                &["source"],
             ),
             errors: counter_vec(
                 "tempodb_blocklist_poll_errors_total",

@@ -1,18 +1,20 @@
 //! Looking through the store for blocks, again and again (read-path-and-backend-work.md §11).
 //!
 //! For each tenant either the index is read that somebody else writes, or the store is listed, metas of unknown blocks are read, and the
-//! index is written for others.
+//! index is written for others. In a cluster most processes read the listing of another one instead (`sharing.rs`).
 
 mod cluster;
 mod config;
 mod deletion;
 mod fresh;
 mod index;
+mod listing;
 mod loss;
 mod merged;
 mod metas;
 mod metrics;
 mod shared;
+mod sharing;
 mod tenant;
 
 use std::cell::{Cell, RefCell};
@@ -31,7 +33,7 @@ use vivace_config::blocks::storage::TraceStorage;
 use vivace_limits::Backoff;
 use vivace_shards::{rand, time};
 
-use crate::blocklist::{self, Blocklist};
+use crate::blocklist::{self, Blocklist, Poll};
 use crate::error::Error;
 use crate::info::ObjectInfo;
 use crate::limits::{LEFT_ALONE, POLL_RETRY_MAX, POLL_RETRY_MIN};
@@ -40,6 +42,8 @@ pub use cluster::{CommitSource, Duties};
 use config::Config;
 use metrics::Metrics;
 use shared::SharedCommits;
+pub use sharing::Sharing;
+use sharing::{Adopted, LastPoll, Recorded};
 
 /// Keeps a [`Blocklist`] up to date.
 pub struct Poller {
@@ -49,6 +53,10 @@ pub struct Poller {
     duties: Duties,
     /// None: this process makes all blocks itself.
     commits: Option<Rc<dyn CommitSource>>,
+    /// Between polls it looks for a truncated or recreated log.
+    watches_log: bool,
+    sharing: Sharing,
+    last_poll: Cell<Option<LastPoll>>,
     metrics: Metrics,
     /// Failures in a row, by tenant.
     failures: RefCell<BTreeMap<String, u32>>,
@@ -95,6 +103,9 @@ impl Poller {
                 publish_after: Some(LEFT_ALONE),
             },
             commits: None,
+            watches_log: true,
+            sharing: Sharing::None,
+            last_poll: Cell::new(None),
             metrics: Metrics::new(),
             failures: RefCell::default(),
             lost: RefCell::default(),
@@ -115,22 +126,25 @@ impl Poller {
         let mut backoff = Backoff::new(POLL_RETRY_MIN, POLL_RETRY_MAX);
         // What a crash has left unpublished is too young for the first poll of a quick restart: the second one comes when it is old enough.
         let mut second = self.duties.publish_after;
+        let mut may_adopt = false;
         loop {
             let began = time::Instant::now();
-            let poll = pin!(self.poll_once());
-            let pause = match select(poll, stop.as_mut()).await {
+            let poll = pin!(self.poll_and_report(may_adopt));
+            let (pause, is_regular) = match select(poll, stop.as_mut()).await {
                 Either::Left((Ok(_), _)) => {
                     backoff.reset();
                     let soon = second.take().filter(|_| self.has_met_fresh.get());
-                    soon.unwrap_or(Duration::MAX).min(self.config.period)
+                    let usual = self.pause_after(began.elapsed());
+                    (soon.unwrap_or(Duration::MAX).min(usual), soon.is_none())
                 }
-                Either::Left((Err(_), _)) => backoff.next_delay().min(self.config.period),
+                Either::Left((Err(_), _)) => (backoff.next_delay().min(self.config.period), false),
                 Either::Right(_) => return,
             };
             let pause = pin!(self.wait_for_next_poll(spread(pause), began.elapsed()));
-            if let Either::Right(_) = select(pause, stop.as_mut()).await {
+            let Either::Left((is_due, _)) = select(pause, stop.as_mut()).await else {
                 return;
-            }
+            };
+            may_adopt = is_regular && is_due && self.sharing == Sharing::Reads;
         }
     }
 
@@ -140,16 +154,31 @@ impl Poller {
     /// If the tenants cannot be listed, or more of them fail than is tolerated. Logged already.
     #[boxed]
     pub async fn poll_once(&self) -> Result<PollReport, Error> {
+        self.poll_and_report(false).await
+    }
+
+    #[boxed]
+    async fn poll_and_report(&self, may_adopt: bool) -> Result<PollReport, Error> {
         let began = time::Instant::now();
-        let polled = self.poll().await;
+        let adopted = match may_adopt {
+            true => self.adopt().await,
+            false => None,
+        };
+        let source = match adopted {
+            Some(_) => "shared",
+            None => "bucket",
+        };
+        let polled = self.poll(adopted.as_ref()).await;
         let took = began.elapsed();
         match &polled {
             Ok(report) => {
                 self.metrics.duration.observe(took.as_secs_f64());
+                self.metrics.polls.with_label_values(&[source]).inc();
                 tracing::info!(
                     seconds = took.as_secs_f64(),
                     tenants = report.tenants,
                     blocks = report.live,
+                    source,
                     "blocklist poll complete"
                 );
             }
@@ -165,15 +194,26 @@ impl Poller {
     #[boxed]
     pub async fn refresh(&self, tenant: &str) -> Result<(), Error> {
         let commits = SharedCommits::default();
-        self.poll_tenant(self.list.aside(), tenant, &commits).await
+        self.poll_tenant(self.list.aside(), tenant, &commits, None)
+            .await
     }
 
-    async fn poll(&self) -> Result<PollReport, Error> {
+    async fn poll(&self, adopted: Option<&Adopted>) -> Result<PollReport, Error> {
         let shared = &SharedCommits::default();
-        let commits = self.recent_commits(shared).await?;
-        let poll = self.list.begin_poll();
+        let recorded = (self.sharing == Sharing::Writes).then(Recorded::default);
+        let recorded = recorded.as_ref();
+        let began = adopted.map_or_else(time::unix_nanos, |adopted| adopted.began);
+        let (commits, poll) = match adopted {
+            // The listing may be older than what this process has done since its last poll.
+            Some(adopted) => (adopted.commits.clone(), self.list.begin_poll().previous()),
+            None => (self.recent_commits(shared).await?, self.list.begin_poll()),
+        };
         let known = self.list.tenants();
-        let mut tenants = match self.storage.tenants().await {
+        let tenants = match adopted {
+            Some(adopted) => Ok(adopted.tenants_with(&known)),
+            None => self.storage.tenants().await,
+        };
+        let mut tenants = match tenants {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.errors.with_label_values(&[""]).inc();
@@ -196,12 +236,16 @@ impl Poller {
         let polls = tenants.iter().enumerate().map(|(n, tenant)| async move {
             self.jitter().await;
             let polled = match n < listed {
-                true => self.poll_tenant(poll, tenant, shared).await,
+                true => {
+                    self.poll_listed(poll, tenant, shared, adopted, recorded)
+                        .await
+                }
                 false => self.poll_missing(tenant).await,
             };
             (tenant, polled)
         });
-        let mut polls = stream::iter(polls).buffer_unordered(self.config.tenants_at_once);
+        let at_once = self.config.tenants_at_once(tenants.len());
+        let mut polls = stream::iter(polls).buffer_unordered(at_once);
         let mut failed = Vec::new();
         let mut beyond = None;
         let mut tolerated = self.config.tolerated_tenants;
@@ -240,7 +284,14 @@ impl Poller {
                 .filter(|one| failed.binary_search(one).is_ok()),
         );
         tenants.sort_unstable();
-        self.list.end_poll(poll, &tenants, commits);
+        self.list.end_poll(poll, &tenants, commits.clone());
+        self.last_poll.set(Some(LastPoll {
+            began,
+            shared_since: adopted.map(|adopted| adopted.since),
+        }));
+        if let (Some(recorded), Some(commits)) = (recorded, &commits) {
+            self.share(began, commits, &tenants, recorded.take()).await;
+        }
         let (live, compacted) = self.list.lengths();
         Ok(PollReport {
             tenants: tenants.len(),
@@ -248,6 +299,22 @@ impl Poller {
             compacted,
             failed,
         })
+    }
+
+    async fn poll_listed(
+        &self,
+        poll: Poll,
+        tenant: &str,
+        commits: &SharedCommits,
+        adopted: Option<&Adopted>,
+        recorded: Option<&Recorded>,
+    ) -> Result<(), Error> {
+        if let Some(adopted) = adopted
+            && self.adopt_tenant(poll, tenant, adopted).await?
+        {
+            return Ok(());
+        }
+        self.poll_tenant(poll, tenant, commits, recorded).await
     }
 
     /// Spreads the load of many tenants.

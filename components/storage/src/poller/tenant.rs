@@ -9,8 +9,9 @@ use vivace_block::keys::BlockObject;
 
 use super::Poller;
 use super::fresh::Fresh;
-use super::metas::{OF_COMPACTED, OF_LIVE, Read};
+use super::metas::{GivenMetas, OF_COMPACTED, OF_LIVE, Read};
 use super::shared::SharedCommits;
+use super::sharing::Recorded;
 use crate::blocklist::{CompactedBlock, IndexState, Poll, TenantBlocks, now};
 use crate::blocks::BlockIds;
 use crate::error::Error;
@@ -25,7 +26,9 @@ impl Poller {
         poll: Poll,
         tenant: &str,
         commits: &SharedCommits,
+        recorded: Option<&Recorded>,
     ) -> Result<(), Error> {
+        let given = &mut GivenMetas::default();
         let known = self.list.snapshot(tenant);
         if !self.config.builder {
             match self.read_index(tenant).await {
@@ -53,7 +56,7 @@ impl Poller {
                 }
             }
             let ids = self.storage.block_ids(tenant).await?;
-            let (blocks, fresh) = self.look_through(tenant, ids).await?;
+            let (blocks, fresh) = self.look_through(tenant, ids, given).await?;
             self.check_loss(tenant, &known, &blocks, &fresh).await?;
             self.list.apply(poll, tenant, blocks, None, None);
             return Ok(());
@@ -62,8 +65,13 @@ impl Poller {
         let ids = self.storage.block_ids(tenant).await?;
         // Metas never change, so reading them may take any time.
         self.check_pace(commits.as_ref())?;
-        let (mut blocks, fresh) = self.look_through(tenant, ids).await?;
+        let recorded = recorded.map(|recorded| (recorded, ids.clone()));
+        let (mut blocks, fresh) = self.look_through(tenant, ids, given).await?;
         self.check_loss(tenant, &known, &blocks, &fresh).await?;
+        if let (Some((recorded, ids)), Some(commits)) = (recorded, &commits) {
+            let listing = self.tenant_listing(commits, ids, &blocks);
+            recorded.borrow_mut().insert(tenant.to_owned(), listing);
+        }
         let index = self.keep_index(tenant, &blocks, &fresh).await;
         if let Some(age) = self.duties.publish_after {
             let others = self.publish_merged_left(tenant, &fresh, age).await;
@@ -81,10 +89,11 @@ impl Poller {
 
     /// Reads the metas of listed blocks that are not known yet; metas never change. Also tells which of the blocks nobody else sees, or has
     /// left-overs of that time.
-    async fn look_through(
+    pub(super) async fn look_through(
         &self,
         tenant: &str,
         ids: BlockIds,
+        given: &mut GivenMetas,
     ) -> Result<(TenantBlocks, Vec<Fresh>), Error> {
         let known = self.list.snapshot(tenant);
         let known_live: HashMap<Uuid, &Arc<BlockMeta>> = known
@@ -141,7 +150,10 @@ impl Poller {
             pause(step).await;
         }
         let mut unreadable = Vec::new();
-        for (block, read) in self.read_metas(tenant, unknown_live, OF_LIVE).await? {
+        for (block, read) in self
+            .read_metas(tenant, unknown_live, OF_LIVE, given)
+            .await?
+        {
             match read {
                 // What took its place may have been written since the listing: until the next one this block stands for it. One that was
                 // listed as fresh stays so, since the commits of this listing may not cover it.
@@ -158,7 +170,7 @@ impl Poller {
         }
         let marked_at: HashMap<Uuid, _> = unknown_compacted.iter().copied().collect();
         let marked = unknown_compacted.iter().map(|(block, _)| *block);
-        for (block, read) in self.read_metas(tenant, marked, OF_COMPACTED).await? {
+        for (block, read) in self.read_metas(tenant, marked, OF_COMPACTED, given).await? {
             let meta = match read {
                 Read::Meta(meta, _) => meta,
                 Read::Gone => continue,

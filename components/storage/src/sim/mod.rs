@@ -47,6 +47,7 @@ pub struct SimStore {
     quirks: Rc<Cell<Quirks>>,
     write_interval: Rc<Cell<Duration>>,
     writes: Rc<Cell<u64>>,
+    requests: Rc<RefCell<BTreeMap<Operation, u64>>>,
     largest: Rc<RefCell<BTreeMap<String, usize>>>,
 }
 
@@ -151,6 +152,11 @@ impl SimStore {
         self.writes.get()
     }
 
+    /// The number of requests of a kind so far, failed ones included.
+    pub fn requests(&self, operation: Operation) -> u64 {
+        self.requests.borrow().get(&operation).copied().unwrap_or(0)
+    }
+
     /// The size in bytes of the largest content that was written to an object.
     pub fn largest(&self, key: &str) -> usize {
         self.largest.borrow().get(key).copied().unwrap_or(0)
@@ -183,6 +189,7 @@ impl SimStore {
         key: &str,
         action: impl Fn(&mut BTreeMap<String, Object>) -> Result<T, Error>,
     ) -> Result<T, Error> {
+        *self.requests.borrow_mut().entry(operation).or_default() += 1;
         let effect = self.strike(operation, key);
         let mut late = match effect {
             Some(Effect::Late(delay)) => delay,

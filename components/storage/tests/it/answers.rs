@@ -280,7 +280,7 @@ fn listings_that_cannot_begin_in_the_middle() -> Result {
         let bucket = bucket_of("a", 40);
         let server = StandIn::start(move |request| {
             if request.parameter("start-after").is_none() {
-                return bucket.answer(request);
+                return bucket.page(request, 10);
             }
             match ignores {
                 true => bucket.answer(&Request {
@@ -304,7 +304,25 @@ fn listings_that_cannot_begin_in_the_middle() -> Result {
                 Ok(())
             }
         });
+        let seen = server.seen();
+        assert!(seen.iter().any(|head| head.contains("start-after")));
     }
+    Ok(())
+}
+
+#[test]
+fn a_small_tenant_is_listed_with_one_request() -> Result {
+    let bucket = bucket_of("a", 40);
+    let server = StandIn::start(move |request| bucket.answer(request))?;
+    let config = configure(StoreKind::S3, server.address);
+    on_shard(move || {
+        let storage = open(&config);
+        async move {
+            assert_eq!(storage.block_ids("a").await?.live.len(), 40);
+            Ok(())
+        }
+    });
+    assert_eq!(server.seen().len(), 1);
     Ok(())
 }
 

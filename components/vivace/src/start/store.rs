@@ -17,7 +17,9 @@ use vivace_shards::shutdown::{self, Signal};
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{BoxError, Class, Task, shard_count, spawn};
 use vivace_storage::limits::LISTING_MOST;
-use vivace_storage::{Blocklist, CommitSource, Duties, Error as StorageError, Poller, Storage};
+use vivace_storage::{
+    Blocklist, CommitSource, Duties, Error as StorageError, Poller, Sharing, Storage,
+};
 
 use super::{RunningModule, Shard};
 use crate::cluster::Cluster;
@@ -129,10 +131,18 @@ impl Store {
         } else {
             self.commits(storage)
         };
-        poller.in_cluster(duties, commits)
+        let poller = poller.in_cluster(duties, commits);
+        match target {
+            Target::Querier | Target::QueryFrontend => poller.sharing(Sharing::Reads),
+            Target::BlockBuilder | Target::Compactor => {
+                poller.sharing(Sharing::Reads).without_log_watch()
+            }
+            // They delete and redact by this list.
+            _ => poller.without_log_watch(),
+        }
     }
 
-    /// A poller of the list that a cluster's scheduler searches for a redaction. None: the process has one list only.
+    /// A poller of the list that a cluster's scheduler searches for a redaction, and shares with the other processes. None: the process has one list only.
     fn query_poller(&self, storage: &Storage) -> Option<Poller> {
         if self.target != Target::BackendScheduler {
             return None;
@@ -144,7 +154,8 @@ impl Store {
         };
         let list = Arc::clone(&self.query_blocklist);
         let poller = Poller::new(storage.clone(), list, &self.config.storage.trace, true);
-        Some(poller.in_cluster(duties, self.commits(storage)))
+        let poller = poller.in_cluster(duties, self.commits(storage));
+        Some(poller.sharing(Sharing::Writes))
     }
 
     fn commits(&self, storage: &Storage) -> Option<Rc<dyn CommitSource>> {
@@ -161,7 +172,9 @@ impl Store {
             .chain([self.poller(storage)]);
         let once = settings::span(self.config.storage.trace.blocklist_poll).is_zero();
         let (storage, redactions) = (storage.clone(), Arc::clone(&self.redactions));
-        let others_redact = target.is_microservice() && target != Target::BackendScheduler;
+        // The scheduler starts all redactions, and a compactor has no part in them.
+        let others_redact = target.is_microservice()
+            && !matches!(target, Target::BackendScheduler | Target::Compactor);
         let policies = target.reads_policies().then(|| policies.clone());
         spawn(Class::Background, async move {
             // Until these are known nothing is answered.

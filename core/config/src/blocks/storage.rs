@@ -174,7 +174,7 @@ block! {
         blocklist_poll: Duration = mins(5);
         /// Number of block metadata files read concurrently during a poll.
         blocklist_poll_concurrency: u32 = 50;
-        /// Number of tenants polled concurrently. 0 means 1.
+        /// Number of tenants polled concurrently. 0 means one for each 100 tenants, up to 32.
         blocklist_poll_tenant_concurrency: u32;
         /// List the bucket when a tenant index is missing or stale.
         #[effect(unused(why::OWN_POLLS))]

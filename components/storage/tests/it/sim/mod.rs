@@ -4,6 +4,7 @@ mod documents;
 mod objects;
 mod polling;
 mod publishing;
+mod sharing;
 
 use std::rc::Rc;
 use std::sync::Arc;
