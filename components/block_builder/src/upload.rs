@@ -31,9 +31,12 @@ pub(crate) async fn upload(bucket: &Storage, local: &LocalBlock) -> Result<(), B
             .put(&key(BlockObject::Bloom(number)), shard.clone())
             .await?;
     }
-    bucket
-        .put(&key(BlockObject::Index), local.built.index.clone())
-        .await?;
+    // It tells which row group has a trace, and readers can do without it.
+    if meta.total_records > 1 {
+        bucket
+            .put(&key(BlockObject::Index), local.built.index.clone())
+            .await?;
+    }
     for (number, object) in &local.sidecar {
         let key = key(BlockObject::Sidecar(*number));
         bucket.put(&key, object.clone()).await?;

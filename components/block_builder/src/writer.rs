@@ -22,7 +22,8 @@ use crate::build::{LocalBlock, build};
 use crate::config::Config;
 use crate::error::Error;
 use crate::limits::{
-    MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ZSTD_LEVEL,
+    MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_SPANS,
+    SHORT_LIVED_ZSTD_LEVEL,
 };
 use crate::metrics::Metrics;
 use crate::partition::health::report;
@@ -157,10 +158,14 @@ impl ShardBlockWriter {
     ) -> Result<Written, Error> {
         let (started, tenant, block) = (Instant::now(), new.tenant, new.id);
         let mut options = (self.options)(tenant);
-        let (size, window) = (
+        let (mut size, window) = (
             spans_and_end(&batches).await,
             (self.compaction_window)(tenant),
         );
+        if matches!(new.meta_by, MetaBy::Caller) {
+            // A cluster makes a block for each partition and tenant. However small they are, their sidecars cost requests.
+            size.0 = size.0.max(SHORT_LIVED_SPANS);
+        }
         if self.short_lived.borrow_mut().observe(tenant, size, window) {
             (options.sidecar, options.zstd_level) = (false, SHORT_LIVED_ZSTD_LEVEL);
         }

@@ -78,17 +78,16 @@ pub fn spans_of_blocks(
     blocks.retain(|_, objects| !objects.contains_key(&BlockObject::CompactedMeta));
     let mut stored: BTreeSet<(String, String)> = BTreeSet::new();
     for (block, objects) in &blocks {
-        for object in [
-            BlockObject::Meta,
-            BlockObject::Data,
-            BlockObject::Bloom(0),
-            BlockObject::Index,
-        ] {
+        for object in [BlockObject::Meta, BlockObject::Data, BlockObject::Bloom(0)] {
             if !objects.contains_key(&object) {
                 return Err(
                     format!("block {block} is an orphan: it has {:?}", objects.keys()).into(),
                 );
             }
+        }
+        let meta = vivace_block::BlockMeta::from_json(&objects[&BlockObject::Meta])?;
+        if meta.total_records > 1 && !objects.contains_key(&BlockObject::Index) {
+            return Err(format!("block {block} has several row groups and no index").into());
         }
         for span in spans_of_block(objects, sent)? {
             if !stored.insert(span.clone()) {
