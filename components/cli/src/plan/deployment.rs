@@ -4,6 +4,7 @@ use serde::Serialize;
 use vivace_config::Config;
 
 use crate::plan::laws::{BUDGET_SHARE, PROCESS_SHARE, SHARD_BYTES};
+use crate::plan::requests::Requests;
 use crate::plan::workload::{Mode, Workload};
 use crate::plan::{cluster, single};
 
@@ -19,6 +20,8 @@ const LEAST_DISK_GIB: u64 = 10;
 pub struct Plan {
     pub components: Vec<Component>,
     pub bucket_bytes: u64,
+    /// None: blocks are on the disk of one process.
+    pub requests_per_day: Option<Requests>,
     /// Of a cluster.
     pub kafka: Option<Kafka>,
     /// Of one process: `ingest_log.embedded.max_bytes`.
@@ -122,7 +125,10 @@ impl Plan {
         let bytes = whole(load.with_headroom(load.spans_per_second * load.span_bytes));
         let active = config.live_store.max_trace_live.as_std().as_secs_f64();
         let traces = whole(load.with_headroom(load.stored() / load.spans_per_trace * active));
+        let has_object_store = kafka.is_some() || load.object_store;
         Ok(Self {
+            requests_per_day: has_object_store
+                .then(|| Requests::new(load, &components, kafka.as_ref())),
             components,
             bucket_bytes: whole(load.bucket_bytes()),
             kafka,

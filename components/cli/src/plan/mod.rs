@@ -4,6 +4,7 @@ mod cluster;
 mod deployment;
 mod laws;
 mod quantity;
+mod requests;
 mod single;
 mod text;
 mod values;
@@ -17,7 +18,7 @@ use clap::Parser;
 use crate::plan::deployment::Plan;
 use crate::plan::workload::Workload;
 
-/// Estimates replicas, partitions, CPUs, memory, disk and bucket size from measured costs.
+/// Estimates replicas, partitions, CPUs, memory, disk, bucket size and requests from measured costs.
 #[derive(Parser)]
 #[command(name = "vivace plan", no_binary_name = true, bin_name = "vivace plan")]
 struct Arguments {

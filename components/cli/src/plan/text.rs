@@ -4,6 +4,7 @@ use crate::plan::cluster::KAFKA_REPLICAS;
 use crate::plan::deployment::{Component, Plan};
 use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
 use crate::plan::quantity::{bytes, grouped, percent, time};
+use crate::plan::requests::{READ_PRICE, WRITE_PRICE};
 use crate::plan::workload::Workload;
 
 pub fn title(load: &Workload, plan: &Plan) -> String {
@@ -100,6 +101,17 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
         "Bucket      {}{place}",
         bytes(plan.bucket_bytes as f64)
     )];
+    if let Some(requests) = &plan.requests_per_day {
+        let [put, list, get] = [requests.put, requests.list, requests.get];
+        let [put, list, get] = [put, list, get].map(|count| grouped(count as f64));
+        lines.push(format!(
+            "Requests    {put} PUT, {list} LIST and {get} GET a day, without the reads of queries and compaction"
+        ));
+        lines.push(format!(
+            "            ${:.2} a day, at S3's ${WRITE_PRICE} for 1,000 PUT or LIST and ${READ_PRICE} for 1,000 GET",
+            requests.dollars
+        ));
+    }
     if let Some(gib) = plan.ingest_log_gib {
         lines.push(format!(
             "Ingest log  {gib} GiB of that disk, one partition for each CPU; no Kafka"
@@ -172,6 +184,12 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
             "on CPU, memory, disk and limits; not on the bucket or Kafka".to_owned(),
         ),
     ];
+    if plan.requests_per_day.is_some() {
+        all.push((
+            format!("--tenants {}", load.tenants),
+            "each gets a block from each section of each partition".to_owned(),
+        ));
+    }
     if plan.kafka.is_some() {
         let flag = format!("--kafka-retention {}", time(load.kafka_retention));
         all.push((

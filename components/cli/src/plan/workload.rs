@@ -47,6 +47,9 @@ pub struct Workload {
     /// Spans in a trace.
     #[arg(long, value_name = "N", default_value = "20", value_parser = quantity::count)]
     pub spans_per_trace: f64,
+    /// Tenants that send all the time, in equal parts. Each adds blocks and requests to the object store.
+    #[arg(long, value_name = "N", default_value = "1", value_parser = quantity::count)]
+    pub tenants: f64,
     /// The share of spans that tail sampling keeps, such as 10%. 100% means no sampling.
     #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = quantity::part)]
     pub keep: f64,

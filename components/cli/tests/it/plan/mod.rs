@@ -84,6 +84,26 @@ fn sampling_shrinks_what_is_stored_and_not_what_is_received() {
 }
 
 #[test]
+fn requests_grow_with_tenants_and_have_a_price() {
+    assert!(plan("--spans-per-second 1k")["requests_per_day"].is_null());
+    let requests = |line: &str| {
+        let plan = plan(&format!("--spans-per-second 1k {line}"));
+        let of = |key: &str| plan["requests_per_day"][key].as_f64().unwrap();
+        let dollars = (of("put") + of("list")) * 5e-6 + of("get") * 4e-7;
+        assert!((of("dollars") - dollars).abs() < 0.01, "{line}");
+        of("put")
+    };
+    assert!(requests("--object-store") > 0.0);
+    // 511 sections a day, each with a block for each tenant.
+    let blocks = 511.0 * 50.0;
+    let writes = requests("--mode cluster --tenants 50") / blocks;
+    assert!((5.0..10.0).contains(&writes), "{writes}");
+    assert!(requests("--mode cluster") < blocks);
+    let text = run("--spans-per-second 1M --tenants 50").1;
+    assert!(text.contains(" LIST and ") && text.contains("--tenants 50"));
+}
+
+#[test]
 fn values_are_written() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("values.yaml");
@@ -133,7 +153,8 @@ fn what_cannot_be_planned_says_why() {
 fn any_input_gives_a_plan_or_an_error() {
     let mut random = fastrand::Rng::with_seed(1);
     let numbers = ["1", "1.5", "7", "50k", "1e6", "1e12"];
-    let flags: [(&str, &[&str]); 9] = [
+    let flags: [(&str, &[&str]); 10] = [
+        ("tenants", &numbers),
         ("spans-per-second", &numbers),
         ("span-bytes", &numbers),
         ("spans-per-request", &numbers),
