@@ -209,6 +209,14 @@ impl Metrics {
     }
 }
 
+/// Registered at the first change of the partition ring, also in samplers.
+pub(crate) fn rerouted_spans() -> IntCounter {
+    counter(
+        "vivace_distributor_rerouted_spans_total",
+        "Spans written to the partition that their trace had before a change of the partition ring.",
+    )
+}
+
 /// Registered when the first delay happens: most installations have none.
 pub(crate) fn added_latency(tenant: &str) -> Histogram {
     static TENANTS: BoundedLabel = BoundedLabel::new();

@@ -1,6 +1,7 @@
 //! Where batches go: the owner of their partition, which stores them durably.
 
 mod kafka;
+mod reroute;
 mod shards;
 
 use futures_util::future::LocalBoxFuture;

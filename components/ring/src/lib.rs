@@ -12,6 +12,7 @@ mod metrics;
 mod partition_ring;
 mod placement;
 mod rings;
+mod routing;
 mod settings;
 mod shared;
 mod shuffle;
@@ -30,5 +31,6 @@ pub use placement::Placement;
 #[cfg(feature = "sim")]
 pub use rings::SimRings;
 pub use rings::{Changes, Rings};
+pub use routing::{Routes, RoutingSnapshot};
 pub use settings::RingSettings;
 pub use tokens::partition_of;

@@ -6,10 +6,11 @@ use std::cmp::max;
 use std::time::Duration;
 
 use crate::desc::{
-    Instance, InstanceState, Owner, OwnerState, Partition, PartitionRingDesc, PartitionState,
-    RingDesc,
+    History, Instance, InstanceState, Owner, OwnerState, Partition, PartitionRingDesc,
+    PartitionState, RingDesc,
 };
 use crate::limits::BACKDATED;
+use crate::routing;
 
 /// When the state of a partition changes by itself.
 #[derive(Clone, Copy, Debug)]
@@ -128,8 +129,27 @@ pub fn change(
         (Pending | Active, Inactive) | (Inactive, Active) => {}
         (from, to) => return Err(PartitionChangeError::Transition { from, to }),
     }
+    let was_active = found.state == Active;
     (found.state, found.since) = (to, later(now, found.since));
+    if was_active || to == Active {
+        let history = ring.history.entry(partition).or_default();
+        history.push(now, was_active);
+    }
     Ok(true)
+}
+
+/// An inactive partition no longer takes the spans that ended while it was active. False: it takes none anyway, or is not inactive.
+pub fn stop_routing(ring: &mut PartitionRingDesc, partition: u32, now: i64) -> bool {
+    let state = ring.partitions.get(&partition).map(|found| found.state);
+    let Some(history) = ring.history.get_mut(&partition) else {
+        return false;
+    };
+    let takes_spans = state == Some(PartitionState::Inactive)
+        && (history.changes()).any(|(at, was_active)| was_active && routing::is_recent(at, now));
+    if takes_spans {
+        history.close(now);
+    }
+    takes_spans
 }
 
 /// Forbids or allows to change a state. False: it is so already.
@@ -148,18 +168,23 @@ pub fn lock(
 }
 
 /// What is to change by itself, as the owner of `mine` sees it: its own partition becomes active, and those of others that nobody
-/// needs are deleted.
+/// needs are deleted. The first partition to become active takes along all that have enough owners, so that routing changes once.
 pub fn due(ring: &PartitionRingDesc, mine: u32, rules: &Rules, now: i64) -> Vec<Change> {
     let owners = |partition: u32| {
         let owners = ring.owners.values();
         owners
             .filter(move |owner| owner.partition == partition && owner.state == OwnerState::Active)
     };
+    let own = ring.partitions.get(&mine);
+    let is_waiting = own.is_some_and(|own| own.state == PartitionState::Pending && !own.is_locked);
+    let since = now.saturating_sub(rounded_up(rules.owned_for));
+    let is_ready =
+        is_waiting && owners(mine).filter(|owner| owner.since <= since).count() >= rules.owners;
+    let is_first = is_ready && routing::active(ring).is_empty();
     let is_due = |partition: u32, found: &Partition| match found.state {
-        PartitionState::Pending if partition == mine => {
-            let since = now.saturating_sub(rounded_up(rules.owned_for));
-            let ready = owners(partition).filter(|owner| owner.since <= since);
-            (ready.count() >= rules.owners).then_some(PartitionState::Active)
+        PartitionState::Pending if partition == mine => is_ready.then_some(PartitionState::Active),
+        PartitionState::Pending if is_first => {
+            (owners(partition).count() >= rules.owners).then_some(PartitionState::Active)
         }
         PartitionState::Inactive if partition != mine && !rules.delete_after.is_zero() => {
             let since = now.saturating_sub(rounded_up(rules.delete_after));
@@ -180,9 +205,23 @@ pub fn due(ring: &PartitionRingDesc, mine: u32, rules: &Rules, now: i64) -> Vec<
 
 /// Does what [`due`] says.
 pub fn carry_out(ring: &mut PartitionRingDesc, changes: &[Change], now: i64) {
-    for change in changes {
-        if let Ok(found) = existing(ring, change.partition) {
-            (found.state, found.since) = (change.to, later(now, found.since));
+    let is_first = routing::active(ring).is_empty();
+    let last_change = ring.history.values().filter_map(History::last).max();
+    for &Change { partition, to } in changes {
+        let Ok(found) = existing(ring, partition) else {
+            continue;
+        };
+        (found.state, found.since) = (to, later(now, found.since));
+        match (to, ring.history.get(&partition).and_then(History::last)) {
+            // No span was routed since the last change, so the partition may count as active since then.
+            (PartitionState::Active, own) if is_first && own == last_change => {}
+            (PartitionState::Active, _) => {
+                ring.history.entry(partition).or_default().push(now, false);
+            }
+            (PartitionState::Deleted, Some(_)) => {
+                ring.history.entry(partition).or_default().close(now);
+            }
+            _ => {}
         }
     }
 }

@@ -14,6 +14,24 @@ pub const NAME_BYTES: usize = 1024;
 /// Tokens that are kept of all tenants' partitions, for one state of the ring; each takes 8 bytes.
 pub const CACHED_TOKENS: u64 = 4 << 20;
 
+/// A change of the active partitions applies to spans that end this much later. It covers gossip, and clients' clocks that are ahead.
+pub const ROUTING_DELAY_SECONDS: i64 = 10;
+
+/// For so long earlier spans go by the ring before the change: the 5 minutes of deduplication, and 10 for spans that arrive late.
+pub const ROUTING_WINDOW_SECONDS: i64 = 900;
+
+/// A change that is dated further ahead applies to all spans.
+pub const FUTURE_CHANGE_SECONDS: i64 = 60;
+
+/// Changes that the ring keeps of a partition.
+pub const HISTORY_CHANGES: usize = 16;
+
+/// Earlier sets of active partitions that spans are routed by.
+pub const EPOCHS: usize = 32;
+
+/// Longest routing snapshot. Kafka takes 4096 bytes of metadata by default.
+pub const SNAPSHOT_BYTES: usize = 1024;
+
 /// Tries to change a value that others change too.
 pub const CHANGE_TRIES: u32 = 20;
 

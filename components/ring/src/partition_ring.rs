@@ -1,13 +1,15 @@
 //! The partition ring of one moment.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 
 use quick_cache::sync::Cache;
+use vivace_model::Partitions;
 
 use crate::desc::{OwnerState, Partition, PartitionRingDesc, PartitionState};
 use crate::limits::CACHED_TOKENS;
-use crate::shuffle;
+use crate::routing::{self, Routes, RoutingSnapshot};
+use crate::{shuffle, tokens};
 
 /// Sorted tokens, each with its partition.
 type Tokens = Arc<[(u32, u32)]>;
@@ -17,14 +19,37 @@ type Tokens = Arc<[(u32, u32)]>;
 pub struct PartitionRing {
     desc: PartitionRingDesc,
     active: Arc<Active>,
+    /// Oldest first: the time of a change, and the partitions that were active before it.
+    earlier: Vec<(i64, Arc<Active>)>,
 }
 
 /// Where distributors write to. States of the ring that do not differ in this share it.
 struct Active {
     /// Of all of them.
-    tokens: Tokens,
+    tokens: OnceLock<Tokens>,
     partitions: BTreeMap<u32, Arc<[u32]>>,
     of_tenants: Cache<(String, u32), Tokens, Weight>,
+}
+
+impl Active {
+    fn all(&self) -> &Tokens {
+        self.tokens.get_or_init(|| sorted(&self.partitions))
+    }
+
+    fn tokens(&self, tenant: &str, shard_size: u32) -> Tokens {
+        if shard_size == 0 || shard_size as usize >= self.partitions.len() {
+            return Arc::clone(self.all());
+        }
+        let key = (tenant.to_owned(), shard_size);
+        if let Some(tokens) = self.of_tenants.get(&key) {
+            return tokens;
+        }
+        let chosen = shuffle::shard(self.all(), tenant, shard_size as usize);
+        let chosen = self.partitions.iter().filter(|(id, _)| chosen.contains(id));
+        let tokens = sorted(chosen);
+        self.of_tenants.insert(key, Arc::clone(&tokens));
+        tokens
+    }
 }
 
 #[derive(Clone)]
@@ -56,43 +81,79 @@ impl PartitionRing {
             .retain(|_, partition| partition.state != PartitionState::Deleted);
         desc.owners
             .retain(|_, owner| owner.state == OwnerState::Active);
-        let is_active = |partition: &Partition| partition.state == PartitionState::Active;
-        let partitions = desc.partitions.iter();
-        let partitions = partitions.filter(|(_, partition)| is_active(partition));
-        let partitions: BTreeMap<_, _> = partitions
-            .map(|(id, partition)| (*id, Arc::clone(&partition.tokens)))
-            .collect();
-        let last = last.filter(|last| last.active.partitions == partitions);
-        let active = match last {
-            Some(last) => Arc::clone(&last.active),
-            None => Arc::new(Active {
-                tokens: sorted(&partitions),
-                partitions,
-                of_tenants: Cache::with_weighter(1000, CACHED_TOKENS, Weight),
-            }),
+        let known: Vec<&Arc<Active>> = last.into_iter().flat_map(Self::sets).collect();
+        let tokens_of = |id: &u32| match desc.partitions.get(id) {
+            Some(partition) => Some(Arc::clone(&partition.tokens)),
+            None => known.iter().find_map(|set| set.partitions.get(id).cloned()),
         };
-        Self { desc, active }
+        let epochs = routing::epochs(&desc);
+        // Partitions that the ring has lost.
+        let missing = epochs.iter().flat_map(|(_, ids)| ids);
+        let missing = missing.filter(|id| tokens_of(id).is_none()).max();
+        let computed = missing
+            .and_then(|id| tokens::up_to(*id))
+            .unwrap_or_default();
+        let set_of = |ids: &BTreeSet<u32>| {
+            let partitions = ids.iter().filter_map(|id| {
+                let compute = || Some(Arc::from(computed.get(*id as usize)?.as_slice()));
+                Some((*id, tokens_of(id).or_else(compute)?))
+            });
+            let partitions: BTreeMap<u32, Arc<[u32]>> = partitions.collect();
+            match known.iter().find(|set| set.partitions == partitions) {
+                Some(set) => Arc::clone(*set),
+                None => Arc::new(Active {
+                    tokens: OnceLock::new(),
+                    partitions,
+                    of_tenants: Cache::with_weighter(1000, CACHED_TOKENS, Weight),
+                }),
+            }
+        };
+        let active = set_of(&routing::active(&desc));
+        // Here, and not on a shard.
+        active.all();
+        let earlier = epochs.iter().map(|(at, ids)| (*at, set_of(ids))).collect();
+        Self {
+            desc,
+            active,
+            earlier,
+        }
+    }
+
+    fn sets(&self) -> impl Iterator<Item = &Arc<Active>> {
+        let earlier = self.earlier.iter().map(|(_, set)| set);
+        std::iter::once(&self.active).chain(earlier)
+    }
+
+    fn recent(&self, now: i64) -> impl Iterator<Item = &(i64, Arc<Active>)> {
+        (self.earlier.iter()).filter(move |(changed, _)| routing::is_recent(*changed, now))
     }
 
     /// The sorted tokens of the active partitions that a tenant may write to, each with its partition. 0 means all partitions.
     /// [`partition_of`](crate::partition_of) finds that of a trace. Computed once for a tenant and size while no partition begins or ends.
     pub fn tokens(&self, tenant: &str, shard_size: u32) -> Arc<[(u32, u32)]> {
-        let active = &*self.active;
-        if shard_size == 0 || shard_size as usize >= active.partitions.len() {
-            return Arc::clone(&active.tokens);
+        self.active.tokens(tenant, shard_size)
+    }
+
+    /// Where a tenant's spans go after a recent change. `now` is in seconds since 1970. None: all go by [`PartitionRing::tokens`].
+    pub fn routes(&self, tenant: &str, shard_size: u32, now: i64) -> Option<Routes> {
+        self.recent(now).next()?;
+        let of = |set: &Active| Partitions::of_ring(set.tokens(tenant, shard_size));
+        let earlier = self.recent(now);
+        let earlier = earlier.filter_map(|(changed, set)| Some((*changed, of(set)?)));
+        Some(Routes {
+            current: of(&self.active)?,
+            earlier: earlier.collect(),
+        })
+    }
+
+    /// What [`Rings::restore`](crate::Rings::restore) needs if this ring is lost. `now` is in seconds since 1970.
+    pub fn snapshot(&self, now: i64) -> RoutingSnapshot {
+        let ids = |set: &Active| set.partitions.keys().copied().collect::<BTreeSet<_>>();
+        RoutingSnapshot {
+            earlier: self.recent(now).map(|(at, set)| (*at, ids(set))).collect(),
+            taken: now,
+            active: ids(&self.active),
         }
-        let key = (tenant.to_owned(), shard_size);
-        if let Some(tokens) = active.of_tenants.get(&key) {
-            return tokens;
-        }
-        let chosen = shuffle::shard(&active.tokens, tenant, shard_size as usize);
-        let chosen = active
-            .partitions
-            .iter()
-            .filter(|(id, _)| chosen.contains(id));
-        let tokens = sorted(chosen);
-        active.of_tenants.insert(key, Arc::clone(&tokens));
-        tokens
     }
 
     /// How many partitions take traces.
@@ -151,7 +212,6 @@ fn sorted<'p>(partitions: impl IntoIterator<Item = (&'p u32, &'p Arc<[u32]>)>) -
 mod tests {
     use super::*;
     use crate::lifecycle::{self, Change};
-    use crate::tokens;
 
     fn ring(partitions: u32) -> PartitionRingDesc {
         let mut ring = PartitionRingDesc::default();

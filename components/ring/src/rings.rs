@@ -4,6 +4,7 @@ use std::future::Future;
 #[cfg(feature = "sim")]
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 #[cfg(feature = "sim")]
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use crate::gossip::Member;
 use crate::instances::Instances;
 use crate::limits::NAME_BYTES;
 use crate::partition_ring::PartitionRing;
+use crate::routing::RoutingSnapshot;
 use crate::settings::RingSettings;
 use crate::shared::Shared;
 use crate::watched::Watched;
@@ -220,6 +222,26 @@ impl Rings {
     #[boxed]
     pub async fn change_state(&self, partition: u32, to: PartitionState) -> Result<(), Error> {
         self.beside(async move |shared| shared.change_state(partition, to).await)
+            .await
+    }
+
+    /// If the ring was lost since a snapshot was taken, spans that ended before now go where they went then. An outage of the store is
+    /// waited out.
+    #[boxed]
+    pub async fn restore(&self, snapshot: RoutingSnapshot) -> Result<(), Error> {
+        self.beside(async move |shared| shared.retry(|| shared.restore(&snapshot)).await)
+            .await
+    }
+
+    /// While no span has been written, a partition that this process activates takes all spans, however early they ended.
+    pub fn set_log_is_empty(&self, is_empty: bool) {
+        self.shared.log_is_empty.store(is_empty, Relaxed);
+    }
+
+    /// An inactive partition no longer takes the spans that ended while it was active. Returns when writers have had time to hear of it.
+    #[boxed]
+    pub async fn stop_routing(&self, partition: u32) -> Result<(), Error> {
+        self.beside(async move |shared| shared.stop_routing(partition).await)
             .await
     }
 

@@ -18,13 +18,17 @@ type Tokens = BTreeSet<(u64, u32)>;
 
 /// The tokens of a partition, sorted. Takes time in proportion to its number. None from [`PARTITIONS`] on.
 pub fn of(partition: u32) -> Option<Vec<u32>> {
-    let mut tokens: Vec<u32> = ranges(partition)?
-        .pop()?
-        .into_iter()
-        .map(|(_, token)| token)
-        .collect();
-    tokens.sort_unstable();
-    Some(tokens)
+    up_to(partition)?.pop()
+}
+
+/// The tokens of all partitions up to this one, in the same time.
+pub fn up_to(last: u32) -> Option<Vec<Vec<u32>>> {
+    let sorted = |ranges: Tokens| {
+        let mut tokens: Vec<u32> = ranges.into_iter().map(|(_, token)| token).collect();
+        tokens.sort_unstable();
+        tokens
+    };
+    Some(ranges(last)?.into_iter().map(sorted).collect())
 }
 
 /// The partitions up to this one.
@@ -143,6 +147,12 @@ mod tests {
             all.extend(tokens.iter().map(|(_, token)| token));
         }
         assert_eq!(all.len() as u64, 100 * TOKENS, "no token is there twice");
+    }
+
+    #[test]
+    fn later_partitions_change_no_tokens() {
+        let each: Option<Vec<_>> = (0..=5).map(of).collect();
+        assert_eq!(up_to(5), each);
     }
 
     #[test]

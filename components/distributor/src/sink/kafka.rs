@@ -1,19 +1,23 @@
 //! The sink of a cluster: Kafka.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_config::blocks::ingest_log::RecordFormat;
 use vivace_kafka::{Kafka, ProduceError};
-use vivace_model::Partitions;
+use vivace_model::{Partitions, SpanBatch};
 use vivace_protocol::record::{self, Header};
-use vivace_ring::Rings;
+use vivace_ring::{PartitionRing, PartitionState, Rings, Routes};
 use vivace_shards::breathe;
+use vivace_shards::time::unix_nanos;
 use vivace_tenants::ShardLimits;
 
+use super::reroute::{Part, reroute};
 use super::{PartitionSink, Push, PushError, Pushed};
+use crate::metrics;
 
 /// Room for the header of a record, with the longest tenant id.
 const HEADER_BYTES: usize = 256;
@@ -29,7 +33,8 @@ pub struct KafkaPartitions {
 
 /// Which partitions of a topic take traces.
 pub enum Spread {
-    /// The active ones of the partition ring, as far as a tenant's shard size allows.
+    /// The active ones of the partition ring, as far as a tenant's shard size allows. After a change, a span goes by the ring
+    /// at the time of its end, whichever partition its push names.
     Ring(Rings, Rc<ShardLimits>),
     /// The first so many.
     Fixed(u32),
@@ -42,8 +47,85 @@ impl KafkaPartitions {
         usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 
-    /// The records of a push, each in pieces.
-    async fn records(&self, push: &Push) -> Vec<Vec<Bytes>> {
+    /// None: the active partitions have not changed lately.
+    fn routes(&self, tenant: &str) -> Option<(Routes, Arc<PartitionRing>)> {
+        let Spread::Ring(rings, limits) = &self.spread else {
+            return None;
+        };
+        let most = limits.of(tenant).limits.ingestion.tenant_shard_size;
+        let (ring, now) = (rings.partitions(), unix_nanos() / 1_000_000_000);
+        Some((ring.routes(tenant, most, now as i64)?, ring))
+    }
+
+    /// Writes each span to the partition that any duplicate of it went to. Returns the bytes of the records.
+    async fn write_by_end(
+        &self,
+        push: &Push,
+        routes: &Routes,
+        ring: &PartitionRing,
+    ) -> Result<u64, PushError> {
+        let by_end = |hash, end| routes.partition(hash, end);
+        let parts = reroute(&push.tenant, &push.batch, &by_end).await?;
+        let written = parts
+            .iter()
+            .map(|part| self.write_part(push, part, routes, ring));
+        Ok(try_join_all(written).await?.into_iter().sum())
+    }
+
+    async fn write_part(
+        &self,
+        push: &Push,
+        part: &Part,
+        routes: &Routes,
+        ring: &PartitionRing,
+    ) -> Result<u64, PushError> {
+        let partition = part.partition;
+        let is_inactive = ring.state(partition) == Some(PartitionState::Inactive);
+        if !is_inactive || !self.is_lost(partition, push.partition).await {
+            let bytes = self.write(push, partition, &part.batch).await?;
+            if partition != push.partition {
+                metrics::rerouted_spans().inc_by(part.batch.view().span_count() as u64);
+            }
+            return Ok(bytes);
+        }
+        let by_trace = |hash, _| routes.current.of_hash(hash);
+        let parts = reroute(&push.tenant, &part.batch, &by_trace).await?;
+        let written = (parts.iter()).map(|part| self.write(push, part.partition, &part.batch));
+        Ok(try_join_all(written).await?.into_iter().sum())
+    }
+
+    /// Whether a partition has no leader while another has one: an operator may have deactivated it for that. Asked before the write,
+    /// since a record that has timed out may still arrive.
+    async fn is_lost(&self, partition: u32, other: u32) -> bool {
+        let ends = self.kafka.ends_of_available(&[partition, other]).await;
+        ends.is_ok_and(|ends| ends.contains_key(&other) && !ends.contains_key(&partition))
+    }
+
+    /// Writes spans of a push. Returns the bytes of the records.
+    async fn write(
+        &self,
+        push: &Push,
+        partition: u32,
+        batch: &SpanBatch,
+    ) -> Result<u64, PushError> {
+        let limit = self.max_record_bytes();
+        let records = self.records(push, batch).await;
+        let record_bytes = records.iter().flatten().map(|part| part.len() as u64).sum();
+        let written = records
+            .into_iter()
+            .map(|record| self.kafka.produce(partition, &push.tenant, record));
+        try_join_all(written).await.map_err(|error| match error {
+            // The retry is split into smaller records.
+            ProduceError::RecordTooLarge { .. } if self.max_record_bytes() < limit => {
+                PushError::Unavailable(error.to_string())
+            }
+            error => push_error(error),
+        })?;
+        Ok(record_bytes)
+    }
+
+    /// The records of a batch, each in pieces.
+    async fn records(&self, push: &Push, batch: &SpanBatch) -> Vec<Vec<Bytes>> {
         match self.format {
             RecordFormat::Vivace => {
                 let header = Header {
@@ -52,11 +134,11 @@ impl KafkaPartitions {
                     skip_metrics_generation: push.skip_metrics_generation,
                     is_sampled: push.is_sampled,
                 };
-                vec![record::encode(&header, &push.batch)]
+                vec![record::encode(&header, batch)]
             }
             RecordFormat::Tempo => {
                 let (skip, most) = (push.skip_metrics_generation, self.max_record_bytes());
-                let records = record::encode_foreign_pausing(&push.batch, skip, most, breathe);
+                let records = record::encode_foreign_pausing(batch, skip, most, breathe);
                 let records = records.await.into_iter();
                 records.map(|record| vec![record]).collect()
             }
@@ -90,19 +172,10 @@ impl PartitionSink for KafkaPartitions {
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
         async move {
-            let limit = self.max_record_bytes();
-            let records = self.records(&push).await;
-            let record_bytes = records.iter().flatten().map(|part| part.len() as u64).sum();
-            let written = records
-                .into_iter()
-                .map(|record| self.kafka.produce(push.partition, &push.tenant, record));
-            try_join_all(written).await.map_err(|error| match error {
-                // The retry is split into smaller records.
-                ProduceError::RecordTooLarge { .. } if self.max_record_bytes() < limit => {
-                    PushError::Unavailable(error.to_string())
-                }
-                error => push_error(error),
-            })?;
+            let record_bytes = match self.routes(&push.tenant) {
+                None => self.write(&push, push.partition, &push.batch).await?,
+                Some((routes, ring)) => self.write_by_end(&push, &routes, &ring).await?,
+            };
             Ok(Pushed {
                 record_bytes,
                 // Limits of traces are those of live stores and block builders, which count what they leave out.

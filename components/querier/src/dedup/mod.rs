@@ -1,9 +1,9 @@
 //! Spans that came more than once count once.
 //!
-//! A client that got no answer sends its spans again. All copies of a span pass the same partition, since its trace does, one after the
-//! other, since a log has an order. The first one stays. The others are stored like any span, as nothing may be acknowledged on the strength
-//! of something that may still fail; they are left out whenever live data is read: by queries, and when a section becomes a block. So
-//! neither ingest nor a query compares spans, and no block has a span of another one.
+//! A client that got no answer sends its spans again. All copies of a span pass the same partition, since its trace and its end choose it,
+//! one after the other, since a log has an order. The first one stays. The others are stored like any span, as nothing may be acknowledged
+//! on the strength of something that may still fail; they are left out whenever live data is read: by queries, and when a section becomes a
+//! block. So neither ingest nor a query compares spans, and no block has a span of another one.
 //!
 //! What decides is a memory of hashes, [`SeenSpans`], that goes through a partition's batches in the order of their offsets, each batch once:
 //! when the first query asks for it, at the latest when it becomes a block. A copy of a span is one with its trace and its `Identity`.

@@ -2,6 +2,7 @@
 //!
 //! Two processes that have seen the same changes have the same value, in whatever order the changes came.
 
+mod history;
 mod instances;
 mod partitions;
 #[cfg(test)]
@@ -9,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+pub use history::History;
 pub use instances::{Instance, InstanceState, RingDesc};
 pub use partitions::{
     Owner, OwnerState, Partition, PartitionRingDesc, PartitionState, UnknownState,

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
-use super::{Desc, Join, merge};
+use super::{Desc, History, Join, merge};
+use crate::limits::PARTITIONS;
 
 /// What happens to a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -141,6 +142,8 @@ impl Join for Owner {
 pub struct PartitionRingDesc {
     pub partitions: BTreeMap<u32, Partition>,
     pub owners: BTreeMap<String, Owner>,
+    /// By partition, also of those that a ring has lost.
+    pub history: BTreeMap<u32, History>,
 }
 
 impl Desc for PartitionRingDesc {
@@ -170,7 +173,15 @@ impl Desc for PartitionRingDesc {
                 updated_timestamp: owner.since,
             }),
         });
+        let history = self.history.iter().map(|(id, history)| {
+            let change = |(at, was_active)| wire::Change { at, was_active };
+            wire::History {
+                partition: *id,
+                changes: history.changes().map(change).collect(),
+            }
+        });
         let ring = wire::PartitionRing {
+            history: history.collect(),
             partitions: partitions.collect(),
             owners: owners.collect(),
         };
@@ -207,7 +218,13 @@ impl Desc for PartitionRingDesc {
             };
             Some((entry.key.unwrap_or_default(), owner))
         });
+        let history = ring.history.into_iter();
+        let history = history.filter(|one| one.partition < PARTITIONS).map(|one| {
+            let changes = one.changes.iter().map(|one| (one.at, one.was_active));
+            (one.partition, changes.collect::<History>())
+        });
         Ok(Self {
+            history: history.collect(),
             partitions: partitions.collect(),
             owners: owners.collect(),
         })
@@ -217,6 +234,7 @@ impl Desc for PartitionRingDesc {
         Self {
             partitions: merge(&mut self.partitions, &other.partitions),
             owners: merge(&mut self.owners, &other.owners),
+            history: merge(&mut self.history, &other.history),
         }
     }
 
@@ -230,21 +248,32 @@ impl Desc for PartitionRingDesc {
     }
 
     fn entries(&self) -> Vec<(String, Self)> {
+        let history_of = |id: &u32| {
+            let history = self.history.get(id).map(|history| (*id, history.clone()));
+            Self {
+                history: history.into_iter().collect(),
+                ..Self::default()
+            }
+        };
+        // Nobody may see a new state without its history.
         let partitions = self.partitions.iter().map(|(id, partition)| {
             let alone = Self {
                 partitions: BTreeMap::from([(*id, partition.clone())]),
-                owners: BTreeMap::new(),
+                ..history_of(id)
             };
             (format!("partition {id}"), alone)
         });
         let owners = self.owners.iter().map(|(id, owner)| {
             let alone = Self {
-                partitions: BTreeMap::new(),
                 owners: BTreeMap::from([(id.clone(), *owner)]),
+                ..Self::default()
             };
             (format!("owner {id}"), alone)
         });
-        partitions.chain(owners).collect()
+        let others = self.history.keys();
+        let others = others.filter(|id| !self.partitions.contains_key(id));
+        let others = others.map(|id| (format!("history {id}"), history_of(id)));
+        others.chain(partitions).chain(owners).collect()
     }
 }
 
@@ -256,6 +285,25 @@ mod wire {
         pub partitions: Vec<PartitionEntry>,
         #[prost(message, repeated, tag = "2")]
         pub owners: Vec<OwnerEntry>,
+        /// Far from the numbers that Tempo may use next.
+        #[prost(message, repeated, tag = "100")]
+        pub history: Vec<History>,
+    }
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub struct History {
+        #[prost(uint32, tag = "1")]
+        pub partition: u32,
+        #[prost(message, repeated, tag = "2")]
+        pub changes: Vec<Change>,
+    }
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub struct Change {
+        #[prost(int64, tag = "1")]
+        pub at: i64,
+        #[prost(bool, tag = "2")]
+        pub was_active: bool,
     }
 
     #[derive(Clone, PartialEq, prost::Message)]

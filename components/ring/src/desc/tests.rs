@@ -20,6 +20,7 @@ fn the_partition_ring_has_tempos_bytes() {
     let ring = PartitionRingDesc {
         partitions: [(0, partition)].into(),
         owners: [("live-store-zone-a-0".to_owned(), owner)].into(),
+        ..PartitionRingDesc::default()
     };
     let protobuf = "0a0e0800120a0a0301ac02100218e807121c0a136c6976652d73746f72652d7a6f6e652d612d301205100118e807";
     assert_eq!(hex(&ring.to_protobuf()), protobuf);
@@ -110,11 +111,17 @@ fn partitions() -> impl Strategy<Value = PartitionRingDesc> {
             partition,
         },
     );
+    let history = vec((0..30_i64, any::<bool>()), 0..20).prop_map(History::from_iter);
     (
         btree_map(0..3_u32, partition(), 0..4),
         btree_map("[ab]", owner, 0..3),
+        btree_map(0..3_u32, history, 0..3),
     )
-        .prop_map(|(partitions, owners)| PartitionRingDesc { partitions, owners })
+        .prop_map(|(partitions, owners, history)| PartitionRingDesc {
+            partitions,
+            owners,
+            history,
+        })
 }
 
 fn instances() -> impl Strategy<Value = RingDesc> {

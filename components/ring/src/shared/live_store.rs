@@ -1,5 +1,7 @@
 //! This process as a live store: it registers, shows that it lives, owns a partition, and leaves.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use vivace_shards::side;
 
 use super::Shared;
@@ -213,7 +215,14 @@ impl Shared {
         let changes = self.partitions.change(|ring| {
             let now = now();
             let changes = lifecycle::due(ring, partition, &self.rules, now);
+            let history = self
+                .log_is_empty
+                .load(Relaxed)
+                .then(|| ring.history.clone());
             lifecycle::carry_out(ring, &changes, now);
+            if let Some(unchanged) = history {
+                ring.history = unchanged;
+            }
             Ok(Some(changes).filter(|changes| !changes.is_empty()))
         });
         for change in changes.await?.unwrap_or_default() {

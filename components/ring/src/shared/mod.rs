@@ -4,21 +4,23 @@ mod distributors;
 mod live_store;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use vivace_limits::Backoff;
 use vivace_shards::SharedThrottle;
 
-use crate::desc::{Desc as _, PartitionRingDesc, PartitionState, RingDesc};
+use crate::desc::{Desc as _, History, PartitionRingDesc, PartitionState, RingDesc};
 use crate::error::Error;
 use crate::gossip::{Gossip, Member};
 use crate::instances::Instances;
 use crate::keyed::Keyed;
 use crate::lifecycle::{self, PartitionChangeError, Rules};
-use crate::limits::{MAX_BACKOFF, READ_PAUSE};
+use crate::limits::{MAX_BACKOFF, READ_PAUSE, ROUTING_DELAY_SECONDS};
 use crate::metrics;
 use crate::partition_ring::PartitionRing;
+use crate::routing::RoutingSnapshot;
 use crate::settings::{RingSettings, Stores, heartbeat_period};
 use crate::watched::Watched;
 use crate::world::{World, now};
@@ -41,6 +43,8 @@ pub struct Shared {
     heartbeat_timeout: Duration,
     remove_owner: bool,
     is_observer: bool,
+    /// No span has been written yet, so none can be sent again.
+    pub log_is_empty: AtomicBool,
     /// Held while this process changes what it is in the rings.
     me: Mutex<Me>,
     trouble: SharedThrottle,
@@ -74,6 +78,7 @@ impl Shared {
             heartbeat_timeout: settings.ring.heartbeat_timeout.as_std(),
             remove_owner: settings.remove_owner_on_shutdown,
             is_observer: settings.is_observer,
+            log_is_empty: AtomicBool::default(),
             me: Mutex::default(),
             trouble: SharedThrottle::per_minute(1),
             taken: SharedThrottle::per_minute(1),
@@ -198,6 +203,34 @@ impl Shared {
         if changed.await? {
             tracing::info!(partition, "partition state set to {to}");
         }
+        Ok(())
+    }
+
+    pub async fn restore(&self, snapshot: &RoutingSnapshot) -> Result<(), Error> {
+        let restore =
+            |ring: &mut PartitionRingDesc| Ok(snapshot.restore(ring, now()).then_some(()));
+        if self.partitions.change(restore).await?.is_some() {
+            tracing::info!(
+                snapshot = snapshot.to_text(),
+                "the partition ring was lost; spans that ended before now go to the partitions that were active then"
+            );
+        }
+        Ok(())
+    }
+
+    pub async fn stop_routing(&self, partition: u32) -> Result<(), Error> {
+        let stopped = self.by_hand(partition, |ring, now| {
+            Ok(lifecycle::stop_routing(ring, partition, now))
+        });
+        if stopped.await? {
+            tracing::info!(partition, "the inactive partition takes no more late spans");
+        }
+        // Also if another live store has just done it.
+        let ring = self.partition_ring();
+        let changed = ring.desc().history.get(&partition).and_then(History::last);
+        let age = changed.map_or(i64::MAX, |changed| now().saturating_sub(changed));
+        let wait = ROUTING_DELAY_SECONDS - age.clamp(0, ROUTING_DELAY_SECONDS);
+        self.world.sleep(Duration::from_secs(wait as u64)).await;
         Ok(())
     }
 

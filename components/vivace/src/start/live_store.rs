@@ -91,6 +91,7 @@ pub async fn start_microservice(
     shard.set(MODULE, State::Starting);
     let replica = ReplicaDeps {
         kafka: cluster.kafka()?.clone(),
+        rings: cluster.rings()?.clone(),
         partition: cluster.live_store_partition()?,
         group: cluster.live_store_group().to_owned(),
         released: Arc::clone(&cluster.released),

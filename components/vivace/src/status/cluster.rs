@@ -293,7 +293,7 @@ async fn change(rings: &Rings, field: &dyn Fn(&str) -> Option<String>) -> Respon
     }
 }
 
-/// POST: no more spans come to the partition of this live store. DELETE: they do again.
+/// POST: no new spans come to the partition of this live store. DELETE: they do again.
 async fn partition_downscale(rings: &Rings, cluster: &Cluster, method: &Method) -> Response {
     let own = match cluster.live_store_partition() {
         Ok(own) => own,
@@ -347,12 +347,22 @@ async fn still_needed(process: &Process, cluster: &Cluster) -> Result<Option<Str
     )))
 }
 
+/// As [`still_needed`]. Before it says that nobody does, the partition stops taking late spans.
+async fn drain(process: &Process, cluster: &Cluster) -> Result<Option<String>, BoxError> {
+    if let Some(why) = still_needed(process, cluster).await? {
+        return Ok(Some(why));
+    }
+    let own = cluster.live_store_partition()?;
+    cluster.rings()?.stop_routing(own).await?;
+    still_needed(process, cluster).await
+}
+
 /// POST: this live store gives up its partition when it stops, and does not make it again. DELETE: it stays.
 async fn downscale(process: &Process, cluster: &Cluster, method: &Method) -> Response {
     let file = marker(&process.config);
     let done = match *method {
         Method::POST => {
-            match still_needed(process, cluster).await {
+            match drain(process, cluster).await {
                 Ok(None) => {}
                 Ok(Some(why)) => return response::error(StatusCode::CONFLICT, &why),
                 Err(error) => {

@@ -46,6 +46,10 @@ pub struct Requests {
     /// The next one is one of the last.
     pub repeats: bool,
     pub never_repeats: bool,
+    /// New spans ended so long ago.
+    pub age: Duration,
+    /// [`AGAIN`] and [`LAST`].
+    again: (u64, usize),
 }
 
 impl Requests {
@@ -60,7 +64,14 @@ impl Requests {
             last: VecDeque::new(),
             repeats: false,
             never_repeats: false,
+            age: Duration::ZERO,
+            again: (AGAIN, LAST),
         }
+    }
+
+    /// Every other request is one of the last half minute.
+    pub fn repeat_often(&mut self) {
+        self.again = (2, 20);
     }
 
     /// None of the requests so far is sent again.
@@ -69,15 +80,16 @@ impl Requests {
     }
 
     fn next(&mut self) -> Bytes {
-        if (std::mem::take(&mut self.repeats) || rand::below(AGAIN) == 0)
+        if (std::mem::take(&mut self.repeats) || rand::below(self.again.0) == 0)
             && !self.never_repeats
             && let Some(again) = self.last.get(rand::below(self.last.len() as u64) as usize)
         {
             return again.clone();
         }
-        let request = Bytes::from(self.generator.next_request(time::unix_nanos()).body);
+        let end = time::unix_nanos() - self.age.as_nanos() as u64;
+        let request = Bytes::from(self.generator.next_request(end).body);
         self.last.push_back(request.clone());
-        if self.last.len() > LAST {
+        if self.last.len() > self.again.1 {
             self.last.pop_front();
         }
         request

@@ -1,6 +1,6 @@
 //! A cluster in a simulated world: the processes of every part, the topic, the rings and the bucket that they share, and clients that keep account.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -349,6 +349,11 @@ impl Cluster {
         Ok(self.books.whole.get() > before)
     }
 
+    /// What the writer sends.
+    pub fn requests(&self) -> RefMut<'_, Requests> {
+        self.requests.borrow_mut()
+    }
+
     /// The next request is one that was sent before.
     pub fn repeat_a_request(&self) {
         self.requests.borrow_mut().repeats = true;
@@ -465,6 +470,12 @@ impl Cluster {
 
     pub fn acknowledged_spans(&self) -> usize {
         self.books.ledger.borrow().acknowledged_spans()
+    }
+
+    pub fn unacknowledged_spans(&self) -> usize {
+        let ledger = self.books.ledger.borrow();
+        let sent: usize = ledger.sent.values().map(|spans| spans.len()).sum();
+        sent - ledger.acknowledged_spans()
     }
 
     /// Answers under trouble: those that were whole, and the others.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use vivace_commits::Mirror;
 use vivace_config::Config;
 use vivace_follower::{Retrier, TopicPartition};
+use vivace_kafka::CommittedOffset;
 use vivace_live_store::Store;
 use vivace_protocol::record;
 use vivace_shards::BoxError;
@@ -20,6 +21,7 @@ use super::Owner;
 use super::generations::Generations;
 use super::progress::Progress;
 use super::replica::{Ended, ReplicaDeps};
+use super::routing::report_empty_log;
 use crate::blocks::COMMIT_GROUP;
 use crate::log::{LocalLog, first_original};
 
@@ -123,9 +125,15 @@ impl Kept {
             }
         }
         self.release(first, end).await?;
-        // Last: only dashboards depend on it.
-        let ends = BTreeMap::from([(number, end)]);
-        kafka.commit(&self.deps.group, &ends).await?;
+        report_empty_log(&self.deps, &self.partition).await;
+        // Last: no query depends on it.
+        let now = (unix_nanos() / 1_000_000_000) as i64;
+        let commit = CommittedOffset {
+            offset: end,
+            metadata: self.deps.rings.partitions().snapshot(now).to_text(),
+        };
+        let commits = BTreeMap::from([(number, commit)]);
+        kafka.commit_all(&self.deps.group, &commits).await?;
         Ok(None)
     }
 

@@ -10,6 +10,7 @@ mod owner;
 mod progress;
 mod records;
 mod replica;
+mod routing;
 
 use std::rc::Rc;
 use std::sync::Arc;

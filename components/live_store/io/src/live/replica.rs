@@ -19,13 +19,14 @@ use vivace_messages::Shortfalls;
 use vivace_querier::Querier;
 use vivace_querier::dedup::NothingStored;
 use vivace_querier::run_job;
+use vivace_ring::Rings;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
 
 use super::generations::Generations;
 use super::kept::Kept;
 use super::lag::Lag;
-use super::{LiveDeps, Owner, copy, replay};
+use super::{LiveDeps, Owner, copy, replay, routing};
 use crate::log::{Stored, open_copy};
 
 const MODULE: &str = "live-store";
@@ -46,8 +47,9 @@ pub enum Ended {
 #[derive(Clone)]
 pub struct ReplicaDeps {
     pub kafka: Kafka,
+    pub rings: Rings,
     pub partition: u32,
-    /// The consumer group whose offsets show this live store's lag.
+    /// The consumer group whose offsets show this live store's lag, and whose metadata outlives the ring.
     pub group: String,
     /// Set to the offset before which no query needs this live store.
     pub released: Arc<AtomicU64>,
@@ -113,6 +115,7 @@ impl Replicated {
                 mirror: None,
             };
             let replica = supervisor.first_replica().await?;
+            routing::restore(&supervisor.deps, &replica.partition).await?;
             tasks.push(catch_up(&supervisor, &replica));
             tasks.push(spawn(Class::Ingest, supervisor.run(replica)));
         }

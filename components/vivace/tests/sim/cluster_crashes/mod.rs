@@ -7,6 +7,7 @@
 //! `VIVACE_SIM_SEEDS` sets how many worlds, `VIVACE_SIM_FIRST` with which one they begin, `VIVACE_SIM_SEED` replays the one that a failure names,
 //! and says what happens in it; with `RUST_LOG=info` also what the processes log.
 
+mod partitions;
 mod sequences;
 mod troubles;
 
@@ -26,7 +27,7 @@ use crate::common::{Error, Result};
 /// Some 30 s of one CPU.
 const WORLDS: u64 = 16;
 const TROUBLES: u64 = 4;
-/// Until all partitions are active. A request that is sent again beside such a change may come into two of them.
+/// Until all partitions are active.
 const START: Duration = Duration::from_secs(10);
 /// Until everything is in blocks that everybody sees, and live stores have let go of it.
 const QUIET: Duration = Duration::from_secs(150);
