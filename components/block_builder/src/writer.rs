@@ -175,7 +175,7 @@ impl ShardBlockWriter {
         local.built.meta.origin = Some(new.origin);
         date_if_untimed(&mut local.built.meta);
         drop(batches);
-        if has_sidecar {
+        if has_sidecar && !local.built.meta.is_small() {
             let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
             local.sidecar = sidecar;
         }
