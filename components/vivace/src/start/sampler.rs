@@ -24,7 +24,7 @@ use crate::target::Target;
 const MODULE: Module = Module::Sampler;
 
 /// Keeps the policies up to date, and in a cluster's sampler the pending redactions, which other targets read with the blocklist.
-/// A query frontend also looks for samplers.
+/// A query frontend also looks for samplers, and a sampler gateway follows the routing schedule.
 pub fn poll_bucket(
     shard: &Shard,
     sampling: &Arc<SamplingState>,
@@ -40,11 +40,16 @@ pub fn poll_bucket(
         let discovery = async move { shared.discover_samplers(&storage).await };
         spawn(Class::Background, discovery)
     });
+    let routing = (shard.target == Target::SamplerGateway).then(|| {
+        let (shared, storage) = (Arc::clone(sampling), storage.clone());
+        let routing = async move { shared.follow_routing(&storage).await };
+        spawn(Class::Background, routing)
+    });
     let polling = spawn(
         Class::Background,
         async move { policies.run(&storage).await },
     );
-    let tasks = (polling, redactions, discovery);
+    let tasks = (polling, redactions, discovery, routing);
     Ok(RunningModule::holding(Module::Overrides, tasks))
 }
 
