@@ -8,6 +8,7 @@ mod pages;
 pub mod rollup;
 mod section;
 pub mod tags;
+pub mod trace_index;
 pub mod values;
 mod writer;
 
