@@ -68,7 +68,7 @@ impl Worker {
         };
         let mut meta = built.meta;
         drop((built.blooms, built.index, room));
-        if self.context.block_options(tenant).sidecar {
+        if self.context.block_options(tenant).sidecar && !meta.is_small() {
             self.write_sidecar(&meta).await;
         }
         drop(slot);

@@ -125,7 +125,7 @@ impl Querier {
         meta: &'q Arc<BlockMeta>,
         cost: &'q Cell<(u64, u64)>,
     ) -> Option<Sidecar<'q>> {
-        if !self.blocks().reads_sidecars() {
+        if !self.blocks().reads_sidecar(meta) {
             return None;
         }
         let reader = Reader {

@@ -73,8 +73,8 @@ pub trait BlockSource {
         try_join_all(reads).boxed_local()
     }
 
-    /// Whether queries may use the sidecars of blocks.
-    fn reads_sidecars(&self) -> bool {
+    /// Whether queries may use the sidecar of this block.
+    fn reads_sidecar(&self, _meta: &BlockMeta) -> bool {
         true
     }
 

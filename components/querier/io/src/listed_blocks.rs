@@ -171,8 +171,8 @@ impl BlockSource for ListedBlocks {
         read.map_err(|error| store_error(&error)).boxed_local()
     }
 
-    fn reads_sidecars(&self) -> bool {
-        self.reads_sidecars
+    fn reads_sidecar(&self, meta: &BlockMeta) -> bool {
+        self.reads_sidecars && !meta.is_small()
     }
 
     fn request_bytes(&self) -> u64 {
