@@ -15,7 +15,7 @@ use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep};
 
 use crate::error::Error;
-use crate::limits::{PUBLISH_LOOK, PUBLISH_PATIENCE};
+use crate::limits::{INDEXED_TRACES, PUBLISH_LOOK, PUBLISH_PATIENCE};
 use crate::retain::now;
 use crate::worker::Worker;
 
@@ -86,6 +86,17 @@ impl Worker {
         }
     }
 
+    /// Whether a trace index rules out all of some traces. Bloom filters have no checksum, so a redaction does not rely on them.
+    async fn lacks_all(&self, meta: &BlockMeta, ids: impl Iterator<Item = TraceId>) -> bool {
+        let ids: Vec<TraceId> = ids.take(INDEXED_TRACES + 1).collect();
+        if ids.len() > INDEXED_TRACES {
+            return false;
+        }
+        let tenant = meta.tenant_id.as_str().into();
+        let found = self.querier.indexed_in_block(&tenant, meta, &ids).await;
+        found.is_some_and(|found| found.is_empty())
+    }
+
     async fn traces_to_remove(
         &self,
         meta: &Arc<BlockMeta>,
@@ -95,10 +106,16 @@ impl Worker {
         let found = match (redacted, &*wanted.criteria) {
             // A trace goes as a whole, though only one of its blocks may have the span that matches.
             (Some(redacted), _) => {
+                if self.lacks_all(meta, redacted.traces.iter().copied()).await {
+                    return Ok(HashSet::new());
+                }
                 let is_wanted = |id: &TraceId| redacted.traces.contains(id);
                 self.traces_among(meta, &is_wanted).await
             }
             (None, Criteria::TraceIds(ids)) => {
+                if self.lacks_all(meta, ids.iter().copied().map(TraceId)).await {
+                    return Ok(HashSet::new());
+                }
                 let ids: HashSet<&[u8; 16]> = ids.iter().collect();
                 let is_wanted = |id: &TraceId| ids.contains(&id.0);
                 self.traces_among(meta, &is_wanted).await

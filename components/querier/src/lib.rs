@@ -9,6 +9,7 @@ mod query;
 mod requests;
 mod sidecar;
 mod source;
+mod trace_index;
 
 pub use cache::QuerierCaches;
 pub use lookup::Querier;

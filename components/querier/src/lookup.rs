@@ -1,4 +1,4 @@
-//! Trace by id: bloom filters first, then the rows of the blocks that may have it (block-format.md §9.2).
+//! Trace by id: trace indexes and bloom filters first, then the rows of the blocks that may have it (block-format.md §9.2).
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -25,11 +25,12 @@ use vivace_shards::time::Instant;
 use crate::Error;
 use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
-    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
+    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, INDEXED_TRACES,
+    LISTS_AT_MOST,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
-use crate::sidecar::FailedSidecars;
+use crate::sidecar::{FailedSidecars, Reads, TRACE_INDEX};
 use crate::{BlockSource, ObjectPart, ObjectReadError};
 
 /// The querier of one shard; cheap to clone.
@@ -109,11 +110,16 @@ impl Querier {
         lookup: &BlockLookup,
     ) -> Result<FromBlocks, Error> {
         let inner = &*self.inner;
-        let cost = Cost::default();
+        let cost = Reads::default();
         let is_wanted = |block: &Uuid| lookup.blocks.contains(&block.as_u128());
         let gaps = &RefCell::new(self.unreadable(name, is_wanted));
-        let candidates = metas.iter().filter(|meta| admits(lookup, meta));
-        let filters = stream::iter(candidates.map(|meta| {
+        let candidates: Vec<_> = metas.iter().filter(|meta| admits(lookup, meta)).collect();
+        let blocks: Vec<&BlockMeta> = candidates.iter().map(|meta| &***meta).collect();
+        let ids = [lookup.trace_id];
+        let indexed = self.ask_indexes(name, &blocks, &ids, &cost).await;
+        let candidates = candidates.into_iter().zip(indexed);
+        let candidates = candidates.filter(|(_, ids)| !ids.as_ref().is_some_and(Vec::is_empty));
+        let filters = stream::iter(candidates.map(|(meta, indexed)| {
             let block = Block {
                 inner,
                 tenant: name,
@@ -121,6 +127,9 @@ impl Querier {
                 cost: &cost,
             };
             async move {
+                if indexed.is_some() {
+                    return Ok((block, true));
+                }
                 let maybe = block.may_have(lookup.trace_id).await;
                 let maybe = unless_damaged(block.judged(maybe).await, gaps);
                 maybe.map(|maybe| (block, maybe))
@@ -139,10 +148,11 @@ impl Querier {
             .try_collect()
             .await?;
         inner.metrics.cache_bytes.set(inner.caches.used() as i64);
+        let (reads, read_bytes) = cost.get();
         Ok(FromBlocks {
             fragments,
-            reads: cost.reads.get(),
-            read_bytes: cost.bytes.get(),
+            reads,
+            read_bytes,
             gaps: gaps.take(),
         })
     }
@@ -179,12 +189,19 @@ impl Querier {
         reads.with_label_values(&[section, outcome]).inc();
     }
 
-    pub(crate) fn warn_of_sidecar(&self, meta: &BlockMeta, section: &str, error: &str) {
+    pub(crate) fn warn_of_sidecar(&self, tenant: &str, id: Uuid, section: &str, error: &str) {
         let now = Instant::now().as_nanos();
         if let Some(kept_back) = self.inner.lines.borrow_mut().pass(now) {
-            let (tenant, block) = (&meta.tenant_id, meta.block_id);
-            tracing::warn!(tenant, %block, section, error, kept_back, "cannot use the sidecar; scanning the block instead");
+            if section == TRACE_INDEX {
+                tracing::warn!(tenant, index = %id.simple(), error, kept_back, "cannot use a trace index; reading bloom filters instead");
+            } else {
+                tracing::warn!(tenant, block = %id, section, error, kept_back, "cannot use the sidecar; scanning the block instead");
+            }
         }
+    }
+
+    pub(crate) fn count_indexed(&self, blocks: usize) {
+        self.inner.metrics.indexed.inc_by(blocks as u64);
     }
 
     pub(crate) fn failed_sidecars(&self) -> &FailedSidecars {
@@ -206,14 +223,17 @@ impl Querier {
         self.inner.metrics.read_bytes.inc_by(bytes);
     }
 
-    /// What a block's bloom filter says. None: the filter is missing or damaged, and only the rows can tell.
+    /// What a block's trace index or bloom filter says. None: the filter is missing or damaged, and only the rows can tell.
     pub(crate) async fn may_have(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         trace_id: TraceId,
     ) -> Result<Option<bool>, Error> {
-        let cost = Cost::default();
+        if let Some(ids) = self.indexed_in_block(tenant, meta, &[trace_id]).await {
+            return Ok(Some(!ids.is_empty()));
+        }
+        let cost = Reads::default();
         let block = Block {
             inner: &self.inner,
             tenant,
@@ -227,19 +247,34 @@ impl Querier {
         }
     }
 
-    /// Those of some traces that the block's bloom filter admits, ascending; all of them if it is damaged.
+    /// Those of some traces that the block's trace index or bloom filter admits, ascending.
     pub(crate) async fn admitted(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         ids: &[TraceId],
     ) -> Result<Vec<TraceId>, Error> {
-        let cost = Cost::default();
+        if ids.len() <= INDEXED_TRACES
+            && let Some(ids) = self.indexed_in_block(tenant, meta, ids).await
+        {
+            return Ok(ids);
+        }
+        self.in_filter(tenant, meta, ids, &Reads::default()).await
+    }
+
+    /// Those of some traces that the block's bloom filter admits, ascending; all of them if it is damaged.
+    pub(crate) async fn in_filter(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        ids: &[TraceId],
+        cost: &Reads,
+    ) -> Result<Vec<TraceId>, Error> {
         let block = Block {
             inner: &self.inner,
             tenant,
             meta,
-            cost: &cost,
+            cost,
         };
         let part_of = |id: &TraceId| (bloom::shard_of(*id, meta.bloom_shard_count()), *id);
         let mut by_part: Vec<_> = ids.iter().map(part_of).collect();
@@ -269,7 +304,7 @@ impl Querier {
             return outcome;
         }
         let tenant: Arc<str> = meta.tenant_id.as_str().into();
-        let cost = Cost::default();
+        let cost = Reads::default();
         let block = Block {
             inner: &self.inner,
             tenant: &tenant,
@@ -301,20 +336,13 @@ fn admits(lookup: &BlockLookup, meta: &BlockMeta) -> bool {
     lookup.blocks.contains(&meta.block_id.as_u128()) && is_in_time
 }
 
-/// What a lookup has read so far.
-#[derive(Default)]
-struct Cost {
-    reads: Cell<u64>,
-    bytes: Cell<u64>,
-}
-
 /// One block of a lookup.
 #[derive(Clone, Copy)]
 struct Block<'l> {
     inner: &'l Inner,
     tenant: &'l Arc<str>,
     meta: &'l Arc<BlockMeta>,
-    cost: &'l Cost,
+    cost: &'l Reads,
 }
 
 impl Block<'_> {
@@ -389,9 +417,8 @@ impl Block<'_> {
     }
 
     fn count_read(&self, reads: u64, bytes: u64) {
-        let (all, total) = (&self.cost.reads, &self.cost.bytes);
-        all.set(all.get() + reads);
-        total.set(total.get() + bytes);
+        self.cost
+            .update(|(all, total)| (all + reads, total + bytes));
         self.inner.metrics.reads.inc_by(reads);
         self.inner.metrics.read_bytes.inc_by(bytes);
     }

@@ -9,6 +9,7 @@ pub(crate) struct Metrics {
     pub cache_bytes: IntGauge,
     pub blocks_inspected: IntCounter,
     pub filtered: IntCounter,
+    pub indexed: IntCounter,
     pub reads: IntCounter,
     pub read_bytes: IntCounter,
     pub vanished: IntCounter,
@@ -43,6 +44,10 @@ impl Metrics {
             filtered: counter(
                 "vivace_querier_blocks_filtered_total",
                 "Blocks that trace lookups skipped because of bloom filters.",
+            ),
+            indexed: counter(
+                "vivace_querier_blocks_indexed_total",
+                "Blocks for which a trace index answered a lookup in place of their bloom filters.",
             ),
             reads: counter(
                 "vivace_querier_backend_reads_total",

@@ -22,20 +22,29 @@ use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECAR_TIMEOUT, SIDECARS_
 use crate::lookup::Querier;
 use crate::{ObjectPart, ObjectReadError};
 
-/// What is cached of a sidecar.
+/// What metrics call the parts of trace indexes.
+pub(crate) const TRACE_INDEX: &str = "trace_index";
+
+/// Requests and bytes.
+pub(crate) type Reads = Cell<(u64, u64)>;
+
+/// What is cached of a sidecar, or of a trace index.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum SidecarPart {
     Directory,
     Decoded(SectionId),
     /// Verified pages of a section.
     Pages(SectionId, Range<u64>),
+    IndexDirectory,
+    /// Verified pages of a trace index, by their numbers.
+    IndexPages(Range<u64>),
 }
 
 /// A cached part and its weight. None: it is missing or damaged.
 pub(crate) type Cached = Option<(Arc<dyn Any + Send + Sync>, usize)>;
 
 /// Why a part is not available.
-enum Unavailable {
+pub(crate) enum Unavailable {
     Missing,
     Damaged(String),
     /// A later query tries again.
@@ -79,8 +88,7 @@ struct Reader<'q> {
     querier: &'q Querier,
     tenant: &'q Arc<str>,
     meta: &'q Arc<BlockMeta>,
-    /// Requests and bytes.
-    cost: &'q Cell<(u64, u64)>,
+    cost: &'q Reads,
 }
 
 impl Querier {
@@ -123,7 +131,7 @@ impl Querier {
         &'q self,
         tenant: &'q Arc<str>,
         meta: &'q Arc<BlockMeta>,
-        cost: &'q Cell<(u64, u64)>,
+        cost: &'q Reads,
     ) -> Option<Sidecar<'q>> {
         if !self.blocks().reads_sidecar(meta) {
             return None;
@@ -144,7 +152,7 @@ impl Querier {
     }
 }
 
-fn add(cost: &mut Cost, read: &Cell<(u64, u64)>) {
+pub(crate) fn add(cost: &mut Cost, read: &Reads) {
     let (reads, bytes) = read.get();
     cost.reads += reads;
     cost.read_bytes += bytes;
@@ -202,31 +210,51 @@ impl Sidecar<'_> {
 }
 
 impl Reader<'_> {
-    /// Concurrent misses load once. `load` gives the weight and the value.
     async fn cached<T: Any + Send + Sync>(
         &self,
+        part: SidecarPart,
+        load: impl Future<Output = Result<(usize, T), Unavailable>>,
+    ) -> Option<Arc<T>> {
+        let (tenant, block) = (self.tenant, self.meta.block_id);
+        self.querier.optional_part(tenant, block, part, load).await
+    }
+
+    async fn read(&self, object: u32, part: ObjectPart) -> Result<Bytes, Unavailable> {
+        let block = self.meta.block_id;
+        let key = keys::block_object(self.tenant, block, BlockObject::Sidecar(object));
+        (self.querier.read_optional(block, &key, part, self.cost)).await
+    }
+}
+
+/// What sidecars and trace indexes share. `id` is that of the block, or of the index.
+impl Querier {
+    /// Concurrent misses load once. `load` gives the weight and the value.
+    pub(crate) async fn optional_part<T: Any + Send + Sync>(
+        &self,
+        tenant: &Arc<str>,
+        id: Uuid,
         part: SidecarPart,
         load: impl Future<Output = Result<(usize, T), Unavailable>>,
     ) -> Option<Arc<T>> {
         let section = match &part {
             SidecarPart::Directory => "directory",
             SidecarPart::Decoded(id) | SidecarPart::Pages(id, _) => id.kind.name(),
+            SidecarPart::IndexDirectory | SidecarPart::IndexPages(_) => TRACE_INDEX,
         };
-        let tenant = Arc::clone(self.tenant);
-        let key = (tenant, self.meta.block_id, PartOf::Sidecar(part));
+        let key = (Arc::clone(tenant), id, PartOf::Sidecar(part));
         let mut outcome = None;
-        let parts = &self.querier.caches().parts;
+        let parts = &self.caches().parts;
         let cached = parts.get_or_insert_async(&key, async {
             // Boxed, so that the futures of jobs stay small.
             let (name, cached): (_, Result<Cached, ()>) = match Box::pin(load).await {
                 Ok((bytes, value)) => ("read", Ok(Some((Arc::new(value), bytes)))),
                 Err(Unavailable::Missing) => ("missing", Ok(None)),
                 Err(Unavailable::Damaged(why)) => {
-                    self.querier.warn_of_sidecar(self.meta, section, &why);
+                    self.warn_of_sidecar(tenant, id, section, &why);
                     ("damaged", Ok(None))
                 }
                 Err(Unavailable::Failed(why)) => {
-                    self.querier.warn_of_sidecar(self.meta, section, &why);
+                    self.warn_of_sidecar(tenant, id, section, &why);
                     ("failed", Err(()))
                 }
             };
@@ -238,19 +266,22 @@ impl Reader<'_> {
             _ => None,
         };
         let cached = if value.is_some() { "hit" } else { "missing" };
-        self.querier
-            .count_sidecar(section, outcome.unwrap_or(cached));
+        self.count_sidecar(section, outcome.unwrap_or(cached));
         value
     }
 
-    async fn read(&self, object: u32, part: ObjectPart) -> Result<Bytes, Unavailable> {
-        let failed = self.querier.failed_sidecars();
-        if failed.contains(self.meta.block_id) {
+    pub(crate) async fn read_optional(
+        &self,
+        id: Uuid,
+        key: &str,
+        part: ObjectPart,
+        cost: &Reads,
+    ) -> Result<Bytes, Unavailable> {
+        let failed = self.failed_sidecars();
+        if failed.contains(id) {
             return Err(Unavailable::Failed("a recent read has failed".into()));
         }
-        let object = BlockObject::Sidecar(object);
-        let key = keys::block_object(self.tenant, self.meta.block_id, object);
-        let read = timeout(SIDECAR_TIMEOUT, self.querier.blocks().read(&key, part)).await;
+        let read = timeout(SIDECAR_TIMEOUT, self.blocks().read(key, part)).await;
         let read = read.unwrap_or_else(|_| {
             Err(ObjectReadError::Other {
                 text: format!("reading {key} timed out after {SIDECAR_TIMEOUT:?}"),
@@ -258,16 +289,16 @@ impl Reader<'_> {
             })
         });
         let length = read.as_ref().map_or(0, |bytes| bytes.len() as u64);
-        let (reads, bytes) = self.cost.get();
-        self.cost.set((reads + 1, bytes + length));
-        self.querier.count_read(1, length);
+        let (reads, bytes) = cost.get();
+        cost.set((reads + 1, bytes + length));
+        self.count_read(1, length);
         read.map_err(|error| match error {
             ObjectReadError::NotFound => Unavailable::Missing,
             ObjectReadError::Damaged(why) | ObjectReadError::Refused(why) => {
                 Unavailable::Damaged(why)
             }
             ObjectReadError::Other { text, .. } => {
-                failed.insert(self.meta.block_id);
+                failed.insert(id);
                 Unavailable::Failed(text)
             }
         })

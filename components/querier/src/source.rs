@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use uuid::Uuid;
-use vivace_block::{BlockMeta, Countable};
+use vivace_block::{BlockMeta, Countable, TraceIndexObject};
 use vivace_block_reader::limits::REQUEST_BYTES;
 use vivace_messages::ObjectReadError;
 
@@ -16,13 +16,13 @@ use vivace_messages::ObjectReadError;
 pub enum ObjectPart {
     /// A part of the bloom filter, which is an object of its own.
     Bloom,
-    /// The end of `data.parquet`: its footer and the indexes of its pages.
+    /// The end of `data.parquet`: its footer and the indexes of its pages. Or the directory of a trace index.
     Footer(Range<u64>),
     /// Pages of `data.parquet`.
     Pages(Range<u64>),
     /// The whole of `sidecar-0`.
     SidecarDirectory,
-    /// Pages of another object of the sidecar.
+    /// Pages of another object of the sidecar, or of a trace index.
     SidecarPages(Range<u64>),
 }
 
@@ -76,6 +76,11 @@ pub trait BlockSource {
     /// Whether queries may use the sidecar of this block.
     fn reads_sidecar(&self, _meta: &BlockMeta) -> bool {
         true
+    }
+
+    /// The trace indexes that lookups may use. Any of them may be stale or gone.
+    fn trace_indexes(&self, _tenant: &str) -> Vec<TraceIndexObject> {
+        Vec::new()
     }
 
     /// What a request costs, in bytes that could be read in its place.

@@ -10,7 +10,7 @@ use futures_util::lock::Mutex;
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use uuid::Uuid;
 use vivace_block::keys::{self, BlockObject};
-use vivace_block::{BlockMeta, Countable};
+use vivace_block::{BlockMeta, Countable, TraceIndexObject};
 use vivace_cache::Role;
 use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, REQUEST_BYTES};
 use vivace_storage::{Blocklist, Error as StorageError, Poller, Storage, Update};
@@ -173,6 +173,13 @@ impl BlockSource for ListedBlocks {
 
     fn reads_sidecar(&self, meta: &BlockMeta) -> bool {
         self.reads_sidecars && !meta.is_small()
+    }
+
+    fn trace_indexes(&self, tenant: &str) -> Vec<TraceIndexObject> {
+        match self.reads_sidecars {
+            true => self.blocklist.snapshot(tenant).trace_indexes.clone(),
+            false => Vec::new(),
+        }
     }
 
     fn request_bytes(&self) -> u64 {

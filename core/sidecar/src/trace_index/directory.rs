@@ -79,7 +79,8 @@ impl Directory {
         let gap = (end / traces.max(1)).max(1);
         let remainder_bits = gap.ilog2().min(hash_bits);
         // The remainder, the one that ends the quotient, and the quotient, which is rounded down.
-        let entry_bits = f64::from(remainder_bits) + 0.55 + gap as f64 / (1_u64 << remainder_bits) as f64;
+        let entry_bits =
+            f64::from(remainder_bits) + 0.55 + gap as f64 / (1_u64 << remainder_bits) as f64;
         let pages = (traces as f64 * entry_bits / (PAYLOAD_BITS as f64 * FILL)).ceil();
         let page_width = end.div_ceil((pages as u64).max(1));
         let mut bytes = MAGIC.to_vec();
@@ -148,7 +149,9 @@ impl Directory {
             && directory.remainder_bits <= directory.hash_bits
             && directory.page_width > 0
             && directory.blocks.is_sorted_by(|one, next| one.0 < next.0);
-        is_valid.then_some(directory).ok_or(Damaged("invalid directory"))
+        is_valid
+            .then_some(directory)
+            .ok_or(Damaged("invalid directory"))
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -171,8 +174,12 @@ impl Directory {
 
     /// None: the index does not cover the block.
     pub fn ordinal(&self, meta: &BlockMeta) -> Option<usize> {
-        let found = self.blocks.binary_search_by_key(&meta.block_id, |(id, _)| *id);
-        found.ok().filter(|at| self.blocks[*at].1 == fingerprint(meta))
+        let found = self
+            .blocks
+            .binary_search_by_key(&meta.block_id, |(id, _)| *id);
+        found
+            .ok()
+            .filter(|at| self.blocks[*at].1 == fingerprint(meta))
     }
 
     pub(super) fn entry(&self, hash: u64, ordinal: usize) -> u64 {
@@ -209,6 +216,12 @@ impl Directory {
         }
         let offset = |page: u64| length(self.blocks.len()) + page * PAGE_BYTES;
         Ok(offset(pages.start)..offset(pages.end.min(self.pages)))
+    }
+
+    /// Checks the checksums of consecutive pages.
+    pub fn verify(&self, first: u64, pages: &[u8]) -> Result<(), Damaged> {
+        let mut pages = (first..).zip(pages.chunks(PAGE_BYTES as usize));
+        pages.try_for_each(|(number, page)| Page::parse(page, self.seed(number), 0).map(drop))
     }
 
     /// Calls `found` with the hash and the ordinal of each wanted entry on the cursor's page, ascending, and goes on to the next page.

@@ -80,7 +80,10 @@ fn check(blocks: &Blocks, object: &TraceIndexObject, bytes: &[u8]) -> f64 {
         }
     }
     let entries: Vec<usize> = model.values().flatten().copied().collect();
-    assert_eq!(search(&directory, bytes, directory.scan()).unwrap().0, entries);
+    assert_eq!(
+        search(&directory, bytes, directory.scan()).unwrap().0,
+        entries
+    );
     let present = blocks.iter().flat_map(|(_, ids)| ids).copied();
     let present = present.step_by(1 + entries.len() / 500);
     let (mut searches, mut long) = (0, 0);
@@ -117,11 +120,19 @@ fn crowded_and_empty_pages_lose_nothing() {
     repeated[1].1.extend_from_within(..);
     // More traces than the layout was made for.
     let mut understated = blocks(0, 3, 5000, 1);
-    understated.iter_mut().for_each(|(meta, _)| meta.total_objects = 1);
+    understated
+        .iter_mut()
+        .for_each(|(meta, _)| meta.total_objects = 1);
     let mut overstated = blocks(0, 3, 2, 1);
     overstated[0].0.total_objects = 10_000;
     let everywhere = blocks(1, 1024, 20, 1024);
-    for blocks in [blocks(0, 2, 0, 1), repeated, understated, overstated, everywhere] {
+    for blocks in [
+        blocks(0, 2, 0, 1),
+        repeated,
+        understated,
+        overstated,
+        everywhere,
+    ] {
         let (object, bytes) = encoded(&blocks);
         check(&blocks, &object, &bytes);
     }
@@ -134,7 +145,8 @@ fn false_positives_are_as_rare_as_stated() {
     let (object, bytes) = encoded(&blocks);
     let directory = directory(&object, &bytes).unwrap();
     let absent = (0..40_960).map(|number| directory.find(id(2, 1 << 20 | number)));
-    let found: usize = (absent.map(|cursor| search(&directory, &bytes, cursor).unwrap().0.len())).sum();
+    let found: usize =
+        (absent.map(|cursor| search(&directory, &bytes, cursor).unwrap().0.len())).sum();
     // 10 are expected.
     assert!(found < 25, "{found}");
 }
@@ -221,8 +233,11 @@ fn random_bytes_with_valid_checksums_are_harmless() {
 
 /// The blocks of `tests/data/trace-index-1`.
 fn stored_blocks() -> Blocks {
-    let ids = |number: u128| (0..700).map(move |trace| TraceId((number * 500 + trace).to_be_bytes()));
-    (0..3).map(|number| (meta(number, 700), ids(number as u128).collect())).collect()
+    let ids =
+        |number: u128| (0..700).map(move |trace| TraceId((number * 500 + trace).to_be_bytes()));
+    (0..3)
+        .map(|number| (meta(number, 700), ids(number as u128).collect()))
+        .collect()
 }
 
 #[test]
@@ -237,10 +252,15 @@ fn format_1() {
 fn the_ids_of_blocks_of_every_format_are_read() {
     for format in ["vParquet4", "vParquet5"] {
         let tenant = vivace_test_data::conformance().join(format!("blocks/{format}/single-tenant"));
-        let mut folders = std::fs::read_dir(tenant).unwrap().map(|entry| entry.unwrap().path());
+        let mut folders = std::fs::read_dir(tenant)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
         let folder = folders.find(|path| path.is_dir()).unwrap();
         let read = |name| Bytes::from(std::fs::read(folder.join(name)).unwrap());
-        let (mut meta, data) = (BlockMeta::from_json(&read("meta.json")).unwrap(), read("data.parquet"));
+        let (mut meta, data) = (
+            BlockMeta::from_json(&read("meta.json")).unwrap(),
+            read("data.parquet"),
+        );
         let ids = std::cell::RefCell::new(Vec::new());
         let found = |id: TraceId| ids.borrow_mut().push(id);
         block_on(read_trace_ids(&meta, &data, never, &found)).unwrap();

@@ -23,7 +23,11 @@ pub struct Writer {
 impl Writer {
     /// For 1 to [`MAX_BLOCKS`] different blocks. The ordinal of a block is its place among them by ID.
     pub fn new(id: Uuid, metas: &[&BlockMeta], hash_bits: u32) -> Self {
-        assert!((1..=MAX_BLOCKS).contains(&metas.len()), "{} blocks in a trace index", metas.len());
+        assert!(
+            (1..=MAX_BLOCKS).contains(&metas.len()),
+            "{} blocks in a trace index",
+            metas.len()
+        );
         let ends = metas.iter().map(|meta| meta.end_time.timestamp());
         let object = TraceIndexObject {
             id,
