@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use futures_util::future::{join5, select};
+use futures_util::future::{join, join5, select};
 use uuid::Uuid;
 use vivace_limits::Backoff;
 use vivace_protocol::backend_work::Outcome;
@@ -76,7 +76,17 @@ impl Inner {
                 sleep(HEARTBEAT).await;
             }
         };
-        let work = std::pin::pin!(join5(plans, redactions, tidying, tenants, compactors));
+        let indexes = self.repeat(
+            settings.provider.compaction.min_cycle_interval,
+            async || {
+                while !self.deps.blocklist.is_complete() {
+                    sleep(RETRY_FIRST).await;
+                }
+                while self.indexer.round().await {}
+            },
+        );
+        let jobs = join5(plans, redactions, tidying, tenants, compactors);
+        let work = std::pin::pin!(join(jobs, indexes));
         let lists = std::pin::pin!(self.write_lists(held));
         // The first has no end.
         let _raced = select(work, lists).await;
@@ -217,6 +227,7 @@ impl Inner {
             let is_in_blocks = self.deps.hider.is_in_blocks(tenant);
             let live = self.deps.blocklist.for_queries(tenant).live;
             let state = &mut *self.state.borrow_mut();
+            let applied = state.batches.applies_to(tenant);
             state.batches.go_on(
                 tenant,
                 &mut state.jobs,
@@ -225,6 +236,9 @@ impl Inner {
                 &self.config,
                 now(),
             );
+            if applied && !state.batches.applies_to(tenant) {
+                self.indexer.purge(tenant);
+            }
         }
         if !due.is_empty() {
             self.folder.save_batches(self).await;

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join;
@@ -21,7 +22,7 @@ use crate::state::{Asking, State};
 use crate::status::Role;
 use crate::unrecorded::Unrecorded;
 use crate::work_list::Trouble;
-use crate::{Config, SchedulerDeps, SchedulerRefusal};
+use crate::{Config, SchedulerDeps, SchedulerRefusal, TraceIndexer};
 
 pub(crate) struct Inner {
     pub config: Config,
@@ -39,6 +40,7 @@ pub(crate) struct Inner {
     pub opened: Cell<i64>,
     pub held: RefCell<Option<Rc<Held>>>,
     pub unrecorded: Unrecorded,
+    pub indexer: TraceIndexer,
     role: RefCell<Role>,
 }
 
@@ -59,6 +61,11 @@ impl Inner {
             opened: Cell::new(0),
             held: RefCell::default(),
             unrecorded: Unrecorded::default(),
+            indexer: TraceIndexer::new(
+                deps.store.storage().clone(),
+                Arc::clone(&deps.blocklist),
+                Rc::clone(&deps.limits),
+            ),
             role: RefCell::new(Role::StandingBy {
                 holder: "no instance holds the lease yet".to_owned(),
             }),
@@ -115,6 +122,7 @@ impl Inner {
         self.held.replace(None);
         self.state.replace(State::default());
         self.metrics.stand_by();
+        self.indexer.stand_by();
         self.ready.notify_waiters();
     }
 

@@ -29,6 +29,7 @@ mod state;
 mod status;
 mod store;
 mod submission;
+mod trace_index;
 mod unrecorded;
 mod work_list;
 
@@ -42,6 +43,7 @@ pub use scheduler::Scheduler;
 pub use status::{Backlog, JobState, JobSummary, Role, SchedulerStatus};
 pub use store::SchedulerStore;
 pub use submission::Submitted;
+pub use trace_index::TraceIndexer;
 pub use vivace_protocol::backend_work::{Assigned, Criteria, Outcome, Redaction, Work};
 
 /// An id for a job or a redaction.

@@ -38,6 +38,10 @@ impl SchedulerStore {
         full_at.is_some_and(|at| at.elapsed() < FULL_FOR)
     }
 
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
     pub(crate) fn write_interval(&self) -> Duration {
         self.storage.write_interval()
     }
