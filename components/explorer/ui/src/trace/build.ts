@@ -2,7 +2,7 @@ import { FLAG, type TraceData } from './model'
 import type { FlatSpan, Spans } from './span'
 import { operations } from './operations'
 import { treeOrder } from './order'
-import { criticalPath, selfTimes } from './path'
+import { criticalPath, selfTimes, treeOf } from './path'
 import { isSkewed } from './skew'
 
 /** Numbers for texts: equal texts have equal numbers. */
@@ -93,8 +93,8 @@ export function buildTrace(
     const up = parent[i] ?? -1
     if (up >= 0) columns.end[up] = Math.max(columns.end[up] ?? 0, columns.end[i] ?? 0)
   }
-  const times = { count, parent, start: columns.start, length: columns.length, end: columns.end }
-  const path = criticalPath(times)
+  const tree = treeOf(ordered, columns.start, columns.length)
+  const path = criticalPath(tree)
   for (const span of path.span) columns.flags[span] = (columns.flags[span] ?? 0) | FLAG.critical
   const trace: Omit<TraceData, 'operations'> = {
     ...columns,
@@ -106,7 +106,7 @@ export function buildTrace(
     strings: names.list,
     services: services.list,
     roots,
-    self: selfTimes(times),
+    self: selfTimes(tree),
     parent,
     depth,
     run,

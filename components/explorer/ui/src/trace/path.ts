@@ -1,74 +1,143 @@
+// The times of `span:selfTime` and `span:criticalTime`, by the rules of core/columns/src/tree.rs.
 import type { TraceData } from './model'
+import type { FlatSpan } from './span'
 
-type Times = Pick<TraceData, 'count' | 'start' | 'length' | 'end' | 'parent'>
+type Named = Pick<FlatSpan, 'id' | 'parent' | 'kind'>
+type Piece = [span: number, from: number, to: number]
 
-/** Calls back for each direct child. */
-export function eachChild(trace: Pick<TraceData, 'end'>, index: number, call: (child: number) => void): void {
-  const stop = trace.end[index] ?? 0
-  for (let child = index + 1; child < stop; child = trace.end[child] ?? stop) call(child)
+/** Unlike the tree of the waterfall, this one keeps cycles and tells spans with one ID apart. */
+export interface Tree {
+  spans: readonly Named[]
+  start: ArrayLike<number>
+  length: ArrayLike<number>
+  /** By span. */
+  children: (number[] | undefined)[]
+  /** The roots; in a trace without any, the orphans. */
+  tops: number[]
+}
+
+const SERVER = 2
+const CLIENT = 3
+
+/** Of the spans with one ID, the longest, and the longest of these two kinds. */
+interface Longest {
+  any: number
+  server?: number
+  client?: number
+}
+
+const parentId = (span: Named | undefined) => (span && /[^0]/.test(span.parent) ? span.parent : '')
+
+export function treeOf(spans: readonly Named[], start: ArrayLike<number>, length: ArrayLike<number>): Tree {
+  const kind = (i: number) => spans[i]?.kind ?? 0
+  const longer = (a: number | undefined, b: number) =>
+    a !== undefined &&
+    ((length[b] ?? 0) - (length[a] ?? 0) || (start[a] ?? 0) - (start[b] ?? 0) || kind(a) - kind(b)) <= 0
+      ? a
+      : b
+  const byId = new Map<string, Longest>()
+  spans.forEach((span, i) => {
+    const same: Longest = byId.get(span.id) ?? { any: i }
+    byId.set(span.id, same)
+    same.any = longer(same.any, i)
+    if (span.kind === SERVER) same.server = longer(same.server, i)
+    if (span.kind === CLIENT) same.client = longer(same.client, i)
+  })
+
+  /** The span itself if it is a root, and undefined for an orphan. */
+  const parentOf = (span: Named, i: number): number | undefined => {
+    const id = parentId(span)
+    // The server half of a Zipkin call is a child of the client half, unless neither has a parent.
+    const client = span.kind === SERVER ? byId.get(span.id)?.client : undefined
+    if (client !== undefined) {
+      const above = parentId(spans[client])
+      if (above !== span.id && (id || above)) return client
+    }
+    if (!id) return i
+    const named = byId.get(id)
+    if (!named) return undefined
+    const parent = (span.kind === SERVER ? named.client : named.server) ?? named.any
+    return id === span.id && kind(parent) === span.kind ? i : parent
+  }
+
+  const children: Tree['children'] = new Array(spans.length)
+  const roots: number[] = []
+  const orphans: number[] = []
+  spans.forEach((span, i) => {
+    const parent = parentOf(span, i)
+    if (parent === undefined) orphans.push(i)
+    else if (parent === i) roots.push(i)
+    else (children[parent] ??= []).push(i)
+  })
+  return { spans, start, length, children, tops: roots.length > 0 ? roots : orphans }
+}
+
+/** What some spans have between two times. */
+function clip(tree: Tree, spans: number[] | undefined, from: number, to: number): Piece[] {
+  const pieces = (spans ?? []).map((span): Piece => {
+    const start = tree.start[span] ?? 0
+    return [span, Math.max(start, from), Math.min(start + (tree.length[span] ?? 0), to)]
+  })
+  return pieces.filter(([, start, end]) => end > start)
 }
 
 /** For each span the time in which none of its children runs. */
-export function selfTimes(trace: Times): Float64Array {
-  const self = new Float64Array(trace.count)
-  for (let i = 0; i < trace.count; i++) {
-    const from = trace.start[i] ?? 0
-    const to = from + (trace.length[i] ?? 0)
-    const children: [number, number][] = []
-    eachChild(trace, i, (child) => {
-      const start = trace.start[child] ?? 0
-      children.push([Math.max(start, from), Math.min(start + (trace.length[child] ?? 0), to)])
-    })
-    let covered = 0
-    let until = from
-    children.sort((a, b) => a[0] - b[0])
-    for (const [start, end] of children) {
-      // A child that starts after its parent's end is clipped to less than nothing.
-      if (end <= Math.max(start, until)) continue
-      covered += end - Math.max(start, until)
-      until = end
+export function selfTimes(tree: Tree): Float64Array {
+  return Float64Array.from(tree.spans, (_, i) => {
+    let left = tree.length[i] ?? 0
+    let until = tree.start[i] ?? 0
+    for (const [, start, end] of clip(tree, tree.children[i], until, until + left).sort(
+      (a, b) => a[1] - b[1],
+    )) {
+      left -= Math.max(0, end - Math.max(start, until))
+      until = Math.max(until, end)
     }
-    self[i] = to - from - covered
-  }
-  return self
+    return left
+  })
 }
 
 /**
- * The chain of work that ends last. Seen from the end of a span, the child that ended last before it is what the span
- * waited for; before that child began, the same question is asked again. Traces do not record who waited for whom, so
- * between siblings it is a guess.
+ * The chain of work that ends last. Seen from the end of a span, the child that ended last is what the span waited for;
+ * before that child began, it waited for the one that ended next to last, up to that moment. Traces do not record who
+ * waited for whom, so between siblings it is a guess.
  */
-export function criticalPath(trace: Times): TraceData['path'] {
-  const pieces: [span: number, from: number, to: number][] = []
-  const open: [span: number, from: number, to: number][] = []
+export function criticalPath(tree: Tree): TraceData['path'] {
+  const pieces: Piece[] = []
+  const open: Piece[] = []
+  const byIdentity = (a: number, b: number) => {
+    const [one, other] = [tree.spans[a]?.id ?? '', tree.spans[b]?.id ?? '']
+    return (
+      Number(one > other) - Number(one < other) ||
+      (tree.spans[a]?.kind ?? 0) - (tree.spans[b]?.kind ?? 0) ||
+      (tree.start[a] ?? 0) - (tree.start[b] ?? 0) ||
+      (tree.length[a] ?? 0) - (tree.length[b] ?? 0)
+    )
+  }
 
   /** Opens the children of a window that it waited for; tells what is left between them. */
-  const cut = (children: number[], from: number, to: number, left?: (from: number, to: number) => void) => {
-    const clipped = children
-      .map((child) => {
-        const start = trace.start[child] ?? 0
-        return [child, Math.max(start, from), Math.min(start + (trace.length[child] ?? 0), to)] as const
-      })
-      .filter(([, start, end]) => end > start)
-      .sort((a, b) => b[2] - a[2] || a[1] - b[1])
+  const cut = (
+    children: number[] | undefined,
+    from: number,
+    to: number,
+    left?: (from: number, to: number) => void,
+  ) => {
+    const clipped = clip(tree, children, from, to).sort(
+      (a, b) => b[2] - a[2] || a[1] - b[1] || byIdentity(a[0], b[0]),
+    )
     let until = to
     for (const [child, start, end] of clipped) {
-      if (end > until) continue
+      if (start >= until) continue
       if (end < until) left?.(end, until)
-      open.push([child, start, end])
+      open.push([child, start, Math.min(end, until)])
       until = start
     }
     if (from < until) left?.(from, until)
   }
 
-  const roots: number[] = []
-  for (let i = 0; i < trace.count; i = trace.end[i] ?? trace.count) roots.push(i)
-  cut(roots, -Infinity, Infinity)
+  cut(tree.tops, -Infinity, Infinity)
   for (let top = open.pop(); top; top = open.pop()) {
     const [span, from, to] = top
-    const children: number[] = []
-    eachChild(trace, span, (child) => children.push(child))
-    cut(children, from, to, (a, b) => pieces.push([span, a, b]))
+    cut(tree.children[span], from, to, (a, b) => pieces.push([span, a, b]))
   }
   pieces.sort((a, b) => a[1] - b[1])
   return {
