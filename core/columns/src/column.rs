@@ -51,6 +51,10 @@ pub enum Column {
     TraceEnd,
     /// W3C trace state of spans: String cells.
     TraceState,
+    /// The number of each span's parent in the chunk, or `NO_PARENT`: Int cells.
+    ParentRow,
+    /// By span: an attribute of its parent (`Level::Span`), or of its parent's resource.
+    ParentAttribute(Level, std::sync::Arc<str>),
 }
 
 impl Column {
@@ -59,18 +63,35 @@ impl Column {
             Self::Intrinsic(intrinsic) => level_of(*intrinsic),
             Self::Attribute(level, _) => *level,
             Self::SpanStart | Self::TraceState => Level::Span,
+            Self::ParentRow | Self::ParentAttribute(..) => Level::Span,
             Self::TraceStart | Self::TraceEnd => Level::Trace,
         }
     }
 
-    /// The columns that a field reads, in the order in which a value is looked for. Empty for `parent` and its attributes, which
-    /// nothing has.
+    /// Of a column of the parent scope: the one that is read on the parent.
+    pub fn in_parent(&self) -> Option<Self> {
+        match self {
+            Self::ParentAttribute(level, key) => Some(Self::Attribute(*level, key.clone())),
+            Self::Intrinsic(intrinsic) => intrinsic.in_parent().map(Self::Intrinsic),
+            _ => None,
+        }
+    }
+
+    /// Whether it is computed from the tree of parent IDs, which only the whole trace has.
+    pub fn is_of_tree(&self) -> bool {
+        match self {
+            Self::ParentRow | Self::ParentAttribute(..) => true,
+            Self::Intrinsic(intrinsic) => intrinsic.is_of_tree(),
+            _ => false,
+        }
+    }
+
+    /// The columns that a field reads, in the order in which a value is looked for. Empty for `parent`, which has no value.
     pub fn of_field(field: &Field) -> Vec<Self> {
         match field {
             Field::Intrinsic(Intrinsic::Parent) => Vec::new(),
             Field::Intrinsic(intrinsic) => Vec::from([Self::Intrinsic(*intrinsic)]),
-            Field::Attribute(attribute) if attribute.parent => Vec::new(),
-            Field::Attribute(Attribute { scope, key, .. }) => {
+            Field::Attribute(Attribute { scope, parent, key }) => {
                 let levels: &[Level] = match scope {
                     Scope::Unscoped => &[Level::Span, Level::Resource],
                     Scope::Span => &[Level::Span],
@@ -79,8 +100,14 @@ impl Column {
                     Scope::Link => &[Level::Link],
                     Scope::Instrumentation => &[Level::Scope],
                 };
-                let column = |&level| Self::Attribute(level, key.clone());
-                levels.iter().map(column).collect()
+                let column = |&level: &Level| match (*parent, level) {
+                    (false, _) => Some(Self::Attribute(level, key.clone())),
+                    (true, Level::Span | Level::Resource) => {
+                        Some(Self::ParentAttribute(level, key.clone()))
+                    }
+                    (true, _) => None,
+                };
+                levels.iter().filter_map(column).collect()
             }
         }
     }
@@ -106,6 +133,12 @@ fn level_of(intrinsic: Intrinsic) -> Level {
         | Intrinsic::Parent
         | Intrinsic::NestedSetLeft
         | Intrinsic::NestedSetRight
-        | Intrinsic::NestedSetParent => Level::Span,
+        | Intrinsic::NestedSetParent
+        | Intrinsic::SelfTime
+        | Intrinsic::CriticalTime
+        | Intrinsic::ParentName
+        | Intrinsic::ParentKind
+        | Intrinsic::ParentStatus
+        | Intrinsic::ParentDuration => Level::Span,
     }
 }

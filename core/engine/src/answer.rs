@@ -253,7 +253,11 @@ impl<'c> View<'c> {
         common: &'c Common,
     ) -> Self {
         let listed = listed_fields(plan).map(|one| Listed {
-            name: one.field.bare_key().into(),
+            // The span may have an attribute with the key of its parent's.
+            name: match one.field.is_of_parent() {
+                true => one.field.to_string().into(),
+                false => one.field.bare_key().into(),
+            },
             without: match without_member(&one.field) {
                 Val::Nil => None,
                 value => Some(value.to_static()),

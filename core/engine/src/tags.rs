@@ -222,9 +222,12 @@ pub async fn tag_names(
             }
         }
         // The attributes that blocks have always had columns for are told wherever they occur, filtered or not (traceql.md §8.2).
-        let keys = chunk.keys(level).await.map_err(EngineError::Load)?;
-        let well_known = keys.into_iter().filter(|key| is_well_known(level, key));
-        found.names.extend(well_known.map(|key| (level, key)));
+        // Not beside filters that set split traces apart: which traces share a chunk then depends on hidden spans.
+        if !filters.into_iter().flatten().any(|one| one.needs().tree) {
+            let keys = chunk.keys(level).await.map_err(EngineError::Load)?;
+            let well_known = keys.into_iter().filter(|key| is_well_known(level, key));
+            found.names.extend(well_known.map(|key| (level, key)));
+        }
         let Some(table) = chunk.table(level) else {
             continue;
         };

@@ -128,10 +128,22 @@ impl MetricsLeaf {
 
     /// Buckets of this leaf are told in seconds.
     pub(crate) fn is_in_seconds(&self) -> bool {
+        self.takes_span_times()
+            || matches!(
+                self.value_field(),
+                Some(Field::Intrinsic(
+                    Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart
+                ))
+            )
+    }
+
+    /// The function takes the duration of a span, or a part of it. All its results are in seconds.
+    pub(crate) fn takes_span_times(&self) -> bool {
+        use Intrinsic::{CriticalTime, Duration, ParentDuration, SelfTime};
         matches!(
             self.value_field(),
             Some(Field::Intrinsic(
-                Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart
+                Duration | SelfTime | CriticalTime | ParentDuration
             ))
         )
     }

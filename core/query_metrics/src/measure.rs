@@ -1,7 +1,7 @@
 //! What a function takes of the values of its field (traceql.md §7.3, §7.5).
 
 use vivace_columns::{CellKind, Chunk, Kinds, Level, Selection};
-use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
+use vivace_traceql::{MetricsFunction, Static};
 
 use crate::accumulate::Reading;
 use crate::batch::{Batch, array, gather};
@@ -17,9 +17,9 @@ const NANOS: f64 = 1e9;
 pub(crate) enum Measure {
     /// Spans are counted, and have no words.
     Spans,
-    /// Words are bits of an f64. The span's duration is in seconds, other durations are in nanoseconds.
+    /// Words are bits of an f64. Durations of spans, and their parts, are in seconds, other durations are in nanoseconds.
     Number { in_seconds: bool },
-    /// Sums of the span's duration: words are nanoseconds.
+    /// Sums of those durations: words are nanoseconds.
     Nanos,
     /// Buckets of durations: words are nanoseconds from 2 on.
     Buckets,
@@ -30,7 +30,7 @@ pub(crate) enum Measure {
 impl Measure {
     pub(crate) fn of(leaf: &MetricsLeaf) -> Self {
         use MetricsFunction::*;
-        let is_duration = leaf.value_field() == Some(&Field::Intrinsic(Intrinsic::Duration));
+        let is_duration = leaf.takes_span_times();
         match leaf.function() {
             Rate | CountOverTime | Compare { .. } => Self::Spans,
             SumOverTime(_) | AvgOverTime(_) if is_duration => Self::Nanos,

@@ -24,7 +24,7 @@ pub(crate) const NO_MATCH: u8 = 1;
 const STALE: u8 = 2;
 pub(crate) const QUERY_BITS: usize = 3;
 
-/// A chunk computes these only for the traces of the first evaluation that asks for them.
+/// A chunk computes these, and columns of the tree, only for the traces of the first evaluation that asks for them.
 const DERIVED: [Intrinsic; 6] = [
     Intrinsic::NestedSetLeft,
     Intrinsic::NestedSetRight,
@@ -216,7 +216,10 @@ impl<'j> Join<'j> {
     pub async fn finish(mut self, pause: Pause) -> Vec<Matched> {
         self.flush(pause).await;
         let mut chunk = self.joining.finish(pause).await;
-        let loaded = chunk.load(&DERIVED.map(Column::Intrinsic), None).await;
+        let looked = self.queries.looked.columns.iter();
+        let mut derived: Vec<Column> = looked.filter(|one| one.is_of_tree()).cloned().collect();
+        derived.extend(DERIVED.map(Column::Intrinsic));
+        let loaded = chunk.load(&derived, None).await;
         loaded.expect("a JoinedChunk never fails");
         let mut joined = vec![Matched::default(); chunk.shape().traces() as usize];
         for (bit, plan) in &self.queries.plans {

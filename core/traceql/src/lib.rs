@@ -27,6 +27,7 @@ pub use ast::{
 pub use error::ParseError;
 pub use hints::{Exemplars, Hints, Sample};
 pub use parse::parse;
+pub use query::reads_tree;
 pub use selector::{AccessFilter, AllowedAttribute, LabelRules, Selector, SelectorError};
 pub use tag_filter::{Condition, TagFilter, TooManyGroups, tag_filter};
 pub use types::Type;

@@ -4,6 +4,7 @@ use crate::ast::{
     Attribute, BinaryOp, Body, Compare, Element, Expr, Field, Form, Intrinsic, MetricsExpr,
     Pipeline, Query, SpansetExpr, SpansetOp, Static,
 };
+use crate::lexer::{Lexer, Token, words};
 
 impl Query {
     pub fn is_metrics(&self) -> bool {
@@ -100,12 +101,47 @@ impl Expr {
 }
 
 impl Field {
-    /// `parent` and `parent.x`, which nothing can read yet (traceql.md §2.8).
+    /// Whether it is read on the parent span.
     pub fn is_of_parent(&self) -> bool {
-        matches!(
-            self,
-            Self::Intrinsic(Intrinsic::Parent) | Self::Attribute(Attribute { parent: true, .. })
-        )
+        match self {
+            Self::Intrinsic(intrinsic) => intrinsic.in_parent().is_some(),
+            Self::Attribute(attribute) => attribute.parent,
+        }
+    }
+
+    /// Whether it is computed from the tree of parent IDs, which only the whole trace has.
+    pub fn is_of_tree(&self) -> bool {
+        match self {
+            Self::Intrinsic(intrinsic) => intrinsic.is_of_tree(),
+            Self::Attribute(attribute) => attribute.parent,
+        }
+    }
+}
+
+/// Whether a text names a field that [`Field::is_of_tree`]. It need not parse: filters of tag requests may be half-typed.
+pub fn reads_tree(text: &str) -> bool {
+    if !text.contains("parent") && !text.contains("Time") {
+        return false;
+    }
+    let (mut lexer, mut scope) = (Lexer::new(text), None);
+    loop {
+        let Ok(lexed) = lexer.next() else {
+            if lexer.skip().is_empty() {
+                return false;
+            }
+            continue;
+        };
+        match (scope.take(), lexed.token) {
+            (_, Token::End) => return false,
+            (_, Token::Attribute(Attribute { parent: true, .. })) => return true,
+            (_, Token::Scope(next)) => scope = Some(next),
+            (Some(scope), Token::Word(word))
+                if words::scoped_intrinsic(scope, word).is_some_and(Intrinsic::is_of_tree) =>
+            {
+                return true;
+            }
+            _ => {}
+        }
     }
 }
 

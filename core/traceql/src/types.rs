@@ -43,11 +43,14 @@ impl Type {
     /// traceql.md §3.1
     pub fn of_intrinsic(intrinsic: Intrinsic) -> Self {
         match intrinsic {
-            Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart => {
-                Self::Duration
-            }
-            Intrinsic::Status => Self::Status,
-            Intrinsic::Kind => Self::Kind,
+            Intrinsic::Duration
+            | Intrinsic::TraceDuration
+            | Intrinsic::EventTimeSinceStart
+            | Intrinsic::SelfTime
+            | Intrinsic::CriticalTime
+            | Intrinsic::ParentDuration => Self::Duration,
+            Intrinsic::Status | Intrinsic::ParentStatus => Self::Status,
+            Intrinsic::Kind | Intrinsic::ParentKind => Self::Kind,
             Intrinsic::Parent => Self::Nil,
             Intrinsic::ChildCount
             | Intrinsic::NestedSetLeft
@@ -55,6 +58,7 @@ impl Type {
             | Intrinsic::NestedSetParent => Self::Int,
             Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion => Self::Unknown,
             Intrinsic::Name
+            | Intrinsic::ParentName
             | Intrinsic::StatusMessage
             | Intrinsic::SpanId
             | Intrinsic::ParentId

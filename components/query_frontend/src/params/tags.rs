@@ -232,11 +232,14 @@ fn fixed(field: &Field, filtered: bool) -> Option<Vec<Tag>> {
         return None;
     };
     match intrinsic {
-        Intrinsic::Status if !filtered => Some(keywords(&STATUSES)),
-        Intrinsic::Kind if !filtered => Some(keywords(&KINDS)),
-        Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart => {
-            (!filtered).then(Vec::new)
-        }
+        Intrinsic::Status | Intrinsic::ParentStatus if !filtered => Some(keywords(&STATUSES)),
+        Intrinsic::Kind | Intrinsic::ParentKind if !filtered => Some(keywords(&KINDS)),
+        Intrinsic::Duration
+        | Intrinsic::TraceDuration
+        | Intrinsic::EventTimeSinceStart
+        | Intrinsic::SelfTime
+        | Intrinsic::CriticalTime
+        | Intrinsic::ParentDuration => (!filtered).then(Vec::new),
         Intrinsic::SpanId
         | Intrinsic::ParentId
         | Intrinsic::TraceId

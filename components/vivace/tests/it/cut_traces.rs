@@ -25,7 +25,7 @@ const TRACES: u64 = 700;
 /// Blocks that each trace is cut into.
 const CUTS: u64 = 3;
 
-const SEARCHES: [&str; 18] = [
+const SEARCHES: [&str; 22] = [
     "{ status = error } | count() >= 6",
     "{ } | by(resource.service.name) | count() > 6",
     "{ resource.service.name = `a` } > { kind = server }",
@@ -44,8 +44,12 @@ const SEARCHES: [&str; 18] = [
     "{ } | by(resource.service.name) | max(span.number) > 6",
     "{ .zone = `z0` } | sum(span.share) > 1.5",
     "{ span.hidden = nil && rootServiceName = `b` } && { trace:duration > 5ms }",
+    "{ span:selfTime > 3ms && status = error } | select(span:criticalTime)",
+    "{ parent.span.text = `x1` && span.text = `x2` } | select(parent:name, parent.span.list)",
+    "{ status = error } | select(parent.resource.service.name, parent.span.hidden, parent:duration)",
+    "{ } | by(parent.zone) | sum(span:criticalTime) > 2ms",
 ];
-const METRICS: [&str; 8] = [
+const METRICS: [&str; 13] = [
     "{ nestedSetParent < 0 } | rate() by (name)",
     "{ } | count_over_time() by (rootName, span:childCount)",
     "{ kind = server } | compare({ status = error }, 5)",
@@ -54,6 +58,11 @@ const METRICS: [&str; 8] = [
     "{ nestedSetParent < 0 } && { status = error } | sum_over_time(span.number)",
     "{ event.kind = `k1` } >> { } | count_over_time() by (event:name)",
     "{ } >> { } | compare({ status = error }, 5)",
+    "{ rootName = `n1` } | sum_over_time(span:criticalTime) by (resource.service.name, name)",
+    "{ status = error } | quantile_over_time(span:selfTime, .5, .9) by (parent:kind)",
+    "{ kind = server } | rate() by (parent.resource.service.name, resource.service.name)",
+    "{ kind = server } | compare({ parent:status = error }, 5)",
+    "({ name = `n1` } | rate()) / ({ parent:name = `n1` } | rate())",
 ];
 
 fn attribute(key: &str, value: Value) -> KeyValue {
@@ -261,5 +270,40 @@ fn cut_traces_are_queried_like_whole_ones() -> Result {
         assert!(!expected.is_empty(), "{query} counts nothing");
         assert_eq!(found, expected, "{query}");
     }
+    for (path, query) in [
+        (
+            "/api/v2/search/tag/span:selfTime/values",
+            "{ kind = server }",
+        ),
+        (
+            "/api/v2/search/tag/duration/values",
+            "{ parent.span.number = 3 }",
+        ),
+        (
+            "/api/v2/search/tag/parent.span.text/values",
+            "{ span.number = 3 }",
+        ),
+    ] {
+        let values = |server: &Server| -> Result<Vec<String>> {
+            let answer = ask(server, path, query, range)?;
+            let values = list(&answer["tagValues"]).iter();
+            let mut values: Vec<String> = values.map(ToString::to_string).collect();
+            values.sort();
+            Ok(values)
+        };
+        assert!(!values(&whole)?.is_empty(), "{path} has no values");
+        assert_eq!(values(&cut)?, values(&whole)?, "{path}");
+    }
+    // Each trace has one root. Both sums are in seconds.
+    let total = |query: &str| -> Result<f64> {
+        let answer = ask(&cut, "/api/metrics/query", query, range)?;
+        Ok(answer["series"][0]["value"].as_f64().unwrap_or(0.0))
+    };
+    let roots = total("{ nestedSetParent < 0 } | sum_over_time(duration)")?;
+    let critical = total("{ } | sum_over_time(span:criticalTime)")?;
+    assert!(
+        roots > 0.0 && (roots - critical).abs() < 1e-9,
+        "{roots} {critical}"
+    );
     Ok(())
 }

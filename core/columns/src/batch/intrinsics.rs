@@ -13,11 +13,15 @@ use super::traces::TraceFacts;
 use crate::cells::{CellKind, Cells, Kinds, known_kind, known_status, lasting};
 use crate::column::Column;
 use crate::strings::Strings;
+use crate::tree::TreeColumn;
 
 /// What a column of another kind needs first.
 pub(crate) enum Needs {
     Facts,
     Nested,
+    Tree(TreeColumn),
+    /// The tree, and this column of the parents.
+    Parents(Column),
     /// The column has no values anywhere.
     Nothing,
 }
@@ -35,7 +39,8 @@ pub(crate) fn needs(column: &Column) -> Option<Needs> {
             | Intrinsic::ChildCount,
         ) => Some(Needs::Nested),
         Column::Intrinsic(Intrinsic::Parent) => Some(Needs::Nothing),
-        _ => None,
+        _ => (TreeColumn::of(column).map(Needs::Tree))
+            .or_else(|| column.in_parent().map(Needs::Parents)),
     }
 }
 
@@ -78,6 +83,7 @@ pub(super) async fn plain(
         }
         Column::Intrinsic(intrinsic) => *intrinsic,
         Column::Attribute(..) | Column::TraceStart | Column::TraceEnd => return None,
+        Column::ParentRow | Column::ParentAttribute(..) => return None,
     };
     let (kind, bits) = match intrinsic {
         Intrinsic::TraceId => {

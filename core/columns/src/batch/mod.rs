@@ -23,6 +23,7 @@ use crate::bitmap::Bitmap;
 use crate::cells::Cells;
 use crate::chunk::{Chunk, ServiceStats};
 use crate::column::{Column, Level};
+use crate::of_parent::of_parents;
 use crate::shape::{Members, Shape};
 use crate::strings::Strings;
 use crate::table::AttributeTable;
@@ -158,6 +159,21 @@ impl Chunk for BatchChunk<'_> {
                 None => self.make(column).await,
                 Some(Needs::Facts) => of_traces.push(column),
                 Some(Needs::Nested) => nested.push(column),
+                Some(Needs::Tree(of)) => {
+                    let (view, pause) = (&self.view, &mut self.pause);
+                    let doubles = doubles_of(&mut self.doubles, view, pause).await;
+                    let bits = nested::of_tree(view, doubles, of, keep, pause).await;
+                    let cells = intrinsics::numbers(column, of.kind(), bits);
+                    self.pause.after(cells.len()).await;
+                    self.columns.insert(column.clone(), cells);
+                }
+                Some(Needs::Parents(source)) => {
+                    let sources = [source, Column::ParentRow];
+                    self.load(&sources, None).await?;
+                    let mut pause = Pacer::new(self.pause.given(), CELLS_PER_PAUSE);
+                    let cells = of_parents(&*self, &sources[0], None, &mut pause).await;
+                    self.columns.insert(column.clone(), cells);
+                }
                 Some(Needs::Nothing) => {
                     let cells = Cells::nil(column.level(), self.shape.spans());
                     self.columns.insert(column.clone(), cells);

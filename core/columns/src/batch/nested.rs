@@ -6,6 +6,8 @@ use vivace_pause::Pacer;
 
 use super::traces::Doubles;
 use crate::bitmap::Bitmap;
+use crate::cells::{known_kind, lasting};
+use crate::tree::{CELLS_PER_TREE_SPAN, Tree, TreeColumn, TreeSpan};
 
 /// By span; those of traces that are not in `keep` have no numbers. A span that is there twice has the numbers of the one that counts.
 pub(super) async fn nested(
@@ -48,6 +50,44 @@ pub(super) async fn nested(
         if let Some(of_double) = all.get_mut(double as usize) {
             *of_double = of_kept;
         }
+    }
+    all
+}
+
+/// The same for the bits of a column that is computed from parent IDs.
+pub(super) async fn of_tree(
+    view: &View<'_>,
+    doubles: &Doubles,
+    column: TreeColumn,
+    keep: Option<&Bitmap>,
+    pause: &mut Pacer,
+) -> Vec<u64> {
+    let mut all = vec![0; view.span_count()];
+    let (mut tree, mut counted) = (Tree::default(), Vec::<usize>::new());
+    let (ids, parents, kinds) = (view.span_ids(), view.parent_span_ids(), view.kinds());
+    let (starts, durations) = (view.start_unix_nanos(), view.duration_nanos());
+    let keep = keep.filter(|_| !column.is_for_all());
+    for (trace, (_, rows)) in view.trace_runs().enumerate() {
+        if keep.is_some_and(|keep| !keep.contains(trace as u32)) {
+            continue;
+        }
+        counted.clear();
+        counted.extend(doubles.without(rows));
+        tree.build(counted.iter().map(|&row| TreeSpan {
+            id: u64::from_be_bytes(ids.get(row)),
+            parent_id: u64::from_be_bytes(parents.get(row)),
+            start: starts.get(row),
+            duration: lasting(durations.get(row)),
+            kind: known_kind(kinds.get(row)),
+        }));
+        let bits = tree.bits(column, |place| counted[place as usize] as u32);
+        for (&row, &bits) in counted.iter().zip(bits) {
+            all[row] = bits;
+        }
+        pause.after(counted.len() * CELLS_PER_TREE_SPAN).await;
+    }
+    for &(double, kept) in doubles.rows() {
+        all[double as usize] = all[kept as usize];
     }
     all
 }

@@ -1,10 +1,12 @@
-//! Numbers of children for blocks that don't have them (block-format.md §3.6).
+//! What is computed from parent IDs: columns of the tree, and numbers of children for blocks that don't have them (block-format.md §3.6).
 
 use vivace_block::nested::{Child, NestedSets};
 
 use super::source::{LeafData, Source};
-use crate::cells::lasting;
+use super::strings::span_id;
+use crate::cells::{known_kind, lasting};
 use crate::shape::Shape;
+use crate::tree::{CELLS_PER_TREE_SPAN, TreeColumn, TreeSpan};
 
 /// Span ids, ids of parents, kinds and times of the spans of some traces.
 pub(super) struct Tree {
@@ -25,13 +27,8 @@ fn key(id: &[u8]) -> u64 {
 }
 
 impl Tree {
-    /// One number for each span of `traces`, whose first span `ids` and the others begin with. None: they don't have as many.
-    pub async fn child_counts(
-        &self,
-        shape: &Shape,
-        traces: std::ops::Range<u32>,
-        source: &mut Source<'_>,
-    ) -> Option<Vec<u64>> {
+    /// The first span of `traces`, which `ids` and the others begin with, and the number of spans. None: they don't have as many.
+    fn spans(&self, shape: &Shape, traces: &std::ops::Range<u32>) -> Option<(usize, usize)> {
         let first = shape.spans_of(traces.start).start as usize;
         let last = shape.trace_starts.get(traces.end as usize).copied()? as usize;
         let count = last.checked_sub(first)?;
@@ -42,9 +39,44 @@ impl Tree {
             &self.starts,
             &self.durations,
         ];
-        if all.iter().any(|data| data.page.values.len() != count) {
-            return None;
+        (all.iter().all(|data| data.page.values.len() == count)).then_some((first, count))
+    }
+
+    /// The bits of a column for each span of `traces`. None: see `spans`.
+    pub async fn bits(
+        &self,
+        column: TreeColumn,
+        shape: &Shape,
+        traces: std::ops::Range<u32>,
+        source: &mut Source<'_>,
+    ) -> Option<Vec<u64>> {
+        let (first, count) = self.spans(shape, &traces)?;
+        let (mut all, mut tree) = (Vec::with_capacity(count), crate::Tree::default());
+        let int = |data: &LeafData, index: usize| data.page.values.int(index).unwrap_or(0);
+        for trace in traces {
+            let spans = shape.spans_of(trace);
+            let indexes = spans.start as usize - first..spans.end as usize - first;
+            tree.build(indexes.map(|index| TreeSpan {
+                id: span_id(self.ids.bytes(index)),
+                parent_id: span_id(self.parents.bytes(index)),
+                start: int(&self.starts, index).cast_unsigned(),
+                duration: lasting(int(&self.durations, index).cast_unsigned()),
+                kind: known_kind(int(&self.kinds, index) as i32),
+            }));
+            all.extend_from_slice(tree.bits(column, |place| spans.start + place));
+            source.worked(spans.len() * CELLS_PER_TREE_SPAN).await;
         }
+        Some(all)
+    }
+
+    /// The same for the numbers of children.
+    pub async fn child_counts(
+        &self,
+        shape: &Shape,
+        traces: std::ops::Range<u32>,
+        source: &mut Source<'_>,
+    ) -> Option<Vec<u64>> {
+        let (first, count) = self.spans(shape, &traces)?;
         let mut counts = Vec::with_capacity(count);
         let mut sets = NestedSets::default();
         let mut by_id = Vec::new();

@@ -32,7 +32,7 @@ pub(super) fn leaf_of(column: &Column) -> Option<(Leaf, Make)> {
         Column::TraceStart => (Leaf::TraceStartUnixNano, number(CellKind::Int)),
         Column::TraceEnd => (Leaf::TraceEndUnixNano, number(CellKind::Int)),
         Column::TraceState => (Leaf::TraceState, Make::Text),
-        Column::Attribute(..) => return None,
+        Column::Attribute(..) | Column::ParentRow | Column::ParentAttribute(..) => return None,
         Column::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::Duration => (Leaf::SpanDurationNano, number(CellKind::Duration)),
             Intrinsic::Name => (Leaf::SpanName, Make::Text),
@@ -42,7 +42,13 @@ pub(super) fn leaf_of(column: &Column) -> Option<(Leaf, Make)> {
             Intrinsic::SpanId => (Leaf::SpanId, Make::SpanId),
             Intrinsic::ParentId => (Leaf::ParentSpanId, Make::SpanId),
             Intrinsic::ChildCount => (Leaf::ChildCount, number(CellKind::Int)),
-            Intrinsic::Parent => return None,
+            Intrinsic::Parent
+            | Intrinsic::SelfTime
+            | Intrinsic::CriticalTime
+            | Intrinsic::ParentName
+            | Intrinsic::ParentKind
+            | Intrinsic::ParentStatus
+            | Intrinsic::ParentDuration => return None,
             Intrinsic::TraceId => (Leaf::TraceId, Make::TraceId),
             Intrinsic::TraceDuration => (Leaf::TraceDurationNano, number(CellKind::Duration)),
             Intrinsic::TraceRootName => (Leaf::RootSpanName, Make::Text),

@@ -20,11 +20,13 @@ use crate::bitmap::Bitmap;
 use crate::cells::{CellKind, Cells, is_told};
 use crate::chunk::{Chunk, ServiceStats};
 use crate::column::{Column, Level};
+use crate::of_parent::of_parents;
 use crate::reader::status;
 use crate::recode::Pool;
 use crate::shape::{Members, Shape};
 use crate::strings::Strings;
 use crate::table::AttributeTable;
+use crate::tree::{CELLS_PER_TREE_SPAN, Tree, TreeColumn, TreeSpan};
 
 /// Sorting or numbering a span takes about as long as making so many cells.
 const CELLS_PER_SPAN: usize = 8;
@@ -184,6 +186,24 @@ impl JoinedChunk {
         all
     }
 
+    async fn of_tree(&mut self, column: TreeColumn, keep: Option<&Bitmap>) -> Vec<u64> {
+        let (mut all, mut tree) = (vec![0; self.spans.len()], Tree::default());
+        for trace in kept(self.shape.traces(), keep.filter(|_| !column.is_for_all())) {
+            let rows = self.rows(trace);
+            tree.build(self.spans[rows.clone()].iter().map(|span| TreeSpan {
+                id: span.id,
+                parent_id: span.parent,
+                start: span.start,
+                duration: span.duration,
+                kind: span.kind.into(),
+            }));
+            let first = rows.start as u32;
+            all[rows.clone()].copy_from_slice(tree.bits(column, |place| first + place));
+            self.pause.after(rows.len() * CELLS_PER_TREE_SPAN).await;
+        }
+        all
+    }
+
     /// None: it is no column of a `Span`.
     async fn of_spans(&mut self, column: &Column) -> Option<Cells> {
         let (kind, bits): (_, fn(&Span) -> u64) = match column {
@@ -250,6 +270,16 @@ impl Chunk for JoinedChunk {
                         trees = self.trees(keep).await;
                     }
                     Some(of_nested(&trees, column))
+                }
+                (_, Some(Needs::Tree(of))) => {
+                    let bits = self.of_tree(of, keep).await;
+                    Some(numbers(column, of.kind(), bits))
+                }
+                (_, Some(Needs::Parents(source))) => {
+                    let sources = [source, Column::ParentRow];
+                    self.load(&sources, None).await?;
+                    let mut pause = Pacer::new(self.pause.given(), CELLS_PER_PAUSE);
+                    Some(of_parents(&*self, &sources[0], None, &mut pause).await)
                 }
                 _ => self.of_spans(column).await,
             };

@@ -85,6 +85,8 @@ impl<'i> Joining<'i> {
     /// `ids` ascending.
     pub fn new(ids: &'i [TraceId], looked: &Looked) -> Self {
         let mut looked = looked.clone();
+        let sources: Vec<_> = (looked.columns.iter().filter_map(Column::in_parent)).collect();
+        looked.columns.extend(sources);
         looked.columns.extend([NAME, service()]);
         looked.columns.retain(|column| {
             column.level() != Level::Trace && needs(column).is_none() && !OF_SPANS.contains(column)

@@ -49,6 +49,10 @@ fn trees_and_traces_are_made_without_an_allocation_per_span() {
         Column::Intrinsic(Intrinsic::TraceRootName),
         Column::Intrinsic(Intrinsic::NestedSetLeft),
         Column::Intrinsic(Intrinsic::NestedSetParent),
+        Column::Intrinsic(Intrinsic::SelfTime),
+        Column::Intrinsic(Intrinsic::CriticalTime),
+        Column::Intrinsic(Intrinsic::ParentName),
+        Column::ParentAttribute(Level::Resource, "service.name".into()),
     ];
     let allocations = |traces| {
         let batch = batch(traces, 10);

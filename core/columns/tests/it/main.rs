@@ -5,6 +5,7 @@ mod batch;
 mod group;
 #[path = "../../../model/tests/it/support/mod.rs"]
 mod support;
+mod times;
 #[path = "../../../block_writer/tests/it/tree.rs"]
 mod tree;
 

@@ -40,6 +40,8 @@ pub struct Needs {
     pub links: bool,
     /// Values of whole traces.
     pub traces: bool,
+    /// Among these, one that `Field::is_of_tree`.
+    pub tree: bool,
 }
 
 impl Needs {
@@ -48,6 +50,7 @@ impl Needs {
             events: self.events || other.events,
             links: self.links || other.links,
             traces: self.traces || other.traces,
+            tree: self.tree || other.tree,
         }
     }
 
@@ -68,7 +71,8 @@ impl Needs {
         Self {
             events: has(Level::Event),
             links: has(Level::Link),
-            traces: (has(Level::Trace) && !is_id) || of_tree,
+            traces: (has(Level::Trace) && !is_id) || of_tree || field.is_of_tree(),
+            tree: field.is_of_tree(),
         }
     }
 
@@ -293,10 +297,11 @@ impl Node {
     }
 }
 
-/// Columns of few owners are cheap, generic attributes of spans are dear.
+/// Columns of few owners are cheap, generic attributes of spans are dear, and trees dearer.
 fn of_field(field: &Field) -> u32 {
     let columns = Column::of_field(field);
     let cost = |column: &Column| match (column, column.level()) {
+        _ if column.is_of_tree() => 12,
         (_, Level::Trace | Level::Resource | Level::Scope) => 1,
         (Column::Attribute(..), Level::Span) => 6,
         (_, Level::Span) => 3,

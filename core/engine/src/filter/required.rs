@@ -62,6 +62,10 @@ impl Node {
 }
 
 fn in_any_column(field: &Field, required: impl Fn(Column) -> Required) -> Required {
+    // The value is computed, or is that of a span which may be in another part of the trace.
+    if field.is_of_tree() {
+        return Required::NOTHING;
+    }
     Required::any(Column::of_field(field).into_iter().map(required))
 }
 

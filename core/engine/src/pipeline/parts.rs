@@ -64,7 +64,7 @@ impl First {
     /// What a place says of a trace: of the filters that were looked at, those with a span in it.
     #[inline]
     pub(super) fn met(&self, plan: &Plan, shape: &Shape, bound: &SpanBound, trace: u32) -> Met {
-        if plan.needs.traces {
+        if plan.matches_by_traces {
             // A part can't judge what depends on the whole.
             return Met::ANY;
         }

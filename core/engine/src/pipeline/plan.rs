@@ -31,6 +31,8 @@ pub struct Plan {
     /// No trace with fewer candidates matches.
     pub(crate) least_spans: usize,
     pub(crate) needs: Needs,
+    /// Which spans match depends on values of whole traces, not only what is read off them.
+    pub(crate) matches_by_traces: bool,
     pub(crate) visible: Vec<VisibleField>,
     pub(crate) dedicated: Dedicated,
 }
@@ -140,7 +142,10 @@ impl Plan {
             true => builder.compiler.any_of(&conditions)?,
             false => Vec::new(),
         };
-        let of_exprs = builder.exprs.iter().flat_map(|expr| &expr.fields);
+        for field in builder.exprs.iter().flat_map(|expr| &expr.fields) {
+            needs = needs.or(Needs::of_field(field));
+        }
+        let matches_by_traces = needs.traces;
         let selected = pipeline
             .elements
             .iter()
@@ -148,7 +153,7 @@ impl Plan {
                 Element::Select(fields) => Some(fields),
                 _ => None,
             });
-        for field in of_exprs.chain(also).chain(selected.flatten()) {
+        for field in also.iter().chain(selected.flatten()) {
             needs = needs.or(Needs::of_field(field));
         }
         for field in fields {
@@ -169,6 +174,7 @@ impl Plan {
             is_simple,
             is_structural: builder.is_structural,
             needs,
+            matches_by_traces,
             visible: collector.fields,
             dedicated: dedicated.clone(),
         })

@@ -134,7 +134,9 @@ fn set_apart(
     let Some(is_elsewhere) = scope.elsewhere else {
         return Vec::new();
     };
-    let all = plan.needs.traces.then(|| Bitmap::full(candidates.len()));
+    let all = plan
+        .matches_by_traces
+        .then(|| Bitmap::full(candidates.len()));
     // A loop of its own: look-ups in a large set then wait for memory side by side.
     let traces: Vec<_> = apart(chunk, all.as_ref().unwrap_or(candidates), is_elsewhere).collect();
     let mut taken = Bitmap::empty(candidates.len());

@@ -8,7 +8,7 @@ use vivace_model::{SpanId, TraceId};
 use vivace_traceql::{Field, Intrinsic, Scope, Static};
 
 use crate::expression::passes;
-use crate::fields::{Slot, of_member, of_members, without_member};
+use crate::fields::{Slot, in_parent, of_member, of_members, without_member};
 use crate::pipeline::{Condition, Query, Run, Set};
 use crate::value::V;
 
@@ -48,6 +48,8 @@ fn visible(query: &Query<'_>, field: &Field, value: &V) -> Option<V> {
 
 fn levels(field: &Field) -> &'static [Level] {
     match field {
+        // They belong to the child.
+        Field::Attribute(attribute) if attribute.parent => &[Level::Span, Level::Span],
         Field::Attribute(attribute) => match attribute.scope {
             Scope::Unscoped => &[Level::Span, Level::Resource],
             Scope::Span => &[Level::Span],
@@ -114,6 +116,7 @@ fn listed(run: &Run<'_>, field: &Field, span: usize) -> Vec<Static> {
         let nil = Static::String("nil".into());
         let is_dedicated = || {
             let level = levels(field).get(number).copied();
+            let level = level.filter(|_| in_parent(field).is_none());
             level.is_some_and(|level| {
                 let key = field.bare_key().to_owned();
                 query.reading.dedicated.contains(&(level, key))
@@ -157,7 +160,11 @@ fn span_result(run: &Run<'_>, number: usize) -> SpanResult {
         }
         if is_listed(field) {
             let values = listed(run, field, number).into_iter();
-            attributes.extend(values.map(|value| (field.bare_key().into(), value)));
+            let key = match in_parent(field) {
+                Some(_) => field.to_string(),
+                None => field.bare_key().to_owned(),
+            };
+            attributes.extend(values.map(|value| (key.as_str().into(), value)));
         }
     }
     SpanResult {

@@ -24,6 +24,7 @@ impl Reading {
         };
         let has = |level| self.dedicated.contains(&(level, attribute.key.to_string()));
         match attribute.scope {
+            _ if attribute.parent => false,
             Scope::Unscoped => has(Level::Span) || has(Level::Resource),
             Scope::Span => has(Level::Span),
             Scope::Resource => has(Level::Resource),

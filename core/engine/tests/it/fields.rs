@@ -89,6 +89,18 @@ pub fn span_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
+/// Of a field of the parent scope: the one that is read on the parent.
+pub fn in_parent(field: &Field) -> Option<Field> {
+    Some(match field {
+        Field::Attribute(one) if one.parent => Field::attribute(one.scope, &one.key),
+        Field::Intrinsic(Intrinsic::ParentName) => Field::Intrinsic(Intrinsic::Name),
+        Field::Intrinsic(Intrinsic::ParentKind) => Field::Intrinsic(Intrinsic::Kind),
+        Field::Intrinsic(Intrinsic::ParentStatus) => Field::Intrinsic(Intrinsic::Status),
+        Field::Intrinsic(Intrinsic::ParentDuration) => Field::Intrinsic(Intrinsic::Duration),
+        _ => return None,
+    })
+}
+
 /// Whether a field is one of events, and of links.
 pub fn of_members(field: &Field) -> (bool, bool) {
     match field {
@@ -182,6 +194,12 @@ impl<'a> Context<'a> {
 
     /// By column of the field, in the order in which a value is looked for. Not of events and links.
     pub fn slots(&self, field: &Field, span: usize) -> Vec<Slot> {
+        if let Some(own) = in_parent(field) {
+            return match self.tree.named_parent[span] {
+                Some(parent) => self.slots(&own, parent),
+                None => vec![Slot::Missing; self.slots(&own, span).len()],
+            };
+        }
         let number = span;
         let span = &self.trace.spans[number];
         let scope = &self.data.scopes[span.scope];
@@ -224,6 +242,8 @@ impl<'a> Context<'a> {
             Intrinsic::SpanId => text(&span_id(span.id)),
             Intrinsic::ParentId => text(&span_id(span.parent.unwrap_or(0))),
             Intrinsic::ChildCount => int(self.tree.child_count[number]),
+            Intrinsic::SelfTime => duration(self.tree.self_time[number]),
+            Intrinsic::CriticalTime => duration(self.tree.critical_time[number]),
             Intrinsic::TraceId => text(&trace_id(&self.trace.id)),
             Intrinsic::TraceDuration => duration(self.end() - self.start()),
             Intrinsic::TraceRootName => text(self.root().map_or("", |root| &root.name)),

@@ -3,8 +3,8 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use vivace_traceql::{
-    Aggregate, Arithmetic, BinaryOp, Body, Compare, Condition, Element, Expr, Field, Form,
-    Intrinsic, Kind, Pipeline, Query, Relation, ScalarExpr, ScalarFilter, Scope, SpansetExpr,
+    Aggregate, Arithmetic, Attribute, BinaryOp, Body, Compare, Condition, Element, Expr, Field,
+    Form, Intrinsic, Kind, Pipeline, Query, Relation, ScalarExpr, ScalarFilter, Scope, SpansetExpr,
     SpansetOp, Static, Status, UnaryOp, validate,
 };
 
@@ -58,9 +58,14 @@ fn attribute_scope() -> BoxedStrategy<Scope> {
 
 pub fn attribute() -> BoxedStrategy<Field> {
     let key = prop_oneof![3 => Just("a"), 3 => Just("b"), 6 => one_of(&KEYS), 1 => Just("none")];
+    let scope = one_of(&[Scope::Unscoped, Scope::Span, Scope::Resource]);
+    let of_parent = (scope, one_of(&KEYS)).prop_map(|(scope, key)| {
+        let (parent, key) = (true, key.into());
+        Field::Attribute(Attribute { scope, parent, key })
+    });
     let any = (attribute_scope(), key).prop_map(|(scope, key)| Field::attribute(scope, key));
     // One field often, so that several parts of a query read it.
-    prop_oneof![1 => Just(Field::attribute(Scope::Span, "a")), 2 => any].boxed()
+    prop_oneof![2 => Just(Field::attribute(Scope::Span, "a")), 4 => any, 1 => of_parent].boxed()
 }
 
 pub fn field() -> BoxedStrategy<Field> {
@@ -85,16 +90,23 @@ fn literal_of(field: &Field) -> BoxedStrategy<Static> {
             Intrinsic::Duration
             | Intrinsic::TraceDuration
             | Intrinsic::EventTimeSinceStart
+            | Intrinsic::SelfTime
+            | Intrinsic::CriticalTime
+            | Intrinsic::ParentDuration
             | Intrinsic::ChildCount
             | Intrinsic::NestedSetLeft
             | Intrinsic::NestedSetRight
             | Intrinsic::NestedSetParent => number(),
-            Intrinsic::Status => one_of(&[Status::Error, Status::Ok, Status::Unset])
-                .prop_map(Static::Status)
-                .boxed(),
-            Intrinsic::Kind => one_of(&[Kind::Client, Kind::Server, Kind::Internal])
-                .prop_map(Static::Kind)
-                .boxed(),
+            Intrinsic::Status | Intrinsic::ParentStatus => {
+                one_of(&[Status::Error, Status::Ok, Status::Unset])
+                    .prop_map(Static::Status)
+                    .boxed()
+            }
+            Intrinsic::Kind | Intrinsic::ParentKind => {
+                one_of(&[Kind::Client, Kind::Server, Kind::Internal])
+                    .prop_map(Static::Kind)
+                    .boxed()
+            }
             Intrinsic::SpanId | Intrinsic::ParentId | Intrinsic::LinkSpanId => {
                 let mut texts: Vec<String> = IDS.iter().map(|id| span_id(*id)).collect();
                 texts.extend([
@@ -183,6 +195,9 @@ pub fn numeric() -> BoxedStrategy<Expr> {
         Intrinsic::NestedSetLeft,
         Intrinsic::ChildCount,
         Intrinsic::TraceDuration,
+        Intrinsic::SelfTime,
+        Intrinsic::CriticalTime,
+        Intrinsic::ParentDuration,
     ];
     let intrinsic = prop::sample::select(numbers.to_vec());
     let leaf = prop_oneof![

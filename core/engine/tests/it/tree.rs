@@ -1,8 +1,9 @@
 //! Parents, and the numbers of nested sets (traceql.md §5.5), by walking from child to parent.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
-use crate::data::Trace;
+use crate::data::{Span, Trace};
 
 /// OTLP's kinds.
 const SERVER: i32 = 2;
@@ -18,6 +19,57 @@ pub struct Tree {
     pub child_count: Vec<i64>,
     /// Left, right and parent.
     pub numbers: Vec<(i64, i64, i64)>,
+    /// Its parent, also in a trace without a root.
+    pub named_parent: Vec<Option<usize>>,
+    pub self_time: Vec<u64>,
+    pub critical_time: Vec<u64>,
+}
+
+fn time(span: &Span) -> Range<u64> {
+    span.start..span.start + span.duration
+}
+
+fn children(parents: &[Option<usize>], of: usize) -> Vec<usize> {
+    (0..parents.len())
+        .filter(|at| parents[*at] == Some(of))
+        .collect()
+}
+
+/// Cuts the span at every start and end, and adds up the pieces that no child has.
+fn self_time(spans: &[Span], parents: &[Option<usize>], of: usize) -> u64 {
+    let (own, children) = (time(&spans[of]), children(parents, of));
+    let cuts = spans.iter().flat_map(|span| [span.start, time(span).end]);
+    let mut cuts: Vec<u64> = cuts.map(|cut| cut.clamp(own.start, own.end)).collect();
+    cuts.sort_unstable();
+    let is_free = |now: &u64| !children.iter().any(|at| time(&spans[*at]).contains(now));
+    let free = cuts.windows(2).filter(|piece| is_free(&piece[0]));
+    free.map(|piece| piece[1] - piece[0]).sum()
+}
+
+/// Gives some time to siblings, from its end on. Returns how much they take.
+fn divide(
+    spans: &[Span],
+    parents: &[Option<usize>],
+    siblings: &[usize],
+    within: Range<u64>,
+    times: &mut [u64],
+) -> u64 {
+    let from = |at: usize| spans[at].start.max(within.start);
+    let to = |at: usize| time(&spans[at]).end.min(within.end);
+    let rank = |at: &usize| (Reverse(to(*at)), from(*at), spans[*at].id, spans[*at].kind);
+    let (mut until, mut taken) = (within.end, 0);
+    loop {
+        let waiting = siblings.iter().copied();
+        let waiting = waiting.filter(|at| from(*at) < to(*at).min(until));
+        let Some(at) = waiting.min_by_key(rank) else {
+            return taken;
+        };
+        let own = from(at)..to(at).min(until);
+        let below = divide(spans, parents, &children(parents, at), own.clone(), times);
+        times[at] = own.end - own.start - below;
+        taken += own.end - own.start;
+        until = own.start;
+    }
 }
 
 impl Tree {
@@ -52,6 +104,16 @@ impl Tree {
             longest(id, Some(wanted)).or(longest(id, None))
         };
         let is_root: Vec<bool> = (0..count).map(|at| named(at) == Some(at)).collect();
+        let parent_of = |span: usize| named(span).filter(|parent| *parent != span);
+        let parent: Vec<Option<usize>> = (0..count).map(parent_of).collect();
+        let self_time = (0..count).map(|at| self_time(spans, &parent, at)).collect();
+        let is_top = |at: &usize| match is_root.contains(&true) {
+            true => is_root[*at],
+            false => parent[*at].is_none(),
+        };
+        let tops: Vec<usize> = (0..count).filter(is_top).collect();
+        let mut critical_time = vec![0; count];
+        divide(spans, &parent, &tops, 0..u64::MAX, &mut critical_time);
         if !is_root.contains(&true) {
             return Self {
                 parent: vec![None; count],
@@ -59,10 +121,11 @@ impl Tree {
                 is_numbered: vec![false; count],
                 child_count: vec![0; count],
                 numbers: vec![(0, 0, 0); count],
+                named_parent: parent,
+                self_time,
+                critical_time,
             };
         }
-        let parent_of = |span: usize| named(span).filter(|parent| *parent != span);
-        let parent: Vec<Option<usize>> = (0..count).map(parent_of).collect();
         let reaches_root = |span: usize| {
             let mut at = Some(span);
             for _ in 0..=count {
@@ -80,6 +143,9 @@ impl Tree {
                 .map(|of| parent.iter().filter(|one| **one == Some(of)).count() as i64)
                 .collect(),
             numbers: vec![(0, 0, 0); count],
+            named_parent: parent.clone(),
+            self_time,
+            critical_time,
             is_root,
             parent,
         };

@@ -160,6 +160,7 @@ pub(super) fn levels(expr: &Expr) -> (bool, bool) {
             TraceDuration | TraceRootName | TraceRootService | ChildCount | NestedSetLeft
             | NestedSetRight | NestedSetParent,
         ) => of_trace = true,
+        _ if field.is_of_tree() => of_trace = true,
         _ => of_span = true,
     });
     (of_trace, of_span)

@@ -138,6 +138,8 @@ fn traceql_that_needs_the_tree_is_joined() {
         "{} >> {}",
         "{} | count() > 2",
         "{ span:childCount > 2 }",
+        "{ span:selfTime > 1s }",
+        "{ status = error && parent.span.a = 1 }",
         "{ duration > trace:duration / 2 }",
         "{ kind = server && (status = error || trace:duration > 1s) }",
     ] {

@@ -18,7 +18,7 @@ pub enum Scope {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Attribute {
     pub scope: Scope,
-    /// `parent.x`, `parent.span.x`, `parent.resource.x`: parsed, then refused outside metrics functions, where it reads as missing.
+    /// `parent.x`, `parent.span.x`, `parent.resource.x`: what the parent span has. Missing for a root and for an orphan.
     pub parent: bool,
     pub key: Arc<str>,
 }
@@ -49,11 +49,19 @@ pub enum Intrinsic {
     NestedSetLeft,
     NestedSetRight,
     NestedSetParent,
+    /// The duration, less the time in which children run.
+    SelfTime,
+    /// The part of the trace's critical path that is in the span and in none of its children.
+    CriticalTime,
+    ParentName,
+    ParentKind,
+    ParentStatus,
+    ParentDuration,
 }
 
 impl Intrinsic {
     /// In the order of their declaration.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 28] = [
         Self::Duration,
         Self::Name,
         Self::Status,
@@ -76,7 +84,29 @@ impl Intrinsic {
         Self::NestedSetLeft,
         Self::NestedSetRight,
         Self::NestedSetParent,
+        Self::SelfTime,
+        Self::CriticalTime,
+        Self::ParentName,
+        Self::ParentKind,
+        Self::ParentStatus,
+        Self::ParentDuration,
     ];
+
+    /// Of `parent:name` and its like: what is read on the parent span.
+    pub fn in_parent(self) -> Option<Self> {
+        match self {
+            Self::ParentName => Some(Self::Name),
+            Self::ParentKind => Some(Self::Kind),
+            Self::ParentStatus => Some(Self::Status),
+            Self::ParentDuration => Some(Self::Duration),
+            _ => None,
+        }
+    }
+
+    /// Whether it is computed from the tree of parent IDs, which only the whole trace has.
+    pub fn is_of_tree(self) -> bool {
+        matches!(self, Self::SelfTime | Self::CriticalTime) || self.in_parent().is_some()
+    }
 }
 
 /// A reference to a value of a span.

@@ -55,6 +55,7 @@ impl<'a> Token<'a> {
             Self::Scope(scope) => match *scope {
                 "trace" => "trace:",
                 "span" => "span:",
+                "parent" => "parent:",
                 "event" => "event:",
                 "link" => "link:",
                 _ => "instrumentation:",

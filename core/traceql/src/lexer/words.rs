@@ -67,6 +67,12 @@ const SCOPED_INTRINSICS: &[(&str, &str, Intrinsic)] = &[
     ("span", "id", Intrinsic::SpanId),
     ("span", "parentID", Intrinsic::ParentId),
     ("span", "childCount", Intrinsic::ChildCount),
+    ("span", "selfTime", Intrinsic::SelfTime),
+    ("span", "criticalTime", Intrinsic::CriticalTime),
+    ("parent", "name", Intrinsic::ParentName),
+    ("parent", "kind", Intrinsic::ParentKind),
+    ("parent", "status", Intrinsic::ParentStatus),
+    ("parent", "duration", Intrinsic::ParentDuration),
     ("event", "name", Intrinsic::EventName),
     ("event", "timeSinceStart", Intrinsic::EventTimeSinceStart),
     ("link", "traceID", Intrinsic::LinkTraceId),
@@ -102,7 +108,14 @@ const DOT_SCOPES: &[(&str, Scope)] = &[
     ("instrumentation", Scope::Instrumentation),
 ];
 
-const COLON_SCOPES: &[&str] = &["trace", "span", "event", "link", "instrumentation"];
+const COLON_SCOPES: &[&str] = &[
+    "trace",
+    "span",
+    "parent",
+    "event",
+    "link",
+    "instrumentation",
+];
 
 fn find<T: Copy>(table: &[(&str, T)], word: &str) -> Option<T> {
     table

@@ -32,6 +32,12 @@ impl Intrinsic {
             Self::NestedSetLeft => "nestedSetLeft",
             Self::NestedSetRight => "nestedSetRight",
             Self::NestedSetParent => "nestedSetParent",
+            Self::SelfTime => "span:selfTime",
+            Self::CriticalTime => "span:criticalTime",
+            Self::ParentName => "parent:name",
+            Self::ParentKind => "parent:kind",
+            Self::ParentStatus => "parent:status",
+            Self::ParentDuration => "parent:duration",
         }
     }
 }

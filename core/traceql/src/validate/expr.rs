@@ -67,9 +67,10 @@ impl Checker {
     }
 }
 
-/// Intrinsics and the service name have a value on every span.
+/// Intrinsics and the service name have a value on every span, but not every span has a parent.
 fn is_never_nil(field: &Field) -> bool {
     match field {
+        _ if field.is_of_parent() => false,
         Field::Intrinsic(_) => true,
         Field::Attribute(attribute) => {
             attribute.scope == Scope::Resource && &*attribute.key == "service.name"

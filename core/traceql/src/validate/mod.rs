@@ -7,7 +7,8 @@ mod metrics;
 pub use error::ValidationError;
 
 use crate::ast::{
-    Aggregate, Body, Element, Field, Pipeline, Query, ScalarExpr, ScalarFilter, SpansetExpr,
+    Aggregate, Body, Element, Field, Intrinsic, Pipeline, Query, ScalarExpr, ScalarFilter,
+    SpansetExpr,
 };
 use crate::types::{Mismatch, Type, check_binary, of_binary};
 use error::text;
@@ -115,9 +116,9 @@ impl Checker {
     }
 }
 
-/// Fields of the parent span parse, but nothing reads them.
+/// `parent` alone parses, but has no value.
 fn supported(field: &Field) -> Result<(), ValidationError> {
-    if field.is_of_parent() {
+    if *field == Field::Intrinsic(Intrinsic::Parent) {
         return Err(ValidationError::NotYetSupported(format!(
             "{} (the parent span) is",
             text(field)

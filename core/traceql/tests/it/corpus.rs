@@ -1,15 +1,15 @@
 //! Every recorded query is classified and printed as recorded.
 
-use vivace_traceql::{parse, validate};
+use vivace_traceql::{parse, reads_tree, validate};
 
 use crate::support::{corpus, recorded_queries};
 
 #[test]
 fn the_corpus_is_whole() {
     let count = |group: &str| corpus().iter().filter(|case| case.group == group).count();
-    assert_eq!(count("valid"), 270);
+    assert_eq!(count("valid"), 276);
     assert_eq!(count("parse_error"), 219);
-    assert_eq!(count("type_error"), 118);
+    assert_eq!(count("type_error"), 114);
 }
 
 #[test]
@@ -116,6 +116,7 @@ fn recorded_requests_are_accepted_and_refused_alike() {
             Ok(query) => validate(&query).is_ok(),
             Err(_) => false,
         };
-        assert_eq!(accepted, answered, "{text}");
+        // Tempo does not support the parent scope.
+        assert_eq!(accepted, answered || reads_tree(&text), "{text}");
     }
 }

@@ -128,6 +128,27 @@ fn intrinsics_have_one_name() {
 }
 
 #[test]
+fn fields_of_the_tree_are_told_also_in_half_typed_queries() {
+    for text in [
+        "{ parent:name = nil && parent.resource.service.name = nil }",
+        "{ span: selfTime > 1s }",
+        "{} | sum_over_time(span:criticalTime)",
+        "{} | rate() by (parent.a)",
+    ] {
+        validate(&parse(text).unwrap()).unwrap();
+        assert!(vivace_traceql::reads_tree(text), "{text}");
+    }
+    assert!(vivace_traceql::reads_tree("{ $ & parent.a = 1 && .b = `"));
+    for text in [
+        "{ .parent.a = `parent.a` && span.selfTime = 1 } // parent:name",
+        "{ span:parentID != `` && event:timeSinceStart > 1s } | rate() by (parent)",
+        "{ parent.",
+    ] {
+        assert!(!vivace_traceql::reads_tree(text), "{text}");
+    }
+}
+
+#[test]
 fn numbers() {
     for (text, number) in [
         ("0", 0),
@@ -630,7 +651,9 @@ fn validation_errors_say_what() {
         ),
         ("{ !1 }", "illegal operation for the given type: !1"),
         ("{ -name }", "illegal operation for the given type: -name"),
-        ("{ parent.a = 1 }", "not yet supported"),
+        ("{ parent = 1 }", "not yet supported"),
+        ("{ parent:kind = 1 }", "must operate on the same type"),
+        ("{ span:selfTime = nil }", "cannot be nil"),
         (
             "{} | rate() by (.a,.b,.c,.d,.e,.f)",
             "metrics group by 6 values not yet supported",

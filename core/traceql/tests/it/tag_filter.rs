@@ -88,7 +88,7 @@ fn examples() {
         ("{ name = 5 }", "all"),
         ("{ span.a =~ \"[\" }", "all"),
         ("{ span.a = 1 } | 2 < count()", "span.a=1"),
-        ("{ parent.a = 1 }", "all"),
+        ("{ parent.a = 1 }", "parent.a=1"),
         (
             "{ duration > 1s && kind = server }",
             "duration>1s&kind=server",

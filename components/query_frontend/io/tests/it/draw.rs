@@ -175,6 +175,13 @@ const DERIVED: &[&str] = &[
     "nestedSetParent < 0",
     "nestedSetLeft > 1",
     "nestedSetRight < 5",
+    "span:selfTime > 4s",
+    "span:criticalTime > 2s",
+    "parent:name = `get`",
+    "parent:kind = nil",
+    "parent.span.s = `x`",
+    "parent.team = `b`",
+    "parent.resource.service.name = `pay`",
 ];
 
 const FIELDS: &[&str] = &[
@@ -195,6 +202,10 @@ const FIELDS: &[&str] = &[
     "traceDuration",
     "span:childCount",
     "nestedSetLeft",
+    "span:selfTime",
+    "parent:name",
+    "parent.span.n",
+    "parent.resource.team",
     "statusMessage",
 ];
 
@@ -231,6 +242,8 @@ fn metrics() -> String {
         "count_over_time()",
         "sum_over_time(span.n)",
         "max_over_time(traceDuration)",
+        "sum_over_time(span:criticalTime)",
+        "max_over_time(span:selfTime)",
         "quantile_over_time(duration, 0.5)",
         "histogram_over_time(duration)",
     ]);

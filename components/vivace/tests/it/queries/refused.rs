@@ -26,7 +26,7 @@ fn refused() -> Vec<Case> {
             "invalid TraceQL query",
         ),
         case(SEARCH, &q("{ .a =~ \"[\" }"), 400, "invalid regex"),
-        case(SEARCH, &q("{ parent.x = 1 }"), 400, "not yet supported"),
+        case(SEARCH, &q("{ parent = 1 }"), 400, "not yet supported"),
         case(
             SEARCH,
             &q("{ .a =~ \"(x{1000}){1000}\" }"),

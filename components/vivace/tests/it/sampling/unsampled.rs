@@ -120,6 +120,7 @@ fn compare(server: &Server, start: u64) -> Result {
         r#"{ span.user = "u1" } | count() > 2"#,
         r#"{ span.user = "u1" } > { span.user = "u2" }"#,
         "{ trace:duration < 9s && span:childCount = 0 }",
+        r#"{ parent.span.user = "u1" } | select(span:selfTime, span:criticalTime)"#,
     ] {
         same("/api/search", query, &all, &everything, "traces")?;
     }

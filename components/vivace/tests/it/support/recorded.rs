@@ -45,7 +45,7 @@ pub fn post(server: &Server, is_wanted: impl Fn(usize) -> bool) -> Result {
 }
 
 /// Recorded answers that ours differ from on purpose, and why; docs/migrating-from-tempo.md has the same with examples.
-pub const DIFFERENCES: [(&str, &str); 15] = [
+pub const DIFFERENCES: [(&str, &str); 16] = [
     (
         "bad-0322",
         "a search without times has a range; with query_backend_after: 0s Tempo's begins behind its end",
@@ -70,6 +70,10 @@ pub const DIFFERENCES: [(&str, &str); 15] = [
         "Tempo leaves out some ancestors of a &>> where a span is on both sides (3 of 856 traces)",
     ),
     ("search-0136", "the same, written &<<"),
+    (
+        "search-0168",
+        "the parent scope is answered; Tempo refuses it",
+    ),
     (
         "tags-0218",
         "Tempo forgets names of dedicated columns (http.route, url.path, ...)",

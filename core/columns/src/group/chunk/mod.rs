@@ -1,11 +1,12 @@
 //! `Chunk` over rows of a row group.
 
 mod narrow;
+mod parents;
 mod picked;
 mod plan;
 mod texts;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -51,6 +52,8 @@ pub struct GroupChunk<'r> {
     columns: HashMap<Column, Arc<Cells>>,
     /// Those of `columns` that have cells for some traces only, with these.
     picked: HashMap<Column, Arc<[u32]>>,
+    /// Those that were loaded for a range of traces only.
+    partial: HashSet<Column>,
     events: Option<Arc<Members>>,
     links: Option<Arc<Members>>,
     trace_ids: Option<Arc<[TraceId]>>,
@@ -121,6 +124,7 @@ impl<'r> GroupChunk<'r> {
             layout: Arc::default(),
             columns: HashMap::new(),
             picked: HashMap::new(),
+            partial: HashSet::new(),
             events: None,
             links: None,
             trace_ids: None,
@@ -323,6 +327,14 @@ impl Chunk for GroupChunk<'_> {
     async fn load(&mut self, columns: &[Column], keep: Option<&Bitmap>) -> Result<(), LoadError> {
         let traces = self.widened(self.traces(keep));
         let is_whole = traces == (0..self.layout.shape.traces());
+        // These come first, since they load other columns, which may be among the rest.
+        for column in columns {
+            if let Some(source) = column.in_parent()
+                && (self.picked.remove(column).is_some() || !self.columns.contains_key(column))
+            {
+                Box::pin(self.load_of_parents(column, source)).await?;
+            }
+        }
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
         for column in columns {
             if self.picked.remove(column).is_some() {
@@ -363,6 +375,8 @@ impl Chunk for GroupChunk<'_> {
             if is_whole {
                 let name = PartName::Cells(column.clone());
                 self.share(name, self.to_share(&cells), mark);
+            } else {
+                self.partial.insert(column.clone());
             }
             self.columns.insert(column.clone(), cells);
         }
@@ -416,6 +430,8 @@ impl Chunk for GroupChunk<'_> {
     /// Dictionaries are taken to have all strings of their chunk, as Tempo takes them (block-format.md §3.1): a writer that goes over to
     /// plain pages within a chunk makes a block that can't be searched.
     async fn strings_of(&mut self, column: &Column) -> Result<Option<Strings>, LoadError> {
+        let source = column.in_parent();
+        let column = source.as_ref().unwrap_or(column);
         // What is there already costs less than its dictionary.
         let is_kept = self.parts.is_kept();
         let name = PartName::Texts(column.clone());

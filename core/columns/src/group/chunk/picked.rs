@@ -94,6 +94,13 @@ impl GroupChunk<'_> {
         columns: &[Column],
         traces: Arc<[u32]>,
     ) -> Result<(), LoadError> {
+        for column in columns {
+            if let Some(source) = column.in_parent()
+                && !self.has(column, &traces)
+            {
+                Box::pin(self.pick_of_parents(column, source, &traces)).await?;
+            }
+        }
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
         for column in columns {
             let is_planned = plans.iter().any(|(planned, _)| *planned == column);

@@ -18,13 +18,15 @@ use crate::group::named;
 use crate::group::parts::LeafRows;
 use crate::group::places::{Extent, is_service_name, level_index, named_leaves};
 use crate::strings::Strings;
+use crate::tree::TreeColumn;
 
 /// How a column is made.
 #[derive(Clone)]
 pub(super) enum Plan {
     Nil,
     Leaf(usize, Make),
-    ChildCount([usize; 5]),
+    /// Computed from IDs, kinds and times. None: the number of children.
+    Tree([usize; 5], Option<TreeColumn>),
     Attribute {
         key: Arc<str>,
         /// Leaves of its own.
@@ -40,11 +42,14 @@ impl GroupChunk<'_> {
                 named: named_leaves(&self.source.block, *level, key),
             };
         }
-        let Some((leaf, make)) = direct::leaf_of(column) else {
-            return Plan::Nil;
-        };
-        if let Some(leaf) = self.find(leaf) {
+        if let Some((leaf, make)) = direct::leaf_of(column)
+            && let Some(leaf) = self.find(leaf)
+        {
             return Plan::Leaf(leaf, make);
+        }
+        let of_tree = TreeColumn::of(column);
+        if of_tree.is_none() && *column != Column::Intrinsic(Intrinsic::ChildCount) {
+            return Plan::Nil;
         }
         let tree = [
             Leaf::SpanId,
@@ -53,17 +58,14 @@ impl GroupChunk<'_> {
             Leaf::SpanStartUnixNano,
             Leaf::SpanDurationNano,
         ];
-        match (column, tree.map(|leaf| self.find(leaf))) {
-            (
-                Column::Intrinsic(Intrinsic::ChildCount),
-                [
-                    Some(id),
-                    Some(parent),
-                    Some(kind),
-                    Some(start),
-                    Some(duration),
-                ],
-            ) => Plan::ChildCount([id, parent, kind, start, duration]),
+        match tree.map(|leaf| self.find(leaf)) {
+            [
+                Some(id),
+                Some(parent),
+                Some(kind),
+                Some(start),
+                Some(duration),
+            ] => Plan::Tree([id, parent, kind, start, duration], of_tree),
             _ => Plan::Nil,
         }
     }
@@ -73,7 +75,7 @@ impl GroupChunk<'_> {
         match plan {
             Plan::Nil => &[],
             Plan::Leaf(leaf, _) => std::slice::from_ref(leaf),
-            Plan::ChildCount(leaves) => leaves,
+            Plan::Tree(leaves, _) => leaves,
             Plan::Attribute { named, .. } => named,
         }
     }
@@ -186,7 +188,7 @@ impl GroupChunk<'_> {
                     )
                 })
             }
-            Plan::ChildCount([id, parent, kind, start, duration]) => {
+            Plan::Tree([id, parent, kind, start, duration], column) => {
                 let tree = Tree {
                     ids: self.source.read(id, rows.clone(), Wanted::VALUES).await?,
                     parents: self
@@ -202,12 +204,16 @@ impl GroupChunk<'_> {
                 };
                 let traces = extent.traces.clone();
                 let shape = &self.layout.shape;
-                let counts = tree.child_counts(shape, traces, &mut self.source).await;
-                let counts = counts.ok_or_else(|| {
+                let bits = match column {
+                    Some(column) => tree.bits(column, shape, traces, &mut self.source).await,
+                    None => tree.child_counts(shape, traces, &mut self.source).await,
+                };
+                let bits = bits.ok_or_else(|| {
                     self.source
                         .corrupt(id, "ID count does not match the span count")
                 })?;
-                Ok(extent.dense(crate::CellKind::Int, counts, Strings::none()))
+                let kind = column.map_or(crate::CellKind::Int, TreeColumn::kind);
+                Ok(extent.dense(kind, bits, Strings::none()))
             }
             Plan::Attribute { key, named } => self.make_attribute(&key, &named, extent).await,
         }

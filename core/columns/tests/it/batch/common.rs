@@ -139,7 +139,7 @@ pub fn load(chunk: &mut BatchChunk, column: &Column) -> Vec<Option<Val>> {
     decode(cells)
 }
 
-/// Every intrinsic, and what has no name in queries.
+/// Every intrinsic but those of the tree, and what has no name in queries.
 pub fn intrinsics() -> Vec<Column> {
     let others = [
         Column::SpanStart,
@@ -148,8 +148,9 @@ pub fn intrinsics() -> Vec<Column> {
         Column::TraceState,
     ];
     Intrinsic::ALL
-        .map(Column::Intrinsic)
         .into_iter()
+        .filter(|one| !one.is_of_tree())
+        .map(Column::Intrinsic)
         .chain(others)
         .collect()
 }

@@ -3,6 +3,7 @@
 use vivace_columns::{BatchChunk, Chunk, Column, Level};
 use vivace_pause::block_on;
 use vivace_testkit::pauses;
+use vivace_traceql::Intrinsic;
 
 use super::common::{batch, intrinsics};
 use crate::support::{Any, Event, Link, Resource, Scope, Span};
@@ -63,6 +64,8 @@ fn columns_pause_every_few_cells_and_count_their_memory() {
     let mut chunk = BatchChunk::new(&batch, pauses::counted);
     assert_eq!(pauses::take(), 0);
     let mut columns = intrinsics();
+    columns.extend([Intrinsic::SelfTime, Intrinsic::CriticalTime].map(Column::Intrinsic));
+    columns.push(Column::ParentRow);
     for level in [Level::Span, Level::Event, Level::Link] {
         columns.push(Column::Attribute(level, "a".into()));
     }

@@ -4,6 +4,7 @@ mod broken;
 mod intrinsics;
 mod joined;
 mod naive;
+mod parents;
 mod rewritten;
 mod shared;
 mod support;

@@ -19,7 +19,7 @@ use super::walk::BUDGET;
 
 /// Keeps everything.
 #[derive(Clone, Default)]
-struct Kept(Rc<RefCell<HashMap<PartName, SharedPart>>>);
+pub struct Kept(Rc<RefCell<HashMap<PartName, SharedPart>>>);
 
 impl SharedParts for Kept {
     fn get(&self, name: &PartName) -> Option<SharedPart> {
@@ -31,7 +31,7 @@ impl SharedParts for Kept {
     }
 }
 
-fn open<'b>(block: &'b Block, rows: Range<u32>, kept: &Kept) -> GroupChunk<'b> {
+pub fn open<'b>(block: &'b Block, rows: Range<u32>, kept: &Kept) -> GroupChunk<'b> {
     open_in(block, rows, kept, Rc::new(OwnLimit)).unwrap()
 }
 

@@ -137,7 +137,10 @@ impl TestChunk {
                 };
                 owners.map(first).collect()
             }
-            Column::TraceStart | Column::TraceEnd => panic!("no {column:?} here"),
+            Column::TraceStart
+            | Column::TraceEnd
+            | Column::ParentRow
+            | Column::ParentAttribute(..) => panic!("no {column:?} here"),
         };
         let values: Vec<Static> = match column {
             Column::Attribute(Level::Resource, key) if &**key == "service.name" => values
