@@ -40,13 +40,15 @@ pub(super) fn reads_own_values(looked: &Looked) -> bool {
     let is_own = |column: &Column| match column {
         Column::Attribute(..) | Column::SpanStart | Column::TraceState => true,
         Column::TraceStart | Column::TraceEnd => false,
+        Column::ParentRow | Column::ParentAttribute(..) => false,
         Column::Intrinsic(intrinsic) => match intrinsic {
             I::Duration | I::Name | I::Status | I::StatusMessage | I::Kind => true,
             I::SpanId | I::ParentId | I::TraceId | I::LinkTraceId | I::LinkSpanId => true,
             I::EventName | I::EventTimeSinceStart => true,
             I::InstrumentationName | I::InstrumentationVersion => true,
             I::TraceDuration | I::TraceRootName | I::TraceRootService => false,
-            I::ChildCount | I::Parent => false,
+            I::ChildCount | I::Parent | I::SelfTime | I::CriticalTime => false,
+            I::ParentName | I::ParentKind | I::ParentStatus | I::ParentDuration => false,
             I::NestedSetLeft | I::NestedSetRight | I::NestedSetParent => false,
         },
     };

@@ -87,8 +87,19 @@ impl TagsPlan {
         Looked { columns, tables }
     }
 
-    /// Whether traces have to be seen whole, as the values are those of traces.
+    /// Whether traces have to be seen whole.
     pub fn needs_whole_traces(&self) -> bool {
+        self.has_trace_values() || self.reads_tree()
+    }
+
+    /// Whether a part of a trace can tell nothing, not even which of its spans pass.
+    fn reads_tree(&self) -> bool {
+        self.filtered.iter().any(Column::is_of_tree)
+            || matches!(&self.question.wanted, WantedTags::Values(field) if field.is_of_tree())
+    }
+
+    /// Whether the values are those of traces.
+    fn has_trace_values(&self) -> bool {
         match &self.question.wanted {
             WantedTags::Names(_) => false,
             WantedTags::Values(field) => {
@@ -157,6 +168,10 @@ impl<'j> Tags<'j> {
 
 impl Visitor for Tags<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
+        if self.plan.reads_tree() {
+            let parts = self.apart_in(chunk).await?;
+            self.defer(chunk, &parts)?;
+        }
         let whole = self.whole(chunk).await?;
         self.collect(chunk, whole.as_ref()).await
     }
@@ -191,15 +206,7 @@ impl Tags<'_> {
                 let mut parts = self.parts(chunk).await?;
                 let found = &mut self.found;
                 tag_values(chunk, field, (filters, among), &mut parts, found, pause).await?;
-                let ids = chunk.trace_ids().unwrap_or_default();
-                let part = |trace: u32| {
-                    let trace = *ids.get(trace as usize)?;
-                    let met = Met::ANY;
-                    Some(Part { trace, met })
-                };
-                let bytes = parts.count() as usize * size_of::<Part>();
-                self.memory.grows(bytes).map_err(VisitError::Other)?;
-                self.parts.extend(parts.iter().filter_map(part));
+                self.defer(chunk, &parts)?;
             }
         }
         let has_all = self.distinct == Some(self.found.values.len());
@@ -209,9 +216,23 @@ impl Tags<'_> {
         })
     }
 
+    /// Leaves some traces to the last jobs.
+    fn defer(&mut self, chunk: &dyn Chunk, traces: &Bitmap) -> Result<(), VisitError> {
+        let ids = chunk.trace_ids().unwrap_or_default();
+        let part = |trace: u32| {
+            let trace = *ids.get(trace as usize)?;
+            let met = Met::ANY;
+            Some(Part { trace, met })
+        };
+        let bytes = traces.count() as usize * size_of::<Part>();
+        self.memory.grows(bytes).map_err(VisitError::Other)?;
+        self.parts.extend(traces.iter().filter_map(part));
+        Ok(())
+    }
+
     /// Spans of traces that are not left to the last jobs; None: all. Where values are those of traces, these are judged with them.
     async fn whole(&self, chunk: &mut dyn Chunk) -> Result<Option<Bitmap>, VisitError> {
-        if self.plan.needs_whole_traces() {
+        if self.plan.has_trace_values() && !self.plan.reads_tree() {
             return Ok(None);
         }
         let apart = self.apart_in(chunk).await?;
@@ -227,7 +248,7 @@ impl Tags<'_> {
 
     /// Traces whose values the last jobs tell.
     async fn parts(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
-        match self.plan.needs_whole_traces() {
+        match self.plan.has_trace_values() {
             true => self.apart_in(chunk).await,
             false => Ok(Bitmap::empty(chunk.shape().traces())),
         }

@@ -9,8 +9,8 @@ use vivace_columns::Level;
 use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_model::TraceId;
 use vivace_query_metrics::MetricsRequest;
-use vivace_traceql::AccessFilter;
 use vivace_traceql::wire::{Damage, FieldForm};
+use vivace_traceql::{AccessFilter, reads_tree};
 
 use super::{WireError, encode, form_of};
 use crate::internal::{
@@ -72,6 +72,11 @@ enum QuestionForm {
         /// A message with one of the other variants.
         question: Bytes,
     },
+    /// A question that reads self times, critical times or the parent scope. Releases that would take them for missing refuse it.
+    OfTree {
+        /// A message with one of the plain variants.
+        question: Bytes,
+    },
 }
 
 #[derive(Archive, Serialize)]
@@ -90,7 +95,12 @@ impl JobForm {
         dedicated.sort_unstable();
         let mut apart: Vec<_> = job.apart.iter().map(|id| id.0).collect();
         apart.sort_unstable();
-        let question = QuestionForm::from(&job.question);
+        let mut question = QuestionForm::from(&job.question);
+        if question.reads_tree() {
+            question = QuestionForm::OfTree {
+                question: encode(&question)?,
+            };
+        }
         Ok(Self {
             tenant: job.caller.tenant.to_string(),
             question: match &job.caller.policy {
@@ -103,6 +113,24 @@ impl JobForm {
             dedicated,
             apart,
         })
+    }
+}
+
+impl QuestionForm {
+    fn reads_tree(&self) -> bool {
+        match self {
+            Self::Search { query, .. }
+            | Self::Metrics { query, .. }
+            | Self::Ordered { query, .. } => reads_tree(query),
+            // An intrinsic that a release does not know is refused anyway.
+            Self::Tags { wanted, filter, .. } => {
+                matches!(
+                    wanted,
+                    TagsForm::Values(FieldForm::Attribute { parent: true, .. })
+                ) || filter.as_deref().is_some_and(reads_tree)
+            }
+            _ => false,
+        }
     }
 }
 
@@ -179,6 +207,12 @@ impl ArchivedJobForm {
             }
             question => (Policy::Unrestricted, question),
         };
+        let question: &ArchivedQuestionForm = match question {
+            ArchivedQuestionForm::OfTree { question } => {
+                form_of(question).map_err(|_| Damage("invalid question"))?
+            }
+            question => question,
+        };
         let tenant = self.tenant.as_str().into();
         Ok(QueryJob {
             caller: Caller { tenant, policy },
@@ -193,6 +227,7 @@ impl ArchivedQuestionForm {
     fn read(&self) -> Result<Question, Damage> {
         Ok(match self {
             Self::Restricted { .. } => return Err(Damage("nested policies")),
+            Self::OfTree { .. } => return Err(Damage("nested questions")),
             Self::Search {
                 query,
                 start,

@@ -67,3 +67,25 @@ fn stored_spans_are_not_asked_for_in_the_name_of_a_restricted_reader() {
         assert_eq!(encode_request(&request), Err(Unmasked.into()));
     }
 }
+
+#[test]
+fn questions_of_the_tree_have_a_form_of_their_own() {
+    let asks = |job: &QueryJob| matches!(job.question, crate::internal::Question::Metrics(_));
+    let (_, (job, source)) = jobs(&batch())
+        .into_iter()
+        .find(|one| asks(&one.1.0))
+        .unwrap();
+    let with = |query: &str| {
+        let mut job = job.clone();
+        if let crate::internal::Question::Metrics(metrics) = &mut job.question {
+            metrics.query = query.into();
+        }
+        job
+    };
+    let of_tree = with("{} | rate() by (parent.a)");
+    let length = |job: &QueryJob| encode_job(job, &source).unwrap().len();
+    assert!(length(&of_tree) > length(&with("{} | rate() by (.parenta)")));
+    assert_eq!(sent(&(of_tree.clone(), source.clone())).0, of_tree);
+    let cart = restricted(&of_tree, "cart");
+    assert_eq!(sent(&(cart.clone(), source.clone())).0, cart);
+}
