@@ -5,3 +5,4 @@ mod compactors;
 mod crashes;
 mod duties;
 mod tempo;
+mod trace_index;

@@ -43,3 +43,4 @@ mod sdks;
 mod self_tracing;
 mod support;
 mod tools;
+mod trace_index;
