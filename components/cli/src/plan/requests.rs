@@ -104,7 +104,8 @@ impl Requests {
             "sampler",
         ];
         let readers = replicas(&redactions) + replicas(&policies) + replicas(&["gateway"]);
-        get += readers * DAY / DOCUMENT_PERIOD;
+        // The routing schedule of sampling is read half as often.
+        get += (readers + replicas(&["sampler-gateway"]) / 2.0) * DAY / DOCUMENT_PERIOD;
         if kafka.is_some() {
             let watchers = replicas(&["query-frontend", "querier", "backend-scheduler"]);
             put += 2.0 * sections;
