@@ -28,6 +28,7 @@ mod routes;
 mod run;
 mod source;
 mod spans;
+mod stages;
 mod stream;
 mod trace_filter;
 mod traced;
@@ -43,3 +44,4 @@ pub use params::{BadParameter, LookupMode, TraceByIdParams, TraceFilter, parse_t
 pub use partial::{LivePolicy, SharedGaps};
 pub use routes::{Frontend, routes};
 pub use source::{Recent, TraceSource, TraceSourceError};
+pub use stages::{NextStage, Stage};
