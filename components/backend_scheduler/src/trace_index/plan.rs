@@ -150,7 +150,7 @@ impl Coverage {
                 weight <= MAX_TRACES
             });
             let count = fitting.count();
-            let inputs = tier[..count].iter().map(|index| Index::clone(index));
+            let inputs = tier[..count].iter().copied().cloned();
             (count == FAN_IN || count < tier.len()).then(|| Job::Merge(inputs.collect()))
         })
     }
