@@ -40,8 +40,9 @@ pub const LIVE_INDEX_BYTES: f64 = 25.0;
 pub const RECENT_TRACE_BYTES: f64 = 112.0 + 2.0 * 28.0;
 pub const KEPT_TRACE_BYTES: f64 = 64.0;
 
-/// Memory of a query over whole traces, for each trace in its range.
-pub const LISTED_TRACE_BYTES: f64 = 16.0;
+/// Memory of a query over whole traces, for each trace that is not in a block yet, and for how long that is so at most.
+pub const LISTED_TRACE_BYTES: f64 = 32.0;
+pub const LISTED_SECONDS: f64 = 5.0 * 60.0;
 
 /// What a shard starts with.
 pub const SHARD_BYTES: f64 = 512.0 * 1024.0 * 1024.0;

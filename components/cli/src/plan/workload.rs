@@ -6,8 +6,8 @@ use clap::{Args, ValueEnum};
 use vivace_config::Config;
 
 use crate::plan::laws::{
-    BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_TRACE_BYTES, LOG_BYTES, OTLP_BYTES,
-    QUERY_CPU, RECENT_TRACE_BYTES, SINGLE_CPU,
+    BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_SECONDS, LISTED_TRACE_BYTES, LOG_BYTES,
+    OTLP_BYTES, QUERY_CPU, RECENT_TRACE_BYTES, SINGLE_CPU,
 };
 use crate::plan::quantity;
 
@@ -130,7 +130,7 @@ impl Workload {
 
     /// Memory of one query over whole traces.
     pub fn query_bytes(&self) -> f64 {
-        self.stored() / self.spans_per_trace * self.query_seconds() * LISTED_TRACE_BYTES
+        self.stored() / self.spans_per_trace * LISTED_SECONDS * LISTED_TRACE_BYTES
     }
 
     /// Bytes per second in a log, of spans at this rate.
