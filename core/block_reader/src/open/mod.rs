@@ -1,6 +1,7 @@
 //! An open block: what is kept of its footer and page indexes.
 
 mod footer;
+mod ids;
 mod indexes;
 mod layout;
 mod leaves;
