@@ -83,7 +83,26 @@ pub const IDS_PER_BREATH: usize = 2048;
 pub const IDS_PER_RANGE: usize = 8192;
 pub const IDS_PER_PLACE: usize = 16;
 
-/// From so many traces on, which of them a block has is read off its list of ids, not asked of its bloom filter one by one.
+/// Trace ids of a block that are read with one request, about, and such requests that are under way at once: of a job that looks for
+/// split traces, and for one block otherwise.
+pub const ID_RUN_ROWS: usize = 16_384;
+pub const ID_RUNS_AT_ONCE: usize = 32;
+pub const ID_RUNS_PER_BLOCK: usize = 4;
+
+/// Trace ids that a job which looks for split traces reads in one step: one for each `SHARE_BYTES_PER_ID` of a shard's memory, and no
+/// more than `STEP_IDS_PER_PART` for each part that it may return.
+pub const STEP_IDS: u64 = 4 << 20;
+pub const SHARE_BYTES_PER_ID: u64 = 192;
+pub const STEP_IDS_PER_PART: u64 = 16;
+
+/// Blocks by whose pages the ids of a view are cut into ranges, at least, and pages that are taken of each.
+pub const SAMPLED_BLOCKS: usize = 64;
+pub const SAMPLED_PAGES: usize = 64;
+
+/// Filters of a query that are tried as needles.
+pub const NEEDLE_FILTERS: usize = 3;
+
+/// From so many traces on, which of them a block has is read off its ids, not asked of its bloom filter one by one.
 pub const LISTED_TRACES: usize = 512;
 
 /// Traces that are joined at first, to be evaluated with all of their spans: a search often needs no more. Each further range has at most so many

@@ -16,6 +16,7 @@ use vivace_traceql::Query;
 
 use crate::partial::SharedGaps;
 use crate::source::TraceSourceError;
+use crate::stages::Stage;
 
 /// Starts the work of a job. It is called again when a try has failed in a way that may pass.
 pub type JobStarter<T> =
@@ -30,9 +31,11 @@ pub struct FrontendJob<T> {
     pub run: JobStarter<T>,
 }
 
-/// The jobs of one query over one tenant, newest data first. They begin in this order, so a job may wait for those before it.
+/// The jobs of one query over one tenant, newest data first. They begin in this order.
 pub struct FrontendJobs<T> {
     pub jobs: Vec<FrontendJob<T>>,
+    /// Jobs that begin after these without waiting for them, and what follows.
+    pub stage: Stage<T>,
     /// Blocks looked at, and their bytes.
     pub blocks: u32,
     pub block_bytes: u64,
@@ -77,7 +80,7 @@ pub struct SearchSpec {
 
 /// Where spans are, for queries. Dropping a future gives its work up.
 pub trait QuerySource {
-    /// Jobs of a search. Every trace comes from one job.
+    /// Jobs of a search. Several may find the same trace.
     fn search<'a>(
         &'a self,
         caller: &'a Caller,

@@ -1,6 +1,7 @@
 //! What a job gives back.
 
 use vivace_engine::{FoundTags, Part, TraceResult};
+use vivace_model::TraceId;
 use vivace_query_metrics::Partials;
 
 /// The part of an answer that one job has found. Those of a query merge in any order.
@@ -18,6 +19,16 @@ pub enum JobOutput {
     Traces(Vec<TraceResult>),
     Metrics(Partials),
     Tags(FoundTags),
+    Splits(Splits),
+}
+
+/// The traces of a range of IDs that lie in several places.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Splits {
+    /// Every block that has a trace in the range, by its position in the source, with those that are split; both ascending.
+    pub by_block: Vec<(u32, Vec<TraceId>)>,
+    /// The job has stopped before this ID. None: at the end of its range.
+    pub next: Option<TraceId>,
 }
 
 /// What work has cost.

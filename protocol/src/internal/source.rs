@@ -1,9 +1,12 @@
 //! What a job looks at.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use vivace_block::BlockMeta;
 use vivace_model::{SpanBatch, TraceId};
+
+pub type IdRange = RangeInclusive<TraceId>;
 
 /// Where the spans of one job are. Cloning is cheap.
 #[derive(Clone, Debug)]
@@ -21,5 +24,21 @@ pub enum Source {
         ids: Vec<TraceId>,
         live: Arc<[SpanBatch]>,
         blocks: Arc<[Arc<BlockMeta>]>,
+    },
+    /// The traces of a [`Source::Block`] whose IDs are in some ranges; these ascending and disjoint.
+    Slice {
+        meta: Arc<BlockMeta>,
+        part: u32,
+        parts: u32,
+        ranges: Arc<[IdRange]>,
+    },
+    /// The trace IDs of blocks within a range. Whatever the question, the job finds the [`Splits`](super::Splits) among them.
+    Ids {
+        range: IdRange,
+        blocks: Arc<[Arc<BlockMeta>]>,
+        /// Ascending, each once: traces that count as split even if only one block has them.
+        others: Arc<[TraceId]>,
+        /// It stops when it has found about so many parts of split traces.
+        most: u32,
     },
 }

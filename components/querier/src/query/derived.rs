@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use vivace_protocol::internal::IdRange;
 
 use crate::cache::{KeptPart, PartKey, PartOf, QuerierCaches};
 
@@ -17,6 +18,8 @@ pub(crate) enum Derived {
     Matching(usize, Range<u32>, Arc<str>),
     /// The traces that are in more than one of these blocks.
     Overlap(Arc<[Uuid]>),
+    /// The answer to a `Source::Ids` without other traces.
+    Splits(Arc<[Uuid]>, IdRange, u32),
 }
 
 impl Derived {

@@ -24,8 +24,8 @@ use super::walk::{VisitError, Visitor, live_error};
 use crate::Error;
 use crate::FoundMemory;
 use crate::limits::{
-    BLOCKS_AT_ONCE, FILTERS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN,
-    JOINED_GROWTH, LISTED_TRACES, ROW_RANGES_AT_ONCE,
+    BLOCKS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN, JOINED_GROWTH,
+    LISTED_TRACES, ROW_RANGES_AT_ONCE,
 };
 use crate::lookup::Querier;
 
@@ -68,19 +68,15 @@ impl Querier {
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let tenant = &view.tenant;
-        let blocks = stream::iter((1..).zip(view.blocks.iter()))
-            .map(async |(place, meta)| {
-                let ids = self.maybe_in(tenant, meta, gathering.ids).await?;
-                Ok((!ids.is_empty()).then_some((place, meta, ids)))
-            })
-            .buffered(FILTERS_AT_ONCE)
-            .try_filter_map(async |block| Ok(block))
-            .map_ok(async |(place, meta, ids): (u32, _, Vec<_>)| {
-                let mut cost = Cost::default();
+        let mut of_ids = Cost::default();
+        let holders = self.holders(view, gathering.ids, &mut of_ids).await?;
+        let blocks = stream::iter(holders)
+            .map(async |(at, ids): (usize, Vec<TraceId>)| {
+                let (meta, mut cost) = (&view.blocks[at], Cost::default());
                 let open = self.opened(tenant, meta, &mut cost).await?;
-                Ok::<_, Error>((place, meta, row_ranges(&open, &ids), cost))
+                Ok::<_, Error>((at as u32 + 1, meta, row_ranges(&open, &ids), cost))
             })
-            .try_buffer_unordered(BLOCKS_AT_ONCE);
+            .buffer_unordered(BLOCKS_AT_ONCE);
         let blocks: Vec<_> = blocks.try_collect().await?;
         let ranges = blocks.iter().flat_map(|(place, meta, ranges, _)| {
             let ranges = ranges.iter().cloned();
@@ -94,36 +90,59 @@ impl Querier {
         let costs = costs.buffer_unordered(ROW_RANGES_AT_ONCE);
         let costs: Vec<Cost> = costs.try_collect().await?;
         // Those that looked for the traces have counted what they inspected.
-        for read in blocks.iter().map(|block| &block.3).chain(&costs) {
+        for read in blocks
+            .iter()
+            .map(|block| &block.3)
+            .chain(&costs)
+            .chain([&of_ids])
+        {
             cost.reads += read.reads;
             cost.read_bytes += read.read_bytes;
         }
         Ok(())
     }
 
-    /// Those of some traces that a block may have; both ascending.
-    pub(super) async fn maybe_in(
+    /// The blocks of a view that may have some traces, by position, each with those that it may have; all ascending.
+    async fn holders(
         &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
+        view: &TenantView,
         ids: &[TraceId],
-    ) -> Result<Vec<TraceId>, Error> {
-        // Whoever looks for many has had the block's own list a moment ago.
-        if ids.len() >= LISTED_TRACES || self.caches().has_ids(tenant, meta) {
-            let all = self.block_ids(tenant, meta, &mut Cost::default()).await?;
-            let both = in_both(ids, &all);
-            return Ok(both.map(|(at, _)| ids[at as usize]).collect());
+        cost: &mut Cost,
+    ) -> Result<Vec<(usize, Vec<TraceId>)>, Error> {
+        let tenant = &view.tenant;
+        let is_cached = |meta: &Arc<BlockMeta>| self.caches().has_ids(tenant, meta);
+        if ids.len() < LISTED_TRACES && !view.blocks.iter().all(is_cached) {
+            return self.blocks_with(tenant, &view.blocks, ids, cost).await;
         }
-        self.admitted(tenant, meta, ids).await
+        // The next range of traces needs the same lists.
+        let fits_cache = view.block_traces() <= self.cached_ids();
+        let found = stream::iter(0..view.blocks.len()).map(async |at| {
+            let (meta, mut cost) = (&view.blocks[at], Cost::default());
+            let own: Vec<TraceId> = match fits_cache || is_cached(meta) {
+                true => {
+                    let all = self.block_ids(tenant, meta, &mut cost).await?;
+                    in_both(ids, &all).map(|(at, _)| ids[at as usize]).collect()
+                }
+                false => self.ids_among(tenant, meta, ids, &mut cost).await?,
+            };
+            Ok::<_, Error>((at, own, cost))
+        });
+        let (mut found, mut holders) = (found.buffered(BLOCKS_AT_ONCE), Vec::new());
+        while let Some((at, own, of_block)) = found.try_next().await? {
+            holders.extend((!own.is_empty()).then_some((at, own)));
+            cost.add(of_block);
+        }
+        Ok(holders)
     }
 
-    /// Those of some traces, these ascending, that may have spans in more than one place of the view.
+    /// Those of some traces, these ascending, that may have spans in more than one place of the view; and the view without the blocks
+    /// that have none of the traces.
     #[boxed]
     pub async fn in_several_places(
         &self,
         view: &TenantView,
         ids: &[TraceId],
-    ) -> Result<Vec<TraceId>, Error> {
+    ) -> Result<(Vec<TraceId>, TenantView), Error> {
         let mut places = vec![0_u32; ids.len()];
         for batch in view.live.iter() {
             let batch = batch.view();
@@ -132,17 +151,18 @@ impl Querier {
             }
             breathe().await;
         }
-        let blocks = stream::iter(view.blocks.iter());
-        let maybe = blocks.map(|meta| self.admitted(&view.tenant, meta, ids));
-        let mut maybe = maybe.buffer_unordered(FILTERS_AT_ONCE);
-        while let Some(admitted) = maybe.try_next().await? {
-            for (number, _) in in_both(ids, &admitted) {
+        let (mut cost, mut blocks) = (Cost::default(), Vec::new());
+        let holders = self.blocks_with(&view.tenant, &view.blocks, ids, &mut cost);
+        for (at, own) in holders.await? {
+            for (number, _) in in_both(ids, &own) {
                 places[number as usize] += 1;
             }
+            blocks.push(Arc::clone(&view.blocks[at]));
             breathe().await;
         }
         let several = ids.iter().zip(places).filter(|(_, places)| *places > 1);
-        Ok(several.map(|(id, _)| *id).collect())
+        let several = several.map(|(id, _)| *id).collect();
+        Ok((several, view.with_blocks(blocks.into())))
     }
 }
 

@@ -2,9 +2,11 @@
 
 mod derived;
 mod gather;
+mod ids;
 mod masked;
 mod masked_search;
 mod metrics;
+mod needle;
 mod overlap;
 mod plan;
 mod plans;
@@ -19,6 +21,7 @@ mod run;
 mod search;
 mod sort_keys;
 mod span_ids;
+mod splits;
 mod stored;
 mod tags;
 mod tags_of_block;

@@ -1,29 +1,21 @@
-//! Traces that have spans in more than one place.
+//! Traces that have spans in more than one place, in a view whose IDs fit into memory. `splits.rs` finds them in any view.
 
 use std::collections::HashMap;
-use std::ops::Range;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
-use vivace_block::schema::Column;
-use vivace_block::{BlockMeta, Format};
-use vivace_block_reader::{Budget, Fetched, OpenBlock, Part, ReadError, Values, Wanted};
+use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
-use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
+use vivace_columns::in_both;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
 
 use super::derived::Derived;
-use super::room::chunk_spans;
 use super::view::TenantView;
-use super::walk::DataRanges;
 use crate::Error;
 use crate::FoundMemory;
-use crate::limits::{
-    BLOCKS_AT_ONCE, CHUNK_BYTES, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS,
-};
+use crate::limits::{BLOCKS_AT_ONCE, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS};
 use crate::lookup::Querier;
 
 /// Traces with spans in several batches or blocks of a view.
@@ -122,152 +114,115 @@ impl Querier {
                 self.caches().put_derived(key(blocks), traces, bytes);
             }
         }
-        let mut live: Vec<Vec<TraceId>> = Vec::new();
-        for batch in view.live.iter() {
-            let ids = batch.view().trace_ids();
-            of_places.grows(ids.len() * size_of::<TraceId>())?;
-            live.push(ids.iter().map(TraceId).collect());
-            vivace_shards::breathe().await;
-        }
+        let live = view.live_lists(&mut of_places).await?;
         let live = live.iter().chain(elsewhere).map(|ids| &ids[..]);
         overlap.add_repeated(live.collect(), &stored).await?;
         Ok(overlap)
     }
+}
 
-    /// All trace ids of a block, ascending.
-    #[boxed]
-    pub async fn block_ids(
-        &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        cost: &mut Cost,
-    ) -> Result<Arc<[TraceId]>, Error> {
-        let key = (Arc::clone(tenant), meta.block_id);
-        let mut missed = false;
-        let ids = self
-            .caches()
-            .ids
-            .get_or_insert_async(&key, async {
-                missed = true;
-                self.read_ids(tenant, meta, cost).await
-            })
-            .await;
-        self.count_cache("trace-id-index", !missed);
-        self.judged(meta, ids).await
+impl TenantView {
+    /// The traces of each live batch, ascending.
+    async fn live_lists(&self, memory: &mut FoundMemory) -> Result<Vec<Vec<TraceId>>, Error> {
+        let mut live = Vec::new();
+        for batch in self.live.iter() {
+            let ids = batch.view().trace_ids();
+            memory.grows(ids.len() * size_of::<TraceId>())?;
+            live.push(ids.iter().map(TraceId).collect());
+            vivace_shards::breathe().await;
+        }
+        Ok(live)
     }
 
-    async fn read_ids(
+    /// The traces of live batches and of some more ascending lists: all of them, ascending and each once, and those that are there
+    /// more than once. The memory is that of both.
+    #[boxed]
+    pub async fn live_traces(
         &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        cost: &mut Cost,
-    ) -> Result<Arc<[TraceId]>, Error> {
-        let rows = self.rows(tenant, meta);
-        let open = self.open_block(tenant, meta, &rows).await?;
-        let mut ids = Vec::with_capacity(usize::try_from(open.rows()).unwrap_or(0));
-        for group in 0..open.row_groups().len() {
-            for range in plan_rows(&open, group, chunk_spans()) {
-                let plain = plain_ids(&open, group, range.clone(), &rows).await;
-                rows.read_into(None);
-                if let Some(plain) = plain.map_err(|error| self.block_error(meta, error.into()))? {
-                    cost.inspected_bytes += size_of_val(&plain[..]) as u64;
-                    ids.extend(plain);
-                    vivace_shards::breathe().await;
-                    continue;
-                }
-                let room = self.gate().enter(spans_in(&open, group, &range)).await;
-                rows.read_into(Some(Rc::clone(&room)));
-                let memory = ChunkMemory {
-                    limit: CHUNK_BYTES,
-                    room,
-                    parts: Box::new(NoParts),
-                };
-                let (block, pause) = (Arc::clone(&open), vivace_shards::breathe);
-                let chunk = GroupChunk::open(block, group, range, &rows, memory, pause).await;
-                let mut chunk = chunk.map_err(|error| self.block_error(meta, error))?;
-                let loaded = chunk.load_trace_ids().await;
-                loaded.map_err(|error| self.block_error(meta, error))?;
-                ids.extend_from_slice(chunk.trace_ids().unwrap_or_default());
-                cost.inspected_bytes += chunk.bytes_read();
-                drop(chunk);
-                rows.read_into(None);
-                vivace_shards::breathe().await;
+        more: &[Vec<TraceId>],
+    ) -> Result<(Vec<TraceId>, Overlap), Error> {
+        let (mut overlap, mut of_lists) = (Overlap::default(), FoundMemory::default());
+        let live = self.live_lists(&mut of_lists).await?;
+        let mut lists: Vec<&[TraceId]> = live.iter().chain(more).map(|ids| &ids[..]).collect();
+        overlap.add_repeated(lists.clone(), &[]).await?;
+        let count: usize = lists.iter().map(|ids| ids.len()).sum();
+        overlap.memory.grows(count * size_of::<TraceId>())?;
+        let (mut all, mut range) = (Vec::with_capacity(count), Vec::new());
+        for border in borders(&lists) {
+            for list in &mut lists {
+                range.extend_from_slice(take_before(list, border));
             }
+            range.sort_unstable();
+            range.dedup();
+            all.append(&mut range);
+            vivace_shards::breathe().await;
         }
-        Ok(ids.into())
+        Ok((all, overlap))
     }
 }
 
-/// The IDs of some rows, without decoding the layout of their spans as a chunk would. None: they are not stored as 16 plain bytes each.
-async fn plain_ids(
-    open: &OpenBlock,
-    group: usize,
-    rows: Range<u32>,
-    ranges: &DataRanges<'_>,
-) -> Result<Option<Vec<TraceId>>, ReadError> {
-    let leaf = open.find(Part::Column(Column::TraceId));
-    let leaf = leaf.filter(|_| open.format() != Format::VParquet3);
-    let (Some(leaf), Some(group)) = (leaf, open.row_groups().get(group)) else {
-        return Ok(None);
-    };
-    let (mut fetched, mut budget) = (Fetched::default(), Budget::new(CHUNK_BYTES));
-    open.fetch(group, &[leaf], rows.clone(), ranges, &mut fetched)
-        .await?;
-    let Some(column) = open.column(group, leaf, &fetched) else {
-        return Ok(None);
-    };
-    let count = rows.len();
-    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, vivace_shards::breathe);
-    Ok(match page.await.map(|page| page.values) {
-        Ok(Values::Bytes(ids)) if ids.len() == count => {
-            let ids = ids.iter().map(|id| id.try_into().ok().map(TraceId));
-            ids.collect()
+/// Cuts the ids of some ascending lists into ranges that fit into the CPU's cache: the first id behind each. The last has none.
+fn borders(lists: &[&[TraceId]]) -> Vec<Option<TraceId>> {
+    /// Ids that are looked at for each border.
+    const SAMPLES: usize = 8;
+    let step = IDS_PER_RANGE.max(lists.len() * IDS_PER_PLACE) / SAMPLES;
+    let all = lists.iter().copied().flatten();
+    let mut samples: Vec<TraceId> = all.step_by(step).copied().collect();
+    samples.sort_unstable();
+    let borders = samples.into_iter().step_by(SAMPLES).skip(1).map(Some);
+    borders.chain([None]).collect()
+}
+
+/// Takes the ids before a border, or all, off an ascending list.
+pub(super) fn take_before<'l>(list: &mut &'l [TraceId], border: Option<TraceId>) -> &'l [TraceId] {
+    let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
+    list.split_off(..count).unwrap_or_default()
+}
+
+/// The ids that `lists` have more than once, or that `others` have too; all ascending. The work grows with `lists`, not with `others`.
+pub(super) async fn repeated(
+    mut lists: Vec<&[TraceId]>,
+    others: &[&[TraceId]],
+) -> Result<(Vec<TraceId>, FoundMemory), Error> {
+    let mut counts: HashMap<TraceId, u32, foldhash::fast::RandomState> = HashMap::default();
+    let (mut all, mut memory) = (Vec::new(), FoundMemory::default());
+    let (mut ids, mut single) = (Vec::new(), Vec::new());
+    for border in borders(&lists) {
+        for list in &mut lists {
+            for &id in take_before(list, border) {
+                *counts.entry(id).or_default() += 1;
+            }
+            vivace_shards::breathe().await;
         }
-        _ => None,
-    })
+        single.clear();
+        for (id, count) in counts.drain() {
+            match count {
+                2.. => ids.push(id),
+                _ if others.is_empty() => {}
+                _ => single.push(id),
+            }
+        }
+        single.sort_unstable();
+        for other in others {
+            ids.extend(in_both(&single, other).map(|(at, _)| single[at as usize]));
+            vivace_shards::breathe().await;
+        }
+        ids.sort_unstable();
+        ids.dedup();
+        memory.grows(size_of_val(&ids[..]))?;
+        all.append(&mut ids);
+    }
+    Ok((all, memory))
 }
 
 impl Overlap {
-    /// Adds the ids that `lists` have more than once, or that `others` have too; all ascending. The work grows with `lists`, not with
-    /// `others`. Ids are counted range by range, in a table that stays in the CPU's cache.
     async fn add_repeated(
         &mut self,
-        mut lists: Vec<&[TraceId]>,
+        lists: Vec<&[TraceId]>,
         others: &[&[TraceId]],
     ) -> Result<(), Error> {
-        /// Ids that are looked at for each border between two ranges.
-        const SAMPLES: usize = 8;
-        let step = IDS_PER_RANGE.max(lists.len() * IDS_PER_PLACE) / SAMPLES;
-        let all = lists.iter().copied().flatten();
-        let mut samples: Vec<TraceId> = all.step_by(step).copied().collect();
-        samples.sort_unstable();
-        let borders = samples.into_iter().step_by(SAMPLES).skip(1).map(Some);
-        let mut counts: HashMap<TraceId, u32, foldhash::fast::RandomState> = HashMap::default();
-        let (mut ids, mut single) = (Vec::new(), Vec::new());
-        for border in borders.chain([None]) {
-            for list in &mut lists {
-                let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
-                for &id in list.split_off(..count).unwrap_or_default() {
-                    *counts.entry(id).or_default() += 1;
-                }
-                vivace_shards::breathe().await;
-            }
-            single.clear();
-            for (id, count) in counts.drain() {
-                match count {
-                    2.. => ids.push(id),
-                    _ if others.is_empty() => {}
-                    _ => single.push(id),
-                }
-            }
-            single.sort_unstable();
-            for other in others {
-                ids.extend(in_both(&single, other).map(|(at, _)| single[at as usize]));
-                vivace_shards::breathe().await;
-            }
-            let bytes = (self.traces.len() + ids.len()) * SEEN_TRACE_BYTES;
-            self.memory.is_now(bytes + size_of_val(&ids[..]))?;
-        }
+        let (ids, _memory) = repeated(lists, others).await?;
+        self.memory.grows(ids.len() * SEEN_TRACE_BYTES)?;
         // Growing is one long step.
         self.traces.reserve(ids.len());
         for some in ids.chunks(IDS_PER_RANGE) {

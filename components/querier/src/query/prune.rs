@@ -14,8 +14,10 @@ use vivace_protocol::internal::{Cost, QueryJob};
 use vivace_query_metrics::Sampling;
 use vivace_sidecar::values::{INDEX, Lookup, ValueIndex};
 
+use super::ids::Rows;
 use super::plan::{Kind, QueryPlan};
 use super::room::chunk_spans;
+use super::view::TenantView;
 use crate::limits::{
     FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_REQUEST_BYTES, PRUNED_TRACE_IDS,
     SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
@@ -83,6 +85,8 @@ pub(crate) struct Candidates<'p> {
     trace_ids: Option<&'p [TraceId]>,
     /// Some granule has no match, so the first rows of another will hardly have enough of them.
     pub are_rare: bool,
+    /// Of a `Source::Slice`: the only rows that belong to the job, ascending.
+    pub slice: Option<Vec<Rows>>,
 }
 
 impl Candidates<'_> {
@@ -161,6 +165,7 @@ impl Querier {
             are_rare: trace_ids.is_some() || indexed.as_ref().is_some_and(is_sparse),
             rows: indexed.map(|indexed| indexed.rows),
             trace_ids,
+            slice: None,
         })
     }
 
@@ -173,6 +178,14 @@ impl Querier {
     ) -> Vec<Range<u32>> {
         let group = &open.row_groups()[number];
         let mut chunks = plan_rows(open, number, chunk_spans());
+        if let Some(slice) = &candidates.slice {
+            let whole = std::mem::take(&mut chunks);
+            for (_, rows) in slice.iter().filter(|(of, _)| *of == number) {
+                let clip =
+                    |chunk: &Range<u32>| chunk.start.max(rows.start)..chunk.end.min(rows.end);
+                chunks.extend(whole.iter().map(clip).filter(|rows| !rows.is_empty()));
+            }
+        }
         let count = chunks.len();
         chunks.retain(|rows| candidates.overlap(number, group, rows));
         if chunks.is_empty() && count > 0 {
@@ -199,6 +212,25 @@ impl Querier {
             }
         }
         true
+    }
+
+    /// A view without the blocks that, by a trace index, lack all traces that a query names. Their jobs would read the index on every
+    /// querier. One block stays: a metrics query that has had no job has no series.
+    pub(super) async fn with_named_traces(
+        &self,
+        job: &QueryJob,
+        plan: &QueryPlan,
+        view: &TenantView,
+    ) -> Option<TenantView> {
+        let ids = plan.pruning.of(job).trace_ids.as_ref();
+        let mut ids = ids.filter(|ids| ids.len() <= PRUNED_TRACE_IDS)?.clone();
+        ids.dedup();
+        let mut cost = Cost::default();
+        let indexed = self.indexed(&view.tenant, &view.blocks, &ids, &mut cost);
+        let blocks = view.blocks.iter().zip(indexed.await).enumerate();
+        let kept = blocks
+            .filter(|(at, (_, own))| *at == 0 || own.as_ref().is_none_or(|own| !own.is_empty()));
+        Some(view.with_blocks(kept.map(|(_, (meta, _))| Arc::clone(meta)).collect()))
     }
 
     /// For each of some blocks, whether so little of it can match that one job should take all of it. Missing entries are false.

@@ -22,10 +22,10 @@ use vivace_boxed::boxed;
 use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::{Cost, Gaps};
 
+use super::ids::all_chunks;
 use super::times::has_inverted_times;
 use super::view::overlaps;
 use crate::Error;
-use crate::FoundMemory;
 use crate::limits::{BLOCKS_AT_ONCE, COMPARED_TRACES, FILTERS_AT_ONCE, IDS_PER_BREATH};
 use crate::lookup::Querier;
 
@@ -233,16 +233,20 @@ impl Querier {
                     None => break,
                 }
             }
-            let (mut cost, mut memory) = (Cost::default(), FoundMemory::default());
-            let wanted = self.block_ids(tenant, inner, &mut cost).await?;
-            memory.grows(size_of_val(&wanted[..]))?;
-            let had = self.block_ids(tenant, outer, &mut cost).await?;
-            memory.grows(size_of_val(&had[..]))?;
-            if !is_among(&wanted, &had) {
-                return Ok(false);
+            let step = (open.rows() as usize).div_ceil(COMPARED_TRACES).max(1);
+            let (mut cost, mut some, mut row) = (Cost::default(), Vec::new(), 0_usize);
+            for rows in all_chunks(&open) {
+                let wanted = self.ids_of_rows(tenant, inner, &open, rows, &mut cost);
+                let wanted = wanted.await?;
+                let had = self.ids_among(tenant, outer, &wanted, &mut cost).await?;
+                if !is_among(&wanted, &had) {
+                    return Ok(false);
+                }
+                let first = row.next_multiple_of(step) - row;
+                some.extend(wanted.iter().skip(first).step_by(step).copied());
+                row += wanted.len();
             }
             // A trace that is under way for long is in many blocks, with other spans in each.
-            let some = spread(&wanted);
             let had = self.spans_of(tenant, outer, &some).await?;
             let wanted = self.spans_of(tenant, inner, &some).await?;
             // Traces that were too large have lost spans on the way.

@@ -40,6 +40,19 @@ impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
+        if let Source::Ids {
+            range,
+            blocks,
+            others,
+            most,
+        } = &source
+        {
+            let tenant = job.caller.whole_tenant().map_err(|error| Error::Internal {
+                why: error.to_string(),
+            })?;
+            return Box::pin(self.splits(tenant, (range.clone(), &blocks[..]), others, *most))
+                .await;
+        }
         let plan = self.plan(job)?;
         // Of whole traces nothing is elsewhere.
         let is_part = !matches!(source, Source::Traces { .. });
@@ -131,16 +144,30 @@ impl Querier {
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
+        let ranges = match &source {
+            Source::Slice { ranges, .. } => Some(Arc::clone(ranges)),
+            _ => None,
+        };
         match source {
             Source::Live(batches) => self.walk_live(&batches, visitor, cost).await,
-            Source::Block { meta, part, parts } => {
+            Source::Block { meta, part, parts }
+            | Source::Slice {
+                meta, part, parts, ..
+            } => {
                 let (tenant, part) = (&job.caller.tenant, (part, parts));
-                let Some(candidates) = self.candidates(job, plan, &meta, part, cost).await else {
+                let Some(mut candidates) = self.candidates(job, plan, &meta, part, cost).await
+                else {
                     return Ok(());
                 };
+                if let Some(ranges) = ranges {
+                    let rows = self.rows_within(tenant, &meta, part, &ranges, cost);
+                    candidates.slice = Some(Box::pin(rows).await?);
+                }
                 self.walk_candidates(tenant, &meta, (part, &candidates), visitor, cost)
                     .await
             }
+            // It has no spans.
+            Source::Ids { .. } => Ok(()),
             Source::Traces { ids, live, blocks } => {
                 let view = TenantView {
                     tenant: Arc::clone(&job.caller.tenant),

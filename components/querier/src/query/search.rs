@@ -61,7 +61,7 @@ impl SearchPlan {
 }
 
 /// Arithmetic and comparisons of two fields can fail.
-fn never_fails(expr: &Expr) -> bool {
+pub(super) fn never_fails(expr: &Expr) -> bool {
     match expr {
         Expr::Static(_) | Expr::Field(_) => true,
         Expr::Unary { op, inner } => *op == UnaryOp::Not && never_fails(inner),

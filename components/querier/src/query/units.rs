@@ -22,6 +22,9 @@ impl Querier {
         target_bytes: u64,
         workers: usize,
     ) -> Result<Vec<ScanUnit>, Error> {
+        let plan = self.plan(job)?;
+        let named = self.with_named_traces(job, &plan, view).await;
+        let view = named.as_ref().unwrap_or(view);
         let by_size = |meta: &BlockMeta| meta.size.div_ceil(target_bytes.max(1));
         // A power of two, so that the jobs of similar views are equal and the result cache finds them.
         let share = view.block_bytes() / (workers.max(1) as u64 * UNITS_PER_WORKER);
@@ -34,7 +37,7 @@ impl Querier {
         let split = view.blocks.iter().filter(|meta| parts(meta) > 1);
         let split: Vec<_> = split.cloned().collect();
         let answered = self.answered_by_sidecar(job, &split).await?;
-        let pruned = self.mostly_pruned(job, &*self.plan(job)?, &split).await;
+        let pruned = self.mostly_pruned(job, &plan, &split).await;
         let is_set = |flags: &[bool], at: usize| flags.get(at) == Some(&true);
         let mut answered = (0..).map(|at| is_set(&answered, at) || is_set(&pruned, at));
         Ok(view.units_of(|meta| match parts(meta) {

@@ -105,6 +105,25 @@ impl TenantView {
         units
     }
 
+    /// Traces in blocks; a split one counts for each of its blocks.
+    pub fn block_traces(&self) -> u64 {
+        let counts = self.blocks.iter().map(|meta| meta.total_objects);
+        counts.fold(0, u64::saturating_add)
+    }
+
+    /// The same live data with other blocks.
+    pub fn with_blocks(&self, blocks: Arc<[Arc<BlockMeta>]>) -> Self {
+        Self {
+            blocks,
+            ..self.clone()
+        }
+    }
+
+    /// Unix nanoseconds: no span of the blocks from this position on starts later. None: there are none.
+    pub fn newest_from(&self, block: usize) -> Option<u64> {
+        self.blocks.get(block).map(|meta| newest_of(meta))
+    }
+
     pub fn block_bytes(&self) -> u64 {
         self.blocks.iter().map(|meta| meta.size).sum()
     }

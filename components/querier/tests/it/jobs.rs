@@ -83,7 +83,7 @@ async fn answer(
                 tags.values.extend(all.values);
             }
             (JobOutput::Metrics(partials), Some((_, merged))) => merged.merge(partials),
-            (JobOutput::Metrics(_), None) => return Err("nobody asked for series".into()),
+            _ => return Err("nobody asked for this".into()),
         }
     }
     let series = series.map(|(plan, merged)| plan.finish(&merged).series);

@@ -247,7 +247,7 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
             (JobOutput::Traces(more), _) => traces.extend(more),
             (JobOutput::Tags(more), _) => tags.values.extend(more.values),
             (JobOutput::Metrics(more), Some((_, merged))) => merged.merge(more),
-            (JobOutput::Metrics(_), None) => return Err("nobody asked for series".into()),
+            _ => return Err("nobody asked for this".into()),
         }
     }
     traces.sort_by_key(|trace| trace.trace_id);

@@ -13,5 +13,5 @@ mod traces;
 pub use cluster::{Connections, Joined, LiveStores};
 pub use deferred::DeferredSources;
 pub use frontend::{FrontendDeps, connect, frontend};
-pub use queries::{Others, ShardQueries, Workers};
+pub use queries::{Others, ShardQueries, WholeTraceLimits, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};

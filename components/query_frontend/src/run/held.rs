@@ -184,8 +184,15 @@ impl Held {
         by_tenant
     }
 
-    /// Puts the completed parts of a tenant in the place of what was asked for; those that are missing don't match.
-    pub fn put_complete(&mut self, tenant: usize, asked: &[TraceId], complete: Vec<TraceResult>) {
+    /// Puts the completed parts of a tenant in the place of what was asked for; those that are missing don't match. Returns whether
+    /// each of them still matches, and starts when its part did.
+    pub fn put_complete(
+        &mut self,
+        tenant: usize,
+        asked: &[TraceId],
+        complete: Vec<TraceResult>,
+    ) -> bool {
+        let mut is_confirmed = true;
         let mut complete: HashMap<TraceId, TraceResult> = complete
             .into_iter()
             .map(|result| (result.trace_id, result))
@@ -199,17 +206,22 @@ impl Held {
                     self.bytes += result.memory_bytes();
                     for part in &mut entry.parts {
                         if part.tenant == tenant {
+                            is_confirmed &= part.result.start_unix_nano == result.start_unix_nano;
                             part.result = result.clone();
                             part.complete = true;
                         }
                     }
                 }
-                None => entry.parts.retain(|part| part.tenant != tenant),
+                None => {
+                    is_confirmed = false;
+                    entry.parts.retain(|part| part.tenant != tenant);
+                }
             }
             if entry.parts.is_empty() {
                 self.traces.remove(id);
             }
         }
+        is_confirmed
     }
 
     /// Whether all parts of a trace are complete.

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use futures_util::StreamExt as _;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _};
 use vivace_limits::Backoff;
 use vivace_protocol::internal::{Cost, Gaps};
 use vivace_shards::time::{Sleep, sleep};
@@ -24,6 +24,7 @@ use crate::limits::{
 use crate::metrics::QueueMetrics;
 use crate::partial::SharedGaps;
 use crate::source::TraceSourceError;
+use crate::stages::{NextStage, Stage};
 use crate::traced;
 
 /// What a query has done so far.
@@ -87,13 +88,32 @@ struct Waiting<T> {
     newest: u64,
     /// Of this job and of all that begin later.
     newest_left: u64,
-    start: JobStarter<T>,
+    start: JobStarter<Option<T>>,
 }
 
 struct Done<T> {
     tenant: usize,
     newest: u64,
-    result: Result<(T, Cost), TraceSourceError>,
+    result: Result<(Option<T>, Cost), TraceSourceError>,
+}
+
+/// The next stage of a tenant.
+struct Later<T> {
+    tenant: usize,
+    newest: u64,
+    is_begun: bool,
+    stage: MaybeDone<LocalBoxFuture<'static, Result<Stage<T>, TraceSourceError>>>,
+}
+
+impl<T> Later<T> {
+    fn new(tenant: usize, next: NextStage<T>) -> Self {
+        Self {
+            tenant,
+            newest: next.newest,
+            is_begun: false,
+            stage: maybe_done(next.stage),
+        }
+    }
 }
 
 /// The jobs of a query over one or several tenants, newest data first.
@@ -107,6 +127,10 @@ pub struct Runner<T> {
     running_newest: Vec<u64>,
     /// Jobs that ended while something else was waited for.
     ended: VecDeque<Done<T>>,
+    /// When no job is left, the tenants' next stages follow in turn.
+    later: VecDeque<Later<T>>,
+    /// See [`Runner::run_all_stages`].
+    runs_all_stages: bool,
     /// Without the gaps, which the jobs of each tenant note themselves.
     progress: Progress,
     gaps: Vec<SharedGaps>,
@@ -127,17 +151,20 @@ impl<T: 'static> Runner<T> {
         rules: Rules,
     ) -> Result<Self, QueryError> {
         let mut progress = Progress::default();
-        let (mut lists, mut all_gaps) = (Vec::new(), Vec::new());
-        for FrontendJobs {
-            jobs,
-            blocks,
-            block_bytes,
-            gaps,
-        } in of_tenants
-        {
+        let (mut lists, mut all_gaps, mut later) = (Vec::new(), Vec::new(), VecDeque::new());
+        for (tenant, of_tenant) in of_tenants.into_iter().enumerate() {
+            let FrontendJobs {
+                jobs,
+                stage,
+                blocks,
+                block_bytes,
+                gaps,
+            } = of_tenant;
             progress.blocks = progress.blocks.saturating_add(blocks);
             progress.block_bytes = progress.block_bytes.saturating_add(block_bytes);
-            lists.push(jobs);
+            let jobs = jobs.into_iter().map(with_result);
+            lists.push((tenant, jobs.chain(stage.jobs).collect()));
+            later.extend(stage.next.map(|next| Later::new(tenant, next)));
             all_gaps.push(gaps);
         }
         let waiting = in_order(lists);
@@ -150,6 +177,8 @@ impl<T: 'static> Runner<T> {
             running: FuturesUnordered::new(),
             running_newest: Vec::new(),
             ended: VecDeque::new(),
+            later,
+            runs_all_stages: false,
             progress,
             gaps: all_gaps,
             more_jobs: None,
@@ -175,7 +204,18 @@ impl<T: 'static> Runner<T> {
     /// No job that is left has spans that start later; None when none is left.
     pub fn newest_left(&self) -> Option<u64> {
         let waiting = self.waiting.last().map(|job| job.newest_left);
-        self.running_newest.iter().copied().chain(waiting).max()
+        let later = self.later.iter().map(|later| match self.runs_all_stages {
+            true => u64::MAX,
+            false => later.newest,
+        });
+        let running = self.running_newest.iter().copied();
+        running.chain(waiting).chain(later).max()
+    }
+
+    /// From now on, later stages count as if they could find the newest traces. For a caller that has had to discard results of an
+    /// earlier one: a job with a limit has left out others for them.
+    pub fn run_all_stages(&mut self) {
+        self.runs_all_stages = true;
     }
 
     /// What the next job found, with the number of its tenant, or None after the last one. Dropping the future loses nothing.
@@ -195,6 +235,10 @@ impl<T: 'static> Runner<T> {
             while let Poll::Ready(Some(done)) = self.running.poll_next_unpin(context) {
                 self.ended.push_back(done);
             }
+            // It may be filling a cache entry that the other one waits for.
+            if let Some(later) = self.later.front_mut().filter(|later| later.is_begun) {
+                let _ = later.stage.poll_unpin(context);
+            }
             Poll::Pending
         })
         .await
@@ -204,8 +248,42 @@ impl<T: 'static> Runner<T> {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<(usize, T), QueryError>>> {
+        loop {
+            let Some(done) = ready!(self.poll_done(context)) else {
+                let Some(later) = self.later.front_mut() else {
+                    return Poll::Ready(None);
+                };
+                later.is_begun = true;
+                ready!(later.stage.poll_unpin(context));
+                match self.next_stage() {
+                    Ok(()) => continue,
+                    Err(error) => return Poll::Ready(Some(Err(error))),
+                }
+            };
+            if let Some(found) = self.end(done).transpose() {
+                return Poll::Ready(Some(found));
+            }
+        }
+    }
+
+    /// Takes the jobs of the stage that has been planned.
+    fn next_stage(&mut self) -> Result<(), QueryError> {
+        let Some(mut later) = self.later.pop_front() else {
+            return Ok(());
+        };
+        let stage = Pin::new(&mut later.stage).take_output();
+        let Stage { jobs, next } = stage.transpose()?.unwrap_or_default();
+        let count = u32::try_from(jobs.len()).unwrap_or(u32::MAX);
+        self.progress.total_jobs = self.progress.total_jobs.saturating_add(count);
+        self.waiting = in_order(vec![(later.tenant, jobs)]);
+        (self.later).extend(next.map(|next| Later::new(later.tenant, next)));
+        Ok(())
+    }
+
+    /// The next job that ends. None: this stage has no more.
+    fn poll_done(&mut self, context: &mut Context<'_>) -> Poll<Option<Done<T>>> {
         if let Some(done) = self.ended.pop_front() {
-            return Poll::Ready(Some(self.end(done)));
+            return Poll::Ready(Some(done));
         }
         if self.rules.is_cautious && self.width < SLOW_SEARCH_JOBS {
             let first_jobs = self
@@ -223,12 +301,10 @@ impl<T: 'static> Runner<T> {
                 self.begin(job, permit);
             }
         }
-        let done = match self.running.poll_next_unpin(context) {
-            Poll::Ready(Some(done)) => done,
-            Poll::Ready(None) if self.waiting.is_empty() => return Poll::Ready(None),
-            Poll::Ready(None) | Poll::Pending => return Poll::Pending,
-        };
-        Poll::Ready(Some(self.end(done)))
+        match self.running.poll_next_unpin(context) {
+            Poll::Ready(None) if !self.waiting.is_empty() => Poll::Pending,
+            done => done,
+        }
     }
 
     /// Whether there is a job that should begin as soon as there is a permit.
@@ -250,7 +326,7 @@ impl<T: 'static> Runner<T> {
         is_live(next.newest) || running < self.width
     }
 
-    fn end(&mut self, done: Done<T>) -> Result<(usize, T), QueryError> {
+    fn end(&mut self, done: Done<T>) -> Result<Option<(usize, T)>, QueryError> {
         let mut ages = self.running_newest.iter();
         if let Some(at) = ages.position(|newest| *newest == done.newest) {
             self.running_newest.swap_remove(at);
@@ -263,7 +339,7 @@ impl<T: 'static> Runner<T> {
         });
         self.progress.completed_jobs += 1;
         self.progress.cost.add(cost);
-        Ok((done.tenant, found))
+        Ok(found.map(|found| (done.tenant, found)))
     }
 
     /// The one place where a job begins.
@@ -291,22 +367,38 @@ impl<T: 'static> Runner<T> {
     }
 }
 
+fn with_result<T: 'static>(job: FrontendJob<T>) -> FrontendJob<Option<T>> {
+    let FrontendJob { bytes, newest, run } = job;
+    let run = move || {
+        run()
+            .map_ok(|(found, cost)| (Some(found), cost))
+            .boxed_local()
+    };
+    FrontendJob {
+        bytes,
+        newest,
+        run: Box::new(run),
+    }
+}
+
+/// A tenant's number, and its jobs.
+type OfTenant<T> = (usize, Vec<FrontendJob<Option<T>>>);
+
 /// The jobs of all tenants, the last one first. A tenant's jobs keep their order; of several tenants the newest data comes first.
-fn in_order<T>(lists: Vec<Vec<FrontendJob<T>>>) -> Vec<Waiting<T>> {
+fn in_order<T>(lists: Vec<OfTenant<T>>) -> Vec<Waiting<T>> {
     let mut lists: Vec<_> = lists
         .into_iter()
-        .map(|jobs| jobs.into_iter().peekable())
+        .map(|(tenant, jobs)| (tenant, jobs.into_iter().peekable()))
         .collect();
     let mut waiting = Vec::new();
     loop {
         let heads = lists.iter_mut().enumerate();
-        let heads = heads.filter_map(|(tenant, jobs)| Some((jobs.peek()?.newest, tenant)));
-        let Some((_, tenant)) = heads.max_by_key(|(newest, tenant)| (*newest, usize::MAX - tenant))
-        else {
+        let heads = heads.filter_map(|(at, (_, jobs))| Some((jobs.peek()?.newest, at)));
+        let Some((_, at)) = heads.max_by_key(|(newest, at)| (*newest, usize::MAX - at)) else {
             break;
         };
-        let Some(FrontendJob { newest, run, .. }) = lists.get_mut(tenant).and_then(Iterator::next)
-        else {
+        let tenant = lists[at].0;
+        let Some(FrontendJob { newest, run, .. }) = lists[at].1.next() else {
             break;
         };
         waiting.push(Waiting {

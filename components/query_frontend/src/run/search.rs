@@ -105,7 +105,9 @@ impl SearchRun {
                 let spec = Rc::clone(&self.spec);
                 let whole = self.source.complete(caller, spec, found);
                 let whole = self.runner.during(whole).await?;
-                self.held.put_complete(tenant, &asked, whole);
+                if !self.held.put_complete(tenant, &asked, whole) {
+                    self.runner.run_all_stages();
+                }
                 self.charge_held()?;
             }
         }
@@ -129,9 +131,9 @@ impl SearchRun {
 
     /// Traces that will be in the answer and were not given out yet, or have changed since.
     pub async fn news(&mut self) -> Result<Vec<TenantTrace>, QueryError> {
-        let newest = self.runner.newest_left();
-        self.complete(self.held.certain(newest)).await?;
-        let mut ids = self.held.certain(newest);
+        self.complete(self.held.certain(self.runner.newest_left()))
+            .await?;
+        let mut ids = self.held.certain(self.runner.newest_left());
         // Others may have moved up meanwhile.
         ids.retain(|id| self.held.is_complete(id));
         ids.retain(|id| {

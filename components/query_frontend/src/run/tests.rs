@@ -251,6 +251,7 @@ fn tags_stop_at_their_bounds() {
                     jobs: jobs.into(),
                     blocks: 0,
                     block_bytes: 0,
+                    stage: Default::default(),
                     gaps: Default::default(),
                 };
                 let queue = Queue::new(1, MANY, metrics);
@@ -323,6 +324,7 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                     jobs,
                     blocks: 100,
                     block_bytes: 0,
+                    stage: Default::default(),
                     gaps: Default::default(),
                 };
                 let queue = Queue::new(50, MANY, metrics);

@@ -113,6 +113,7 @@ impl QuerySource for Places {
             jobs,
             blocks,
             block_bytes: 0,
+            stage: Default::default(),
             gaps: Default::default(),
         };
         async move { Ok(jobs) }.boxed_local()

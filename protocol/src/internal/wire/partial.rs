@@ -14,7 +14,7 @@ use vivace_traceql::Static;
 use vivace_traceql::wire::{Damage, ValueForm};
 
 use super::job::level;
-use crate::internal::{Cost, JobOutput, Partial};
+use crate::internal::{Cost, JobOutput, Partial, Splits};
 
 #[derive(Archive, Serialize)]
 pub(super) struct PartialForm {
@@ -36,6 +36,11 @@ enum FoundForm {
         names: Vec<(String, Vec<String>)>,
         /// By their type.
         values: Vec<(String, Vec<String>)>,
+    },
+    Splits {
+        by_block: Vec<(u32, Vec<[u8; 16]>)>,
+        /// One ID, or none.
+        next: Vec<[u8; 16]>,
     },
 }
 
@@ -76,6 +81,12 @@ impl From<&Partial> for PartialForm {
                     FoundForm::Traces(traces.iter().map(TraceForm::from).collect())
                 }
                 JobOutput::Metrics(partials) => FoundForm::Metrics(partials.into()),
+                JobOutput::Splits(splits) => FoundForm::Splits {
+                    by_block: (splits.by_block.iter())
+                        .map(|(block, ids)| (*block, ids.iter().map(|id| id.0).collect()))
+                        .collect(),
+                    next: splits.next.iter().map(|id| id.0).collect(),
+                },
                 JobOutput::Tags(tags) => FoundForm::Tags {
                     names: by_word(tags.names.iter().map(|(level, name)| (level.name(), name))),
                     values: by_word(tags.values.iter().map(|(kind, value)| (*kind, value))),
@@ -172,6 +183,17 @@ impl ArchivedFoundForm {
                 let traces = traces.iter().map(|trace| trace.read(&mut names));
                 JobOutput::Traces(traces.collect::<Result<_, _>>()?)
             }
+            (Self::Splits { by_block, next }, _) => JobOutput::Splits(Splits {
+                by_block: (by_block.iter())
+                    .map(|one| {
+                        (
+                            one.0.to_native(),
+                            one.1.iter().map(|id| TraceId(*id)).collect(),
+                        )
+                    })
+                    .collect(),
+                next: next.first().map(|id| TraceId(*id)),
+            }),
             (Self::Tags { names, values }, None) => {
                 let mut tags = FoundTags::default();
                 for of_level in names.iter() {

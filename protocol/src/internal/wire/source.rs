@@ -26,6 +26,25 @@ pub(super) enum SourceForm {
         /// Each as JSON.
         blocks: Vec<Bytes>,
     },
+    /// Releases that don't know this variant or the next refuse it. Neither may be larger than the others.
+    Slice {
+        meta: Bytes,
+        part: u32,
+        parts: u32,
+        /// First and last ID of each.
+        ranges: Vec<([u8; 16], [u8; 16])>,
+    },
+    Ids(Box<IdsForm>),
+}
+
+#[derive(Archive, Serialize)]
+pub(super) struct IdsForm {
+    first: [u8; 16],
+    last: [u8; 16],
+    /// Each as JSON.
+    blocks: Vec<Bytes>,
+    others: Vec<[u8; 16]>,
+    most: u32,
 }
 
 impl From<&Source> for SourceForm {
@@ -43,6 +62,32 @@ impl From<&Source> for SourceForm {
                 live: live.iter().map(bytes).collect(),
                 blocks: blocks.iter().map(|meta| meta.to_json()).collect(),
             },
+            Source::Slice {
+                meta,
+                part,
+                parts,
+                ranges,
+            } => Self::Slice {
+                meta: meta.to_json(),
+                part: *part,
+                parts: *parts,
+                ranges: ranges
+                    .iter()
+                    .map(|ids| (ids.start().0, ids.end().0))
+                    .collect(),
+            },
+            Source::Ids {
+                range,
+                blocks,
+                others,
+                most,
+            } => Self::Ids(Box::new(IdsForm {
+                first: range.start().0,
+                last: range.end().0,
+                blocks: blocks.iter().map(|meta| meta.to_json()).collect(),
+                others: others.iter().map(|id| id.0).collect(),
+                most: *most,
+            })),
         }
     }
 }
@@ -53,10 +98,7 @@ impl ArchivedSourceForm {
         Ok(match self {
             Self::Live(batches) => Source::Live(read_batches(batches, message)?),
             Self::Block { meta, part, parts } => {
-                let (part, parts) = (part.to_native(), parts.to_native());
-                if part >= parts {
-                    return Err(Damage("block part out of range"));
-                }
+                let (part, parts) = read_part(part.to_native(), parts.to_native())?;
                 let meta = Arc::new(read_meta(meta)?);
                 Source::Block { meta, part, parts }
             }
@@ -65,7 +107,35 @@ impl ArchivedSourceForm {
                 live: read_batches(live, message)?.into(),
                 blocks: read_metas(blocks)?.into(),
             },
+            Self::Slice {
+                meta,
+                part,
+                parts,
+                ranges,
+            } => {
+                let (part, parts) = read_part(part.to_native(), parts.to_native())?;
+                let ranges = ranges.iter().map(|ids| TraceId(ids.0)..=TraceId(ids.1));
+                Source::Slice {
+                    meta: Arc::new(read_meta(meta)?),
+                    part,
+                    parts,
+                    ranges: ranges.collect(),
+                }
+            }
+            Self::Ids(form) => Source::Ids {
+                range: TraceId(form.first)..=TraceId(form.last),
+                blocks: read_metas(&form.blocks)?.into(),
+                others: form.others.iter().map(|id| TraceId(*id)).collect(),
+                most: form.most.to_native(),
+            },
         })
+    }
+}
+
+fn read_part(part: u32, parts: u32) -> Result<(u32, u32), Damage> {
+    match part < parts {
+        true => Ok((part, parts)),
+        false => Err(Damage("block part out of range")),
     }
 }
 

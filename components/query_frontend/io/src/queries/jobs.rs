@@ -1,97 +1,191 @@
-//! The jobs of a query: one for each unit of its view, and some for the traces that have to be seen whole.
+//! The jobs of a query: one for each unit of its view. `whole.rs` plans those of queries that must see whole traces.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use uuid::Uuid;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_messages::block_error;
-use vivace_protocol::internal::{
-    Cost, Gaps, JobOutput, LiveData, Partial, QueryJob, Question, Source, TraceSet,
-};
-use vivace_querier::{FoundMemory, JobAnswer, Overlap, QueryPlan};
-use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, TraceSourceError};
+use vivace_protocol::internal::{JobOutput, LiveData, Partial, QueryJob, Question, Source};
+use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView};
+use vivace_query_frontend::{FrontendJobs, SharedGaps, Stage, TraceSourceError};
+use vivace_redaction::RunningRedaction;
 use vivace_shards::trace::Span;
 
 use super::apart::Apart;
+use super::limits::{ITEMS_PER_BREATH, SET_BYTES, WholeTraceLimits};
 use super::source::Inner;
+use super::stages::{Job, Stages, job};
 use super::view::Held;
 use crate::traces::hidden;
-
-/// What a trace takes in a set.
-const HIDDEN_BYTES: usize = 32;
-const HIDDEN_PER_BREATH: usize = 4096;
 
 /// Takes what a query asked for out of a partial result.
 pub(super) type Take<T> = fn(JobOutput) -> Option<T>;
 
-/// A query over a view. Its jobs may each be called again when a try has failed.
-struct Cut<T> {
-    inner: Rc<Inner>,
+/// A query over a view.
+pub(super) struct Cut {
+    pub inner: Rc<Inner>,
     /// Until the last job has ended, what the view has must stay.
-    held: Rc<Held>,
-    job: Arc<QueryJob>,
-    plan: Rc<QueryPlan>,
-    take: Take<T>,
-    apart: Apart,
-    /// Of the job's traces apart.
+    pub held: Rc<Held>,
+    /// It leaves no trace out.
+    pub job: Arc<QueryJob>,
+    pub plan: Rc<QueryPlan>,
+    /// Bytes of a job.
+    target: u64,
+    /// Nobody may see its traces.
+    pub hidden: Option<Arc<RunningRedaction>>,
+    pub limits: WholeTraceLimits,
+    pub stages: Stages,
+}
+
+/// A query as some of its jobs get it, and the memory of the traces that they leave out.
+pub(super) struct Asked {
+    pub job: Arc<QueryJob>,
     _memory: FoundMemory,
 }
 
-impl<T> Cut<T> {
-    async fn unit(&self, source: Source) -> Result<(T, Cost), TraceSourceError> {
-        let span = Span::current();
-        match &source {
-            _ if !span.is_recording() => {}
-            Source::Live(_) => span.text("query.source", "live"),
-            Source::Block { meta, .. } => span.text("query.source", &meta.block_id.to_string()),
-            Source::Traces { .. } => span.text("query.source", "traces"),
-        }
-        match self.inner.run_unit(&self.job, source).await {
-            Ok(answer) => self.found(answer),
-            Err(error) => {
-                self.held.skip_damaged(error)?;
-                self.nothing().await
+impl Asked {
+    pub fn new(job: &Arc<QueryJob>, apart: Overlap) -> Rc<Self> {
+        let job = match apart.traces.is_empty() {
+            true => Arc::clone(job),
+            false => Arc::new(QueryJob {
+                apart: apart.traces,
+                ..QueryJob::clone(job)
+            }),
+        };
+        let _memory = apart.memory;
+        Rc::new(Self { job, _memory })
+    }
+}
+
+/// What one job reads.
+pub(super) struct Unit {
+    pub place: Place,
+    pub bytes: u64,
+    pub newest: u64,
+}
+
+pub(super) enum Place {
+    Here(Source),
+    /// Live data of another process.
+    Elsewhere(LiveData),
+}
+
+/// A block, a part, and the number of parts.
+pub(super) type BlockPart = (Uuid, u32, u32);
+
+impl Unit {
+    pub fn block_part(&self) -> Option<BlockPart> {
+        match &self.place {
+            Place::Here(Source::Block { meta, part, parts }) => {
+                Some((meta.block_id, *part, *parts))
             }
+            _ => None,
         }
     }
+}
 
-    /// The same for live data of another process.
-    async fn live(&self, live: &LiveData) -> Result<(T, Cost), TraceSourceError> {
-        Span::current().text("query.source", "live");
+/// For `map_err`.
+pub(super) fn failed(error: Error) -> TraceSourceError {
+    block_error(&error)
+}
+
+impl Cut {
+    /// The units of a view, newest first.
+    pub async fn units(
+        &self,
+        job: &Arc<QueryJob>,
+        view: &TenantView,
+    ) -> Result<Vec<Unit>, TraceSourceError> {
         let Inner {
             workers, querier, ..
         } = &*self.inner;
-        let answer = workers.run_live(querier, &self.job, &self.held.coverage, live);
-        match answer.await? {
-            Some(answer) => self.found(answer),
-            None => self.nothing().await,
+        let here = querier.units(job, view, self.target, workers.count());
+        let mut here = here.await.map_err(failed)?;
+        let until = starts_until(job, &*self.inner.plan(job)?);
+        here.retain(|unit| unit.oldest <= until);
+        let elsewhere = self.held.elsewhere.iter().map(|live| Unit {
+            place: Place::Elsewhere(live.clone()),
+            bytes: 0,
+            newest: u64::MAX,
+        });
+        let here = here.into_iter().map(|unit| Unit {
+            place: Place::Here(unit.source),
+            bytes: unit.bytes,
+            newest: unit.newest,
+        });
+        Ok(elsewhere.chain(here).collect())
+    }
+
+    /// Runs a job on a unit. From here on the front end charges what it has found.
+    pub async fn run(&self, job: &Arc<QueryJob>, unit: &Unit) -> Result<Partial, TraceSourceError> {
+        let span = Span::current();
+        match &unit.place {
+            _ if !span.is_recording() => {}
+            Place::Here(Source::Block { meta, .. } | Source::Slice { meta, .. }) => {
+                span.text("query.source", &meta.block_id.to_string());
+            }
+            _ => span.text("query.source", "live"),
+        }
+        let Inner {
+            workers, querier, ..
+        } = &*self.inner;
+        let answer: Option<JobAnswer> = match &unit.place {
+            Place::Here(source) => match self.inner.run_unit(job, source.clone()).await {
+                Ok(answer) => Some(answer),
+                Err(error) => self.held.skip_damaged(error).map(|()| None)?,
+            },
+            Place::Elsewhere(live) => {
+                let answer = workers.run_live(querier, job, &self.held.coverage, live);
+                answer.await?
+            }
+        };
+        match answer {
+            Some(answer) => Ok(answer.partial),
+            None => self.nothing(job).await,
         }
     }
 
     /// The result of a job whose data the query goes on without. It is made here, so no cache ever has it.
-    async fn nothing(&self) -> Result<(T, Cost), TraceSourceError> {
-        let answer = self.inner.querier.run(&self.job, Source::Live(Vec::new()));
-        self.found(answer.await.map_err(|error| block_error(&error))?)
+    pub async fn nothing(&self, job: &Arc<QueryJob>) -> Result<Partial, TraceSourceError> {
+        let answer = self.inner.querier.run(job, Source::Live(Vec::new()));
+        Ok(answer.await.map_err(failed)?.partial)
     }
 
-    fn found(&self, answer: JobAnswer) -> Result<(T, Cost), TraceSourceError> {
-        let Partial { found, apart, cost } = answer.partial;
-        let left = self.apart.answered(apart);
-        left.map_err(|error| block_error(&error))?;
-        // From here on the front end charges it.
-        drop(answer.memory);
-        Ok((taken(found, self.take)?, cost))
+    /// The job of a unit. `apart` gets the parts of the traces that it leaves out.
+    pub fn unit_job(self: &Rc<Self>, asked: &Rc<Asked>, unit: Unit, apart: &Rc<Apart>) -> Job {
+        let (cut, asked, apart) = (Rc::clone(self), Rc::clone(asked), Rc::clone(apart));
+        job(unit.bytes, unit.newest, async move || {
+            let partial = cut.run(&asked.job, &unit).await?;
+            apart.add(partial.apart).map_err(failed)?;
+            Ok((Some(partial.found), partial.cost))
+        })
     }
 
-    async fn traces(&self, share: usize) -> Result<(T, Cost), TraceSourceError> {
-        Span::current().text("query.source", "traces");
-        let may_match = |met| self.plan.may_match(met);
-        let ids = self.apart.share(share, &may_match).await;
-        let view = self.inner.whole(&self.held, &ids).await?;
-        let answer = self.inner.run_whole(&self.job, &self.held, view, &ids);
-        let partial = answer.await?.partial;
-        Ok((taken(partial.found, self.take)?, partial.cost))
+    /// The query for jobs that leave out these traces, and those that are being redacted.
+    pub async fn leaving(&self, mut apart: Overlap) -> Result<Rc<Asked>, TraceSourceError> {
+        if let Some(hidden) = &self.hidden {
+            let grown = apart.memory.grows(hidden.traces.len() * SET_BYTES);
+            grown.map_err(failed)?;
+            apart.traces.reserve(hidden.traces.len());
+            for (number, trace) in hidden.traces.iter().enumerate() {
+                apart.traces.insert(*trace);
+                if number % ITEMS_PER_BREATH == ITEMS_PER_BREATH - 1 {
+                    vivace_shards::breathe().await;
+                }
+            }
+        }
+        Ok(Asked::new(&self.job, apart))
+    }
+
+    /// Plans a query for which each span counts on its own.
+    async fn by_spans(self: Rc<Self>) -> Result<(), TraceSourceError> {
+        let (asked, apart) = (self.leaving(Overlap::default()).await?, Rc::default());
+        let units = self.units(&asked.job, &self.held.view).await?.into_iter();
+        let jobs = units.map(|unit| self.unit_job(&asked, unit, &apart));
+        self.stages.run(jobs.collect(), None).await;
+        Ok(())
     }
 }
 
@@ -108,6 +202,7 @@ pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, TraceSource
 pub(super) fn no_jobs<T>() -> FrontendJobs<T> {
     FrontendJobs {
         jobs: Vec::new(),
+        stage: Stage::default(),
         blocks: 0,
         block_bytes: 0,
         gaps: SharedGaps::default(),
@@ -115,8 +210,7 @@ pub(super) fn no_jobs<T>() -> FrontendJobs<T> {
 }
 
 impl Inner {
-    /// Jobs of about `target` bytes. If the query needs traces whole and some lie in several places, there are as many more as there are
-    /// shards, each for a range of the traces that the others leave.
+    /// Jobs of about `target` bytes. They come in several stages if the query needs whole traces.
     pub(super) async fn jobs<T: 'static>(
         self: &Rc<Self>,
         job: Arc<QueryJob>,
@@ -124,96 +218,26 @@ impl Inner {
         target: u64,
         take: Take<T>,
     ) -> Result<FrontendJobs<T>, TraceSourceError> {
-        let overlap = match self.plan(&job)?.needs_whole_traces() {
-            true => {
-                let elsewhere = self.workers.list(&held.coverage, &held.elsewhere).await?;
-                let mut gaps = Gaps::default();
-                let overlap = self
-                    .querier
-                    .overlap_of_readable(&held.view, &elsewhere, &mut gaps);
-                let overlap = overlap.await;
-                held.coverage.lacks(&gaps)?;
-                overlap
-            }
-            false => Ok(Overlap::default()),
-        };
-        let Overlap {
-            mut traces,
-            mut memory,
-        } = overlap.map_err(|error| block_error(&error))?;
-        let shares = match traces.is_empty() {
-            true => 0,
-            false => self.workers.count(),
-        };
-        let redaction = hidden(&self.redactions, &job.caller.tenant)?;
-        if let Some(redaction) = &redaction {
-            // Jobs leave them out, and so do the last ones.
-            let grown = memory.grows(redaction.traces.len() * HIDDEN_BYTES);
-            grown.map_err(|error| block_error(&error))?;
-            traces.reserve(redaction.traces.len());
-            for (number, trace) in redaction.traces.iter().enumerate() {
-                traces.insert(*trace);
-                if number % HIDDEN_PER_BREATH == HIDDEN_PER_BREATH - 1 {
-                    vivace_shards::breathe().await;
-                }
-            }
-        }
-        let plan = self.plan(&job)?;
-        let job = with_apart(job, traces);
-        let until = starts_until(&job, &plan);
-        let workers = self.workers.count();
-        let units = self.querier.units(&job, &held.view, target, workers).await;
-        let mut units = units.map_err(|error| block_error(&error))?;
-        units.retain(|unit| unit.oldest <= until);
-        let elsewhere = held.elsewhere.clone();
         let (blocks, block_bytes) = (held.view.blocks.len() as u32, held.view.block_bytes());
-        let gaps = held.coverage.gaps().clone();
+        let (gaps, stages) = (held.coverage.gaps().clone(), Stages::default());
+        let by_memory = || WholeTraceLimits::new(&self.querier, self.workers.count());
         let cut = Rc::new(Cut {
             inner: Rc::clone(self),
             held,
-            plan,
+            plan: self.plan(&job)?,
+            hidden: hidden(&self.redactions, &job.caller.tenant)?,
             job,
-            take,
-            apart: Apart::new(elsewhere.len() + units.len(), shares, redaction),
-            _memory: memory,
+            target,
+            limits: self.whole_trace_limits.get().unwrap_or_else(by_memory),
+            stages: stages.clone(),
         });
-        let mut jobs: Vec<FrontendJob<T>> =
-            Vec::with_capacity(elsewhere.len() + units.len() + shares);
-        for live in elsewhere {
-            let (cut, live) = (Rc::clone(&cut), Rc::new(live));
-            jobs.push(FrontendJob {
-                bytes: 0,
-                newest: u64::MAX,
-                run: Box::new(move || {
-                    let (cut, live) = (Rc::clone(&cut), Rc::clone(&live));
-                    async move { cut.live(&live).await }.boxed_local()
-                }),
-            });
-        }
-        for unit in units {
-            let cut = Rc::clone(&cut);
-            jobs.push(FrontendJob {
-                bytes: unit.bytes,
-                newest: unit.newest,
-                run: Box::new(move || {
-                    let (cut, source) = (Rc::clone(&cut), unit.source.clone());
-                    async move { cut.unit(source).await }.boxed_local()
-                }),
-            });
-        }
-        for share in 0..shares {
-            let cut = Rc::clone(&cut);
-            jobs.push(FrontendJob {
-                bytes: 0,
-                newest: u64::MAX,
-                run: Box::new(move || {
-                    let cut = Rc::clone(&cut);
-                    async move { cut.traces(share).await }.boxed_local()
-                }),
-            });
-        }
+        let plan = match cut.plan.needs_whole_traces() {
+            true => cut.by_traces().boxed_local(),
+            false => cut.by_spans().boxed_local(),
+        };
         Ok(FrontendJobs {
-            jobs,
+            jobs: Vec::new(),
+            stage: stages.next(plan, take).await?,
             blocks,
             block_bytes,
             gaps,
@@ -234,14 +258,4 @@ fn starts_until(job: &QueryJob, plan: &QueryPlan) -> u64 {
         },
         _ => u64::MAX,
     }
-}
-
-fn with_apart(job: Arc<QueryJob>, apart: TraceSet) -> Arc<QueryJob> {
-    if apart.is_empty() {
-        return job;
-    }
-    Arc::new(QueryJob {
-        apart,
-        ..QueryJob::clone(&job)
-    })
 }

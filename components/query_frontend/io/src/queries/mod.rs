@@ -1,14 +1,20 @@
 //! The query frontend's way to all spans of a tenant: live data of every shard and blocks, as jobs over the shards.
 
 mod apart;
+mod exact;
 mod jobs;
+mod limits;
 mod redact;
 mod results;
+mod rounds;
 mod search;
 mod source;
+mod stages;
 mod unsampled;
 mod view;
+mod whole;
 mod workers;
 
+pub use limits::WholeTraceLimits;
 pub use source::ShardQueries;
 pub use workers::{Others, Workers};

@@ -69,7 +69,7 @@ impl ShardQueries {
             .await?;
         let mut all = TraceSet::default();
         for some in ids.chunks(IDS_AT_ONCE) {
-            let view = inner.whole(&held, some).await?;
+            let view = inner.whole(&held, &held.view, some).await?;
             let answer = inner.run_whole(&job, &held, view, some).await?;
             let stored = taken(answer.partial.found, traces)?;
             all.extend(stored.into_iter().map(|trace| trace.trace_id));
@@ -156,18 +156,23 @@ impl ShardQueries {
             .view(caller, &window, |_| true, RequiredCoverage::Everything)
             .await?;
         let target = inner.search.target_bytes;
-        let jobs = inner.jobs(job, held, target, traces).await?.jobs;
-        // In their order: the last ones wait for the others.
-        let found = stream::iter(jobs.iter().map(|job| (job.run)()));
-        let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
+        let mut stage = inner.jobs(job, held, target, traces).await?.stage;
         loop {
-            if all.len() > TRACES_MOST {
-                return Err(TraceSourceError::Failed(format!(
-                    "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
-                )));
+            let found = stream::iter(stage.jobs).map(|job| (job.run)());
+            let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
+            loop {
+                if all.len() > TRACES_MOST {
+                    return Err(TraceSourceError::Failed(format!(
+                        "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
+                    )));
+                }
+                let Some((some, _)) = found.try_next().await? else {
+                    break;
+                };
+                all.extend(some.into_iter().flatten().map(|trace| trace.trace_id));
             }
-            match found.try_next().await? {
-                Some((some, _)) => all.extend(some.into_iter().map(|trace| trace.trace_id)),
+            match stage.next {
+                Some(next) => stage = next.stage.await?,
                 None => return Ok(all),
             }
         }

@@ -71,10 +71,7 @@ impl Inner {
         found: Vec<TraceResult>,
     ) -> Result<Vec<TraceResult>, TraceSourceError> {
         let job = self.search_job(caller, spec);
-        // Then each trace was evaluated whole already.
-        let are_whole = self.plan(&job)?.needs_whole_traces();
-        let has_keys = found.iter().any(|one| block_of_sort_key(one).is_some());
-        if found.is_empty() || (are_whole && !has_keys) {
+        if found.is_empty() {
             return Ok(found);
         }
         // The very data that the jobs saw: in a later view two parts of a trace may have become one that nobody would ask for.
@@ -84,22 +81,25 @@ impl Inner {
             Some(Err(other)) if other.is::<WholeTraces>() => return Ok(found),
             _ => self.view_of(caller, spec).await?,
         };
-        let places = held.view.live.len() + held.view.blocks.len();
+        // Then each trace was evaluated whole already.
+        let are_whole = self.plan(&job)?.needs_whole_traces() && !held.has_parts.get();
         let (mut view, mut several) = (None, BTreeSet::new());
-        if !are_whole && (places > 1 || !held.elsewhere.is_empty()) {
+        if !are_whole && held.has_several_places(&held.view) {
             let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
             ids.sort_unstable();
             ids.dedup();
-            let view = view.insert(self.whole(&held, &ids).await?);
-            let ids = self.querier.in_several_places(view, &ids).await;
-            several.extend(ids.map_err(|error| block_error(&error))?);
+            let all = self.whole(&held, &held.view, &ids).await?;
+            let places = self.querier.in_several_places(&all, &ids).await;
+            let (ids, places) = places.map_err(|error| block_error(&error))?;
+            several.extend(ids);
+            view = Some(places);
         }
         let mut jobs = in_their_blocks(&held.view, &found, &mut several);
         if !several.is_empty() {
             let ids: Vec<TraceId> = several.into_iter().collect();
             let view = match view {
                 Some(view) => view,
-                None => self.whole(&held, &ids).await?,
+                None => self.whole(&held, &held.view, &ids).await?,
             };
             jobs.push((view, ids));
         }

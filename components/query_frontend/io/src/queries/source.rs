@@ -1,5 +1,6 @@
 //! Jobs, and the shards that run them.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ use vivace_tenants::ShardLimits;
 use vivace_traceql::Query;
 
 use super::jobs::no_jobs;
+use super::limits::WholeTraceLimits;
 use super::workers::Workers;
 use crate::timeout::JobTimeout;
 use crate::{FrontendDeps, Samplers};
@@ -52,6 +54,8 @@ pub(super) struct Inner {
     /// Where this process is the querier too.
     requests: Option<RequestMetrics>,
     timeout: JobTimeout,
+    /// None: they follow from the shard's memory.
+    pub(super) whole_trace_limits: Cell<Option<WholeTraceLimits>>,
 }
 
 /// What searches and metrics queries each have their own of.
@@ -90,6 +94,7 @@ impl ShardQueries {
         Self {
             inner: Rc::new(Inner {
                 timeout,
+                whole_trace_limits: Cell::new(None),
                 workers: deps.workers,
                 querier: deps.querier,
                 redactions: deps.redactions,
@@ -104,6 +109,11 @@ impl ShardQueries {
                     .filter(|caches| caches.has(Role::FrontendSearch)),
             }),
         }
+    }
+
+    /// For the queries that begin from now on. None: by the shard's memory.
+    pub fn set_whole_trace_limits(&self, limits: Option<WholeTraceLimits>) {
+        self.inner.whole_trace_limits.set(limits);
     }
 
     pub fn samplers(&self) -> Option<&dyn Samplers> {
@@ -149,7 +159,7 @@ impl Inner {
         let timer = timer.map(|requests| requests.begin(QueryOperation::of(job)));
         let timeout = match source {
             // These jobs grow with the query, not up to `target_bytes_per_job`.
-            Source::Traces { .. } => JobTimeout::default(),
+            Source::Traces { .. } | Source::Ids { .. } => JobTimeout::default(),
             _ => self.timeout,
         };
         let answer = self.workers.run(&self.querier, job, source);

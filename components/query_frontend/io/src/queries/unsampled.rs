@@ -128,6 +128,7 @@ impl Inner {
         };
         FrontendJobs {
             jobs: ranges.into_iter().map(job_of).collect(),
+            stage: Default::default(),
             blocks: 0,
             block_bytes: 0,
             gaps: query.gaps.clone(),

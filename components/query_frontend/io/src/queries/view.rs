@@ -1,5 +1,6 @@
 //! Where every span of a tenant is.
 
+use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use vivace_messages::Message;
 use vivace_messages::Snapshot;
 use vivace_messages::{ask_error, block_error, lookup_error};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob};
+use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob, Source};
 use vivace_querier::{JobAnswer, TenantView};
 use vivace_query_frontend::{Coverage, RecordExtent, RequiredCoverage, TraceSourceError};
 use vivace_shards::memory::Charge;
@@ -35,10 +36,17 @@ pub(super) struct Held {
     /// Live data of other processes, by partition.
     pub elsewhere: Vec<LiveData>,
     pub coverage: Coverage,
+    /// Jobs of a search over whole traces have judged parts, so its results have to be completed like those of a plain search.
+    pub has_parts: Cell<bool>,
     _charges: Vec<Charge>,
 }
 
 impl Held {
+    /// Whether a trace can be split in this view, or in one with fewer blocks.
+    pub fn has_several_places(&self, view: &TenantView) -> bool {
+        view.live.len() + view.blocks.len() > 1 || !self.elsewhere.is_empty()
+    }
+
     /// The query goes on without a damaged block, if it may. Any other error comes back.
     pub fn skip_damaged(&self, error: TraceSourceError) -> Result<(), TraceSourceError> {
         match error {
@@ -51,7 +59,7 @@ impl Held {
     }
 
     /// Takes the blocks that the query goes on without out of a view. False: it has none of them.
-    fn remove_skipped(&self, view: &mut TenantView) -> bool {
+    pub fn remove_skipped(&self, view: &mut TenantView) -> bool {
         let is_skipped =
             |meta: &Arc<BlockMeta>| self.coverage.is_skipped(Gap::Block(meta.block_id));
         let has_any = view.blocks.iter().any(is_skipped);
@@ -112,17 +120,19 @@ impl Inner {
             view: TenantView::new(Arc::clone(tenant), batches, blocks, start, end),
             elsewhere,
             coverage,
+            has_parts: Cell::new(false),
             _charges: charges,
         }))
     }
 
-    /// The view for some traces, these ascending: with what other processes have of them.
+    /// A view for some traces, these ascending: with what other processes have of them.
     pub(super) async fn whole(
         &self,
         held: &Held,
+        view: &TenantView,
         traces: &[TraceId],
     ) -> Result<TenantView, TraceSourceError> {
-        let mut view = held.view.clone();
+        let mut view = view.clone();
         held.remove_skipped(&mut view);
         if !held.elsewhere.is_empty() {
             let gathered = self.workers.gather(&held.coverage, &held.elsewhere, traces);
@@ -131,7 +141,7 @@ impl Inner {
         Ok(view)
     }
 
-    /// Runs a job on whole traces, and again without each block that turns out to be damaged.
+    /// Runs a job on whole traces.
     pub(super) async fn run_whole(
         &self,
         job: &Arc<QueryJob>,
@@ -139,14 +149,27 @@ impl Inner {
         mut view: TenantView,
         traces: &[TraceId],
     ) -> Result<JobAnswer, TraceSourceError> {
+        let source = |view: &TenantView| view.traces(traces.to_vec());
+        self.run_readable(job, held, &mut view, &source).await
+    }
+
+    /// Runs a job on the blocks of a view, and again without each that turns out to be damaged.
+    pub(super) async fn run_readable(
+        &self,
+        job: &Arc<QueryJob>,
+        held: &Held,
+        view: &mut TenantView,
+        source: &dyn Fn(&TenantView) -> Source,
+    ) -> Result<JobAnswer, TraceSourceError> {
+        held.remove_skipped(view);
         loop {
-            let error = match self.run(job, view.traces(traces.to_vec())).await {
+            let error = match self.run(job, source(view)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             let text = error.to_string();
             held.skip_damaged(error)?;
-            if !held.remove_skipped(&mut view) {
+            if !held.remove_skipped(view) {
                 return Err(TraceSourceError::Failed(text));
             }
         }

@@ -27,6 +27,10 @@ const QUERIERS_TRIED: usize = 4;
 const QUERIER_WAIT: Duration = Duration::from_secs(7);
 const QUERIER_STEP: Duration = Duration::from_millis(50);
 
+/// Parts of the texts of `WireError`, which are the same in all releases.
+const UNKNOWN_FORM: &str = "content does not match the schema of its version";
+const TOO_LARGE: &str = "bytes exceeds the limit of";
+
 /// Those that jobs go to, each in its turn.
 pub enum Workers {
     /// The shards of this process. They have all live data.
@@ -88,15 +92,21 @@ impl Workers {
                 answer.map_err(|error| block_error(&error))
             }
             Self::Others(others) => {
-                let job = Arc::clone(job);
+                let is_new = matches!(source, Source::Slice { .. } | Source::Ids { .. });
+                let again = is_new.then(|| source.clone());
                 let request = Request::Run {
-                    job: Arc::clone(&job),
+                    job: Arc::clone(job),
                     source,
                 };
-                match others.ask(&request).await? {
-                    (answer, gaps) if gaps.is_empty() => partial(querier, &job, &answer),
+                match (others.ask(&request).await, again) {
+                    (Ok((answer, gaps)), _) if gaps.is_empty() => partial(querier, job, &answer),
                     // Queriers fail a job rather than leave something out.
-                    (_, gaps) => Err(TraceSourceError::Failed(gaps.to_string())),
+                    (Ok((_, gaps)), _) => Err(TraceSourceError::Failed(gaps.to_string())),
+                    (Err(error), Some(source)) if is_unreadable(&error) => {
+                        let answer = querier.run(job, source).await;
+                        answer.map_err(|error| block_error(&error))
+                    }
+                    (Err(error), _) => Err(error),
                 }
             }
         }
@@ -195,6 +205,13 @@ impl Others {
     }
 }
 
+/// Whether a querier of an earlier release does not know the source of a job, or the job names more blocks than a message can. The query
+/// frontend reads the bucket too, and runs such a job itself.
+fn is_unreadable(error: &TraceSourceError) -> bool {
+    let says = |text: &str| text.contains(UNKNOWN_FORM) || text.contains(TOO_LARGE);
+    matches!(error, TraceSourceError::Failed(text) if says(text))
+}
+
 /// Asks the next querier, and another one if that can't be reached or does not know the message.
 async fn ask_querier(
     queriers: Option<&Joined>,
@@ -256,6 +273,7 @@ mod tests {
     use std::ops::RangeInclusive;
     use std::rc::Rc;
 
+    use vivace_shards::grpc::{Code, Status};
     use vivace_shards::http::{Router, ServerOptions, serve};
     use vivace_shards::net::{ListenOptions, TcpListener};
     use vivace_shards::sim::{Ended, Sim};
@@ -317,6 +335,22 @@ mod tests {
         });
         assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
         answers.take()
+    }
+
+    #[test]
+    fn a_source_that_a_querier_does_not_know_is_recognized() {
+        let unknown = wire::decode_request(&Bytes::from_static(&[wire::VERSION, 9, 0]));
+        let status = Status::new(Code::InvalidArgument, unknown.unwrap_err().to_string());
+        let peer = (address(1), PORT).into();
+        assert!(is_unreadable(&remote_error(RemoteError::Failed {
+            peer,
+            status
+        })));
+        let large = wire::WireError::TooLarge { bytes: usize::MAX };
+        assert!(is_unreadable(&TraceSourceError::Failed(large.to_string())));
+        assert!(!is_unreadable(&TraceSourceError::Failed(
+            "division by zero".into()
+        )));
     }
 
     #[test]

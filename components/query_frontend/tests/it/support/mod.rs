@@ -199,6 +199,7 @@ impl Script {
         });
         FrontendJobs {
             jobs: jobs.collect(),
+            stage: Default::default(),
             blocks,
             block_bytes: u64::from(blocks) * 1000,
             gaps,

@@ -131,6 +131,19 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         part: 1,
         parts: 2,
     };
+    let slice = Source::Slice {
+        meta: Arc::clone(&meta),
+        part: 1,
+        parts: 2,
+        ranges: [id(1)..=id(2), id(4)..=id(9)].into(),
+    };
+    let ids = Source::Ids {
+        range: id(1)..=id(9),
+        blocks: [Arc::clone(&meta)].into(),
+        others: [id(2), id(3)].into(),
+        most: 100,
+    };
+    let (search_slice, metrics_ids) = (job(search.clone(), &[2]), job(metrics.clone(), &[]));
     let traces = Source::Traces {
         ids: vec![id(1), id(3)],
         live: [batch.clone()].into(),
@@ -147,6 +160,8 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
             "slowest_live",
             (job(slowest, &[1]), Source::Live(Vec::new())),
         ),
+        ("search_slice", (search_slice, slice)),
+        ("metrics_ids", (metrics_ids, ids)),
     ]
 }
 
@@ -166,12 +181,17 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         },
     };
     let metrics = |query| partial(JobOutput::Metrics(counted(&plan_of(query), batch)));
+    let splits = crate::internal::Splits {
+        by_block: vec![(0, vec![id(2), id(5)]), (3, Vec::new())],
+        next: Some(id(6)),
+    };
     let tags = FoundTags {
         names: [(Level::Span, "a".into()), (Level::Event, "b".into())].into(),
         values: [("string", "x".into()), ("int", "5".into())].into(),
     };
     vec![
         ("traces", None, partial(JobOutput::Traces(vec![trace()]))),
+        ("splits", Some(SERIES), partial(JobOutput::Splits(splits))),
         ("series", Some(SERIES), metrics(SERIES)),
         ("buckets", Some(BUCKETS), metrics(BUCKETS)),
         ("compared", Some(COMPARED), metrics(COMPARED)),

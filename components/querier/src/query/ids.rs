@@ -1,0 +1,240 @@
+//! Reads the trace IDs of a block, and nothing else of it.
+
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use vivace_block::schema::Column;
+use vivace_block::{BlockMeta, Format};
+use vivace_block_reader::{Budget, Fetched, OpenBlock, Part, ReadError, Values, Wanted};
+use vivace_boxed::boxed;
+use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, IdRange};
+use vivace_shards::breathe;
+
+use super::prune::row_groups_of;
+use super::room::chunk_spans;
+use super::walk::DataRanges;
+use crate::Error;
+use crate::limits::{CHUNK_BYTES, ID_RUN_ROWS, ID_RUNS_PER_BLOCK};
+use crate::lookup::Querier;
+
+/// A row group, and some of its rows.
+pub(super) type Rows = (usize, Range<u32>);
+
+/// Appends a page to the rows that are read with one request, or begins the next.
+pub(super) fn add_page(runs: &mut Vec<Rows>, (group, rows): Rows) {
+    match runs.last_mut() {
+        Some((of, run)) if (*of, run.end) == (group, rows.start) && run.len() < ID_RUN_ROWS => {
+            run.end = rows.end;
+        }
+        _ => runs.push((group, rows)),
+    }
+}
+
+/// All rows of a block, chunk by chunk.
+pub(super) fn all_chunks(open: &OpenBlock) -> Vec<Rows> {
+    let of_group = |group| {
+        let chunks = plan_rows(open, group, chunk_spans()).into_iter();
+        chunks.map(move |rows| (group, rows))
+    };
+    (0..open.row_groups().len()).flat_map(of_group).collect()
+}
+
+impl Querier {
+    /// How many trace IDs the cache of [`Querier::block_ids`] holds.
+    pub fn cached_ids(&self) -> u64 {
+        self.caches().ids.capacity() / size_of::<TraceId>() as u64
+    }
+
+    /// All trace ids of a block, ascending. Queries ask for them only in views of a bounded size.
+    #[boxed]
+    pub async fn block_ids(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        cost: &mut Cost,
+    ) -> Result<Arc<[TraceId]>, Error> {
+        let key = (Arc::clone(tenant), meta.block_id);
+        let mut missed = false;
+        let read = async {
+            missed = true;
+            let open = self.opened(tenant, meta, cost).await?;
+            let mut ids = Vec::new();
+            for rows in all_chunks(&open) {
+                ids.extend(self.ids_of_rows(tenant, meta, &open, rows, cost).await?);
+            }
+            Ok::<Arc<[TraceId]>, Error>(ids.into())
+        };
+        let ids = self.caches().ids.get_or_insert_async(&key, read).await;
+        self.count_cache("trace-id-index", !missed);
+        ids
+    }
+
+    /// Those of some traces that a block has; both ascending. Only the pages that can have one are read.
+    pub(super) async fn ids_among(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        ids: &[TraceId],
+        cost: &mut Cost,
+    ) -> Result<Vec<TraceId>, Error> {
+        let (open, mut runs) = (self.opened(tenant, meta, cost).await?, Vec::new());
+        for (number, group) in open.row_groups().iter().enumerate() {
+            for rows in group.rows_with_any(ids) {
+                add_page(&mut runs, (number, rows));
+            }
+        }
+        let found = stream::iter(runs).map(async |rows| {
+            let mut cost = Cost::default();
+            let own = self.ids_of_rows(tenant, meta, &open, rows, &mut cost);
+            let own = own.await?;
+            let both = in_both(ids, &own).map(|(at, _)| ids[at as usize]);
+            Ok::<_, Error>((both.collect::<Vec<_>>(), cost))
+        });
+        let (mut found, mut among) = (found.buffered(ID_RUNS_PER_BLOCK), Vec::new());
+        while let Some((some, of_run)) = found.try_next().await? {
+            among.extend(some);
+            cost.add(of_run);
+        }
+        Ok(among)
+    }
+
+    /// The rows of a part of a block whose IDs are in some ranges.
+    pub(super) async fn rows_within(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        part: (u32, u32),
+        ranges: &[IdRange],
+        cost: &mut Cost,
+    ) -> Result<Vec<Rows>, Error> {
+        let open = self.opened(tenant, meta, cost).await?;
+        let mut within = Vec::new();
+        for group in row_groups_of(part, open.row_groups().len()) {
+            let found = stream::iter(ranges).map(async |range| {
+                let (mut cost, place) = (Cost::default(), (&*open, group));
+                let is_before = |id: &TraceId| id < range.start();
+                let start = self.first_row(tenant, meta, place, &is_before, &mut cost);
+                let start = start.await?;
+                let is_before = |id: &TraceId| id <= range.end();
+                let end = self.first_row(tenant, meta, place, &is_before, &mut cost);
+                let end = end.await?;
+                Ok::<_, Error>((start..end, cost))
+            });
+            let mut found = found.buffered(ID_RUNS_PER_BLOCK);
+            while let Some((rows, of_range)) = found.try_next().await? {
+                within.extend((!rows.is_empty()).then_some((group, rows)));
+                cost.add(of_range);
+            }
+        }
+        Ok(within)
+    }
+
+    /// The first row of a row group whose ID is not before some border. Only a page whose bounds enclose the border is read.
+    async fn first_row(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        (open, number): (&OpenBlock, usize),
+        is_before: &dyn Fn(&TraceId) -> bool,
+        cost: &mut Cost,
+    ) -> Result<u32, Error> {
+        let group = &open.row_groups()[number];
+        for (rows, bounds) in group.id_pages().filter(|(_, ids)| !is_before(ids.end())) {
+            if !is_before(bounds.start()) {
+                return Ok(rows.start);
+            }
+            let ids = self.ids_of_rows(tenant, meta, open, (number, rows.clone()), cost);
+            let before = ids.await?.partition_point(is_before);
+            if before < rows.len() {
+                return Ok(rows.start + before as u32);
+            }
+        }
+        Ok(group.rows)
+    }
+
+    /// The ID of each of some rows. `open` may have no other column.
+    pub(super) async fn ids_of_rows(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        open: &OpenBlock,
+        rows: Rows,
+        cost: &mut Cost,
+    ) -> Result<Vec<TraceId>, Error> {
+        let ranges = self.rows(tenant, meta);
+        let ids = match plain_ids(open, rows.clone(), &ranges).await {
+            Ok(Some(ids)) => Ok(ids),
+            Ok(None) => Box::pin(self.ids_of_chunks(tenant, meta, rows, &ranges)).await,
+            Err(error) => Err(self.block_error(meta, error.into())),
+        };
+        let (reads, bytes) = ranges.cost();
+        cost.reads += reads;
+        cost.read_bytes += bytes;
+        breathe().await;
+        self.judged(meta, ids).await
+    }
+
+    async fn ids_of_chunks(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        (group, rows): Rows,
+        ranges: &DataRanges<'_>,
+    ) -> Result<Vec<TraceId>, Error> {
+        let open = self.open_block(tenant, meta, ranges).await?;
+        let mut ids = Vec::new();
+        for chunk in plan_rows(&open, group, chunk_spans()) {
+            let rows = chunk.start.max(rows.start)..chunk.end.min(rows.end);
+            if rows.is_empty() {
+                continue;
+            }
+            let room = self.gate().enter(spans_in(&open, group, &rows)).await;
+            ranges.read_into(Some(Rc::clone(&room)));
+            let memory = ChunkMemory {
+                limit: CHUNK_BYTES,
+                room,
+                parts: Box::new(NoParts),
+            };
+            let chunk = GroupChunk::open(Arc::clone(&open), group, rows, ranges, memory, breathe);
+            let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
+            let loaded = chunk.load_trace_ids().await;
+            loaded.map_err(|error| self.block_error(meta, error))?;
+            ids.extend_from_slice(chunk.trace_ids().unwrap_or_default());
+            drop(chunk);
+            ranges.read_into(None);
+        }
+        Ok(ids)
+    }
+}
+
+/// The IDs of some rows, without decoding the layout of their spans as a chunk would. None: they are not stored as 16 plain bytes each.
+async fn plain_ids(
+    open: &OpenBlock,
+    (group, rows): Rows,
+    ranges: &DataRanges<'_>,
+) -> Result<Option<Vec<TraceId>>, ReadError> {
+    let leaf = open.find(Part::Column(Column::TraceId));
+    let leaf = leaf.filter(|_| open.format() != Format::VParquet3);
+    let (Some(leaf), Some(group)) = (leaf, open.row_groups().get(group)) else {
+        return Ok(None);
+    };
+    let (mut fetched, mut budget) = (Fetched::default(), Budget::new(CHUNK_BYTES));
+    open.fetch(group, &[leaf], rows.clone(), ranges, &mut fetched)
+        .await?;
+    let Some(column) = open.column(group, leaf, &fetched) else {
+        return Ok(None);
+    };
+    let count = rows.len();
+    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, breathe);
+    Ok(match page.await.map(|page| page.values) {
+        Ok(Values::Bytes(ids)) if ids.len() == count => {
+            let ids = ids.iter().map(|id| id.try_into().ok().map(TraceId));
+            ids.collect()
+        }
+        _ => None,
+    })
+}
