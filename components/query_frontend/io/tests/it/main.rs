@@ -12,4 +12,6 @@ mod server;
 mod sidecar_faults;
 mod sidecars;
 mod spans;
+mod strategies;
 mod timeouts;
+mod whole_traces;

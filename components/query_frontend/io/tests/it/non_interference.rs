@@ -17,6 +17,7 @@ use vivace_testkit::{for_each_seed, seeds};
 use crate::draw::{self, Condition, chance, pick};
 use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Span};
+use crate::strategies::{ID_SHAPES, Taken, low_limits};
 
 const SEEDS: u64 = 50;
 const REQUESTS_PER_SEED: u64 = 20;
@@ -115,27 +116,60 @@ pub fn content(pages: &[Answer]) -> Vec<(u16, Value)> {
     all
 }
 
-/// Returns for how many requests the hidden spans would have made a difference.
-async fn world() -> Result<u64, BoxError> {
+/// A request of a query over whole traces, most likely.
+fn whole_request(traces: u64, first: u64) -> String {
+    loop {
+        let target = draw::request(traces, first, false);
+        let words = [
+            "} >",
+            "} <",
+            "} ~",
+            "} !",
+            "} &",
+            "} || {",
+            "count() >",
+            "root",
+            "slowest",
+        ];
+        if words.iter().any(|word| target.contains(word)) {
+            return target;
+        }
+    }
+}
+
+/// Returns for how many requests the hidden spans would have made a difference. With `taken`, every view counts as large, and it gets
+/// the strategies of the restricted reader.
+async fn world(taken: Option<Taken>) -> Result<u64, BoxError> {
     let first = (unix_nanos() / SECOND - 3600) / 60 * 60;
     // More traces than are joined at once, now and then.
     let traces = if chance(25) { 700 } else { 3 + below(15) };
     let (policy, mut store) = (draw::policy(), Store::default());
+    store.ids = taken.as_ref().map(|_| pick(&ID_SHAPES));
     let is_one_chunk = fill(&mut store, &draw::spans(traces, first), &policy).await;
     let server = Server::start(store, pick(&[0, 64 << 20, 64 << 20]), None).await?;
     let own = reader("all", &policy);
     let mut differences = 0;
     for _ in 0..REQUESTS_PER_SEED {
-        let target = &draw::request(traces, first, is_one_chunk);
+        let target = &match taken {
+            Some(_) => whole_request(traces, first),
+            None => draw::request(traces, first, is_one_chunk),
+        };
+        let limits = taken.as_ref().map(|_| low_limits(traces));
+        server.queries.set_whole_trace_limits(limits);
         let about = format!(
             "{target} with {:?}",
             own.policy.restriction().map(|one| one.filter.as_str())
         );
-        let cold = pages(&server, &own, target).await;
+        let counted = taken.clone().unwrap_or_default();
+        let cold = counted.during(pages(&server, &own, target)).await;
         // Others fill the caches of plans and columns.
         let unmasked = pages(&server, &Caller::unrestricted("all"), target).await;
         pages(&server, &reader("all", &draw::policy()), target).await;
         let warm = pages(&server, &own, target).await;
+        // Hidden spans may make a view large.
+        if taken.is_some() && chance(2) {
+            server.queries.set_whole_trace_limits(None);
+        }
         let alone = pages(&server, &reader("visible", &policy), target).await;
         assert_eq!(cold, alone, "hidden spans show: {about}");
         assert_eq!(
@@ -166,7 +200,7 @@ fn hidden_spans_change_no_answer() -> vivace_testkit::Result {
         simulate(seed, move || {
             let differences = Rc::clone(&differences);
             async move {
-                world()
+                world(None)
                     .await
                     .map(|more| differences.update(|sum| sum + more))
             }
@@ -178,5 +212,24 @@ fn hidden_spans_change_no_answer() -> vivace_testkit::Result {
         differences.get()
     );
     assert!(requests < 1000 || differences.get() > requests / 4);
+    Ok(())
+}
+
+#[test]
+fn hidden_spans_change_no_answer_in_large_views() -> vivace_testkit::Result {
+    let (seeds, taken) = (seeds(SEEDS / 2), Taken::default());
+    let is_enough = seeds.end - seeds.start >= SEEDS / 2;
+    for_each_seed(seeds, |seed| {
+        let taken = taken.clone();
+        simulate(seed, move || {
+            let taken = taken.clone();
+            async move { world(Some(taken)).await.map(drop) }
+        });
+        Ok(())
+    })?;
+    println!("{taken:?}");
+    // Never needles, nor the newest blocks alone.
+    let allowed = ["speculative", "cached_overlap", "id_ranges", "rounds"];
+    assert!(!is_enough || taken.names() == allowed, "{taken:?}");
     Ok(())
 }

@@ -32,7 +32,8 @@ use vivace_protocol::trace::Fragment;
 use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, Querier, QuerierCaches};
 use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{
-    DeferredSources, FromSamplers, FrontendDeps, RecentRange, Samplers, Workers, connect, frontend,
+    DeferredSources, FromSamplers, FrontendDeps, RecentRange, Samplers, ShardQueries, Workers,
+    connect, frontend,
 };
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::http::client::{Client, Version};
@@ -43,7 +44,7 @@ use vivace_shards::{BoxError, Class, grpc, shutdown, spawn};
 use vivace_tenants::{ShardLimits, SharedLimits};
 use vivace_traceql::{AccessFilter, Selector};
 
-use crate::spans::{Span, batch};
+use crate::spans::{Span, batch_with, trace_id};
 
 /// Where some spans are.
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +85,10 @@ pub struct Store {
     /// What the samplers report with every lookup.
     pub gaps: Gaps,
     pub config: Config,
+    /// The IDs of traces by their numbers. None: they count up.
+    pub ids: Option<fn(u64) -> TraceId>,
+    /// The most memory that was charged during a read of the bucket.
+    pub peak_memory: Cell<u64>,
 }
 
 struct File(Vec<u8>);
@@ -139,7 +144,8 @@ impl Store {
         spans: &[Span],
         like: Option<Arc<BlockMeta>>,
     ) -> Option<Arc<BlockMeta>> {
-        let (tenant, batch) = (self.tenants.entry(name.into()).or_default(), batch(spans)?);
+        let tenant = self.tenants.entry(name.into()).or_default();
+        let batch = batch_with(spans, self.ids.unwrap_or(trace_id))?;
         let SpanLocation::Block(format, row_group_bytes) = place else {
             match place {
                 SpanLocation::Live => tenant.live.push(batch),
@@ -199,6 +205,8 @@ impl BlockSource for Store {
         Box::pin(async move {
             vivace_shards::time::sleep(self.latency).await;
             self.reads.borrow_mut().push(key.into());
+            let used = vivace_shards::memory::used();
+            self.peak_memory.update(|peak| peak.max(used));
             if self.unavailable.iter().any(|one| one == key) {
                 let (text, retryable) = ("unavailable".into(), true);
                 return Err(ObjectReadError::Other { text, retryable });
@@ -336,6 +344,8 @@ pub struct Server {
     pub store: Rc<Store>,
     pub late: DeferredSources,
     pub address: SocketAddr,
+    pub queries: ShardQueries,
+    pub redactions: Arc<Redactions>,
     client: Client,
 }
 
@@ -376,12 +386,12 @@ impl Server {
             workers: Workers::of_process(Inboxes::new(1).peers(here)),
             querier,
             limits,
-            redactions,
+            redactions: Arc::clone(&redactions),
             live_store: vivace_live_store::SharedLiveState::new(1, "all"),
             caches,
             build: "test".into(),
         };
-        connect(&late, deps);
+        let queries = connect(&late, deps);
         let routes = frontend.routes()?.into_iter();
         let router = routes.fold(Router::new(store.clone()), Router::add_route);
         let router = Rc::new(router.mount_grpc(frontend.add_streaming(grpc::Server::new())));
@@ -393,6 +403,8 @@ impl Server {
             store,
             late,
             address,
+            queries,
+            redactions,
             client: Client::connect(address, Version::Http1).await?,
         })
     }

@@ -78,6 +78,11 @@ fn add(builder: &mut SpanBatchBuilder, owner: Owner, attributes: &[(&str, Val)])
 
 /// None: there are no spans.
 pub fn batch(spans: &[Span]) -> Option<SpanBatch> {
+    batch_with(spans, trace_id)
+}
+
+/// The same with other IDs for the numbers of traces.
+pub fn batch_with(spans: &[Span], trace_id: fn(u64) -> TraceId) -> Option<SpanBatch> {
     let (builder, none) = (&mut SpanBatchBuilder::new(), Default::default());
     for span in spans {
         add(builder, Owner::Resource, &span.resource);
