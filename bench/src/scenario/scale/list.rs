@@ -73,7 +73,7 @@ pub const STANDARD: [Query; 31] = [
 
 /// Rollups can answer steps of 60 s, and not those of 15 s.
 #[rustfmt::skip]
-pub const OTHERS: [Query; 15] = [
+pub const OTHERS: [Query; 17] = [
     query("service, 20 traces", Kind::Search(20), r#"{ resource.service.name = "payment" }"#),
     query("newest", Kind::Newest, "{}"),
     query("newest of a service", Kind::Newest, r#"{ resource.service.name = "payment" }"#),
@@ -89,6 +89,8 @@ pub const OTHERS: [Query; 15] = [
     query("rate, 15 s", Kind::Metrics(15), RATE),
     query("p99, 15 s", Kind::Metrics(15), P99),
     query("errors, 15 s", Kind::Metrics(15), ERRORS),
+    query("critical time", Kind::Metrics(60), r#"{ rootName = "POST /checkout" && trace:duration > 100ms } | sum_over_time(span:criticalTime) by (resource.service.name, name)"#),
+    query("descendant time", Kind::Metrics(60), r#"{ rootName = "POST /checkout" && trace:duration > 100ms } >> { rootName = "POST /checkout" } | sum_over_time(duration) by (resource.service.name, name)"#),
 ];
 
 /// Searches that reach their limit at every size.

@@ -218,6 +218,10 @@ impl Meter<'_> {
     }
 
     fn run(&mut self, target: &mut dyn Target, query: &Query) -> Option<(Cost, Answer)> {
+        // Older releases reject this intrinsic.
+        if target.name() == "baseline" && query.text.contains("span:criticalTime") {
+            return None;
+        }
         let outcome = target.run(query, self.dataset).and_then(|(cost, answer)| {
             answer.check(query, self.dataset).map_err(Error::Failed)?;
             Ok((cost, answer))
