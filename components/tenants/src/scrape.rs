@@ -5,18 +5,15 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use prometheus::proto::{Metric, MetricFamily, MetricType};
+use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType};
 use vivace_shards::metrics::{encode, registry};
 use vivace_shards::time::Instant;
 
 /// Up to this many tenants, every series is exported.
 const FEW_TENANTS: usize = 100;
-/// How long the counters of a tenant are exported after the last change of any of them. They go together, so that no ratio loses its
-/// numerator alone.
+/// How long the buckets of a tenant's histogram are exported after its last observation.
 const IDLE: Duration = Duration::from_secs(15 * 60);
 const TENANT_LABELS: [&str; 2] = ["tenant", "user"];
-/// Prefixes of the metrics of work that goes on for idle tenants too, such as retention. It does not keep their other series exported.
-const BACKEND_WORK: [&str; 3] = ["tempo_backend_", "tempodb_", "vivace_backend_"];
 /// Gauges for which a missing series means the same as 0. For others it does not: an alert fires if
 /// `tempodb_blocklist_tenant_index_builder` is 0.
 const AMOUNTS: [&str; 11] = [
@@ -36,81 +33,84 @@ const AMOUNTS: [&str; 11] = [
 /// The metrics of the process as Prometheus text.
 pub fn render_metrics() -> String {
     static ACTIVITY: LazyLock<Mutex<Activity>> = LazyLock::new(Mutex::default);
-    let mut families = registry().gather();
-    // After a panic, tenants only count as active for longer.
+    let families = registry().gather();
+    // After a panic, histograms only count as active for longer.
     let mut activity = ACTIVITY.lock().unwrap_or_else(PoisonError::into_inner);
-    activity.thin_out(&mut families, Instant::now());
-    drop(activity);
-    encode(&families)
+    activity.render(families, Instant::now())
 }
 
-/// What the last scrape saw. It has two entries for a tenant at most, and none for a tenant without series.
+/// What the last scrape saw.
 #[derive(Default)]
 struct Activity {
     hasher: RandomState,
-    /// By [`Activity::group`]: a checksum of the counts, and since when it has been the same.
-    groups: HashMap<u64, (u64, Instant)>,
+    /// By the hash of a histogram's name and labels: its count, and since when it has been the same.
+    histograms: HashMap<u64, (u64, Instant)>,
 }
 
 impl Activity {
-    fn thin_out(&mut self, families: &mut [MetricFamily], now: Instant) {
+    fn render(&mut self, mut families: Vec<MetricFamily>, now: Instant) -> String {
+        let before = std::mem::take(&mut self.histograms);
         let all = families.iter().flat_map(MetricFamily::get_metric);
-        let tenants = all.filter_map(tenant_of).collect::<HashSet<_>>().len();
-        if tenants <= FEW_TENANTS {
-            self.groups = HashMap::new();
-            return;
+        if all.filter_map(tenant_of).collect::<HashSet<_>>().len() <= FEW_TENANTS {
+            return encode(&families);
         }
-        self.observe(families, now);
-        for family in families {
+        for family in &mut families {
             let mut series = family.take_metric();
-            // Scrapers miss names without a series.
+            // The first stays whole, since scrapers miss names without a series.
             let mut is_first = true;
-            series.retain(|one| std::mem::take(&mut is_first) || self.matters(family, one, now));
+            series.retain_mut(|one| {
+                if std::mem::take(&mut is_first) || tenant_of(one).is_none() {
+                    return true;
+                }
+                match family.get_field_type() {
+                    MetricType::GAUGE => {
+                        one.get_gauge().get_value() != 0.0 || !AMOUNTS.contains(&family.name())
+                    }
+                    MetricType::HISTOGRAM if one.get_histogram().get_sample_count() == 0 => false,
+                    MetricType::HISTOGRAM => {
+                        self.clear_buckets_if_idle(family.name(), one, &before, now);
+                        true
+                    }
+                    _ => true,
+                }
+            });
             family.set_metric(series);
         }
+        without_lone_buckets(&encode(&families))
     }
 
-    fn observe(&mut self, families: &[MetricFamily], now: Instant) {
-        let mut groups = HashMap::with_capacity(self.groups.len());
-        for family in families {
-            for series in family.get_metric() {
-                if let (Some(tenant), Some(count)) = (tenant_of(series), count_of(family, series)) {
-                    let group = groups.entry(self.group(family, tenant));
-                    let (sum, _) = group.or_insert((0_u64, now));
-                    *sum = sum.wrapping_add(count);
-                }
-            }
+    fn clear_buckets_if_idle(
+        &mut self,
+        name: &str,
+        series: &mut Metric,
+        before: &HashMap<u64, (u64, Instant)>,
+        now: Instant,
+    ) {
+        let values: Vec<_> = series.get_label().iter().map(LabelPair::value).collect();
+        let key = self.hasher.hash_one((name, values));
+        let count = series.get_histogram().get_sample_count();
+        let same = before.get(&key).filter(|seen| seen.0 == count);
+        let since = same.map_or(now, |seen| seen.1);
+        self.histograms.insert(key, (count, since));
+        if now >= since.saturating_add(IDLE) {
+            let mut totals = series.get_histogram().clone();
+            totals.set_bucket(Vec::new());
+            series.set_histogram(totals);
         }
-        for (group, (sum, since)) in &mut groups {
-            if let Some(before) = self.groups.get(group).filter(|before| before.0 == *sum) {
-                *since = before.1;
-            }
-        }
-        self.groups = groups;
     }
+}
 
-    /// Identifies the counters and histograms that are exported or left out together.
-    fn group(&self, family: &MetricFamily, tenant: &str) -> u64 {
-        let is_backend_work = (BACKEND_WORK.iter()).any(|prefix| family.name().starts_with(prefix));
-        self.hasher.hash_one((tenant, is_backend_work))
-    }
-
-    fn matters(&self, family: &MetricFamily, series: &Metric, now: Instant) -> bool {
-        let Some(tenant) = tenant_of(series) else {
-            return true;
-        };
-        match family.get_field_type() {
-            MetricType::GAUGE => {
-                series.get_gauge().get_value() != 0.0 || !AMOUNTS.contains(&family.name())
-            }
-            MetricType::HISTOGRAM if series.get_histogram().get_sample_count() == 0 => false,
-            MetricType::COUNTER | MetricType::HISTOGRAM => {
-                let group = self.groups.get(&self.group(family, tenant));
-                group.is_none_or(|(_, since)| now < since.saturating_add(IDLE))
-            }
-            _ => true,
-        }
-    }
+/// Removes the `+Inf` bucket that the encoder adds to a histogram without buckets. Its next observation would count in that bucket
+/// alone, as the others would be new series, and raise the quantiles of all tenants.
+fn without_lone_buckets(text: &str) -> String {
+    let mut follows_bucket = false;
+    let lines = text.split_inclusive('\n').filter(|line| {
+        let bound = line.rsplit_once(",le=\"").map(|(_, bound)| bound);
+        let is_lone = !follows_bucket && bound.is_some_and(|bound| bound.starts_with("+Inf"));
+        follows_bucket = bound.is_some();
+        !is_lone
+    });
+    lines.collect()
 }
 
 fn tenant_of(series: &Metric) -> Option<&str> {
@@ -119,95 +119,74 @@ fn tenant_of(series: &Metric) -> Option<&str> {
     Some(label.value())
 }
 
-/// A number that grows with every change of a counter or histogram.
-fn count_of(family: &MetricFamily, series: &Metric) -> Option<u64> {
-    match family.get_field_type() {
-        MetricType::COUNTER => Some(series.get_counter().get_value().to_bits()),
-        MetricType::HISTOGRAM => Some(series.get_histogram().get_sample_count()),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use vivace_shards::metrics::computed::Computed;
 
     use super::*;
 
-    const SPANS: &str = "tempo_distributor_spans_received_total";
-    const DISCARDED: &str = "tempo_discarded_spans_total";
-    const JOBS: &str = "tempo_backend_scheduler_jobs_created_total";
-    const LIVE: &str = "tempo_live_store_live_traces";
     const BUILDER: &str = "tempodb_blocklist_tenant_index_builder";
-    const LATE: &str = "tempo_spans_distance_in_past_seconds";
+    const LIVE: &str = "tempo_live_store_live_traces";
 
-    /// Tenant `t7` has `spans` spans, all of them live and late, and `jobs` jobs. The others have one of each, and nothing live or late.
-    fn families(tenants: usize, spans: u64, jobs: u64) -> Vec<MetricFamily> {
-        let mut counters = [SPANS, DISCARDED, JOBS].map(|name| Computed::counter(name, "Help."));
-        let mut gauges = [LIVE, BUILDER].map(|name| Computed::gauge(name, "Help."));
-        let mut late = Computed::histogram(LATE, "Help.");
+    /// Tenant `t7` has `spans` spans, all of them live and late. The others have none.
+    fn families(tenants: usize, spans: u64) -> Vec<MetricFamily> {
+        let mut received = Computed::counter("spans_total", "Help.");
+        let [mut live, mut builder] = [LIVE, BUILDER].map(|name| Computed::gauge(name, "Help."));
+        let mut late = Computed::histogram("late", "Help.");
         for number in 0..tenants {
             let name = format!("t{number}");
             let labels = [("tenant", name.as_str())];
-            let (spans, jobs, live) = match number {
-                7 => (spans, jobs, spans),
-                _ => (1, 1, 0),
-            };
-            for (counter, value) in counters.iter_mut().zip([spans, 0, jobs]) {
-                counter.push(&labels, value as f64);
-            }
-            for (gauge, value) in gauges.iter_mut().zip([live, 0]) {
-                gauge.push(&labels, value as f64);
-            }
-            late.push_histogram(&labels, &[1.0], &[0, live], 0.0);
+            let spans = if number == 7 { spans } else { 0 };
+            received.push(&labels, spans as f64);
+            live.push(&labels, spans as f64);
+            builder.push(&labels, 0.0);
+            late.push_histogram(&labels, &[1.0], &[spans, 0], 0.5);
         }
-        let mut plain = Computed::counter("requests_total", "Help.");
-        plain.push(&[("route", "a")], 0.0);
-        plain.push(&[("route", "b")], 0.0);
-        let all = counters.into_iter().chain(gauges).chain([late, plain]);
+        for route in ["a", "b"] {
+            late.push_histogram(&[("route", route)], &[1.0], &[0, 0], 0.0);
+        }
+        let all = [received, live, builder, late].into_iter();
         all.filter_map(Computed::finish).collect()
     }
 
-    /// The names of the metrics that have this tenant.
-    fn names<'f>(families: &'f [MetricFamily], tenant: &str) -> Vec<&'f str> {
-        let is_of = |series: &Metric| tenant_of(series) == Some(tenant);
-        let with = (families.iter()).filter(|family| family.get_metric().iter().any(is_of));
-        with.map(MetricFamily::name).collect()
+    /// The names in the lines that have this label value.
+    fn names<'t>(text: &'t str, value: &str) -> Vec<&'t str> {
+        let lines = text.lines().filter_map(|line| line.split_once('{'));
+        let with = lines.filter(|(_, rest)| rest.contains(&format!("\"{value}\"")));
+        with.map(|(name, _)| name).collect()
     }
 
     #[test]
     fn few_tenants_keep_every_series() {
         let (mut activity, start) = (Activity::default(), Instant::now());
         for now in [start, start + IDLE * 2] {
-            let mut scraped = families(FEW_TENANTS, 1, 1);
-            activity.thin_out(&mut scraped, now);
-            assert_eq!(encode(&scraped), encode(&families(FEW_TENANTS, 1, 1)));
+            let text = activity.render(families(FEW_TENANTS, 1), now);
+            assert_eq!(text, encode(&families(FEW_TENANTS, 1)));
         }
     }
 
     #[test]
-    fn many_tenants_lose_zeros_at_once_and_counters_while_they_are_idle() {
+    fn many_tenants_lose_zeros_and_idle_buckets_but_no_counter() {
         let (mut activity, start) = (Activity::default(), Instant::now());
-        let mut scrape = |after: Duration, spans, jobs| {
-            let mut scraped = families(FEW_TENANTS + 1, spans, jobs);
-            activity.thin_out(&mut scraped, start + after);
-            scraped
+        let mut scrape = |after: Duration, spans: u64| {
+            activity.render(families(FEW_TENANTS + 1, spans), start + after)
         };
-        let all = [SPANS, DISCARDED, JOBS, LIVE, BUILDER, LATE];
-        let first = scrape(Duration::ZERO, 1, 1);
+        let late = ["late_bucket", "late_bucket", "late_sum", "late_count"];
+        let others = ["spans_total", LIVE, BUILDER];
+        let all = [&others[..], &late].concat();
+        let first = scrape(Duration::ZERO, 1);
         assert_eq!(names(&first, "t7"), all);
-        assert_eq!(names(&first, "t8"), [SPANS, DISCARDED, JOBS, BUILDER]);
-        assert_eq!(names(&scrape(IDLE / 2, 1, 1), "t7"), all);
+        assert_eq!(names(&first, "t8"), ["spans_total", BUILDER]);
+        assert_eq!(scrape(IDLE / 2, 1), first);
 
-        let idle = scrape(IDLE, 1, 1);
-        assert_eq!(names(&idle, "t7"), [LIVE, BUILDER]);
-        assert_eq!(names(&idle, "t8"), [BUILDER]);
+        let idle = scrape(IDLE, 1);
+        assert_eq!(names(&idle, "t7"), [&others[..], &late[2..]].concat());
+        assert!(idle.contains("late_sum{tenant=\"t7\"} 0.5\nlate_count{tenant=\"t7\"} 1\n"));
         assert_eq!(names(&idle, "t0"), all);
-        assert!(encode(&idle).contains("requests_total{route=\"b\"} 0\n"));
+        assert_eq!(names(&idle, "b"), late);
 
-        assert_eq!(names(&scrape(IDLE * 2, 1, 2), "t7"), [JOBS, LIVE, BUILDER]);
-        let back = scrape(IDLE * 3, 2, 2);
-        assert_eq!(names(&back, "t7"), [SPANS, DISCARDED, LIVE, BUILDER, LATE]);
-        assert!(encode(&back).contains(&format!("{SPANS}{{tenant=\"t7\"}} 2\n")));
+        let back = scrape(IDLE * 2, 2);
+        assert_eq!(names(&back, "t7"), all);
+        assert!(back.contains("late_bucket{tenant=\"t7\",le=\"1\"} 2\n"));
     }
 }
