@@ -14,4 +14,5 @@ mod sidecars;
 mod spans;
 mod strategies;
 mod timeouts;
+mod trace_index;
 mod whole_traces;

@@ -18,6 +18,7 @@ use crate::draw::{self, Condition, chance, pick};
 use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::spans::{SECOND, Span};
 use crate::strategies::{ID_SHAPES, Taken, low_limits};
+use crate::trace_index::{add_indexes, any_state};
 
 const SEEDS: u64 = 50;
 const REQUESTS_PER_SEED: u64 = 20;
@@ -146,6 +147,9 @@ async fn world(taken: Option<Taken>) -> Result<u64, BoxError> {
     let (policy, mut store) = (draw::policy(), Store::default());
     store.ids = taken.as_ref().map(|_| pick(&ID_SHAPES));
     let is_one_chunk = fill(&mut store, &draw::spans(traces, first), &policy).await;
+    if taken.is_some() {
+        add_indexes(&mut store, "all", any_state).await;
+    }
     let server = Server::start(store, pick(&[0, 64 << 20, 64 << 20]), None).await?;
     let own = reader("all", &policy);
     let mut differences = 0;

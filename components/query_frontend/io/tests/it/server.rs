@@ -15,7 +15,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
-use vivace_block::{BlockMeta, Countable, Format};
+use vivace_block::{BlockMeta, Countable, Format, TraceIndexObject};
 use vivace_block_reader::Ranges;
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_columns::OwnLimit;
@@ -67,6 +67,8 @@ struct Tenant {
 pub struct Store {
     tenants: HashMap<String, Tenant>,
     pub objects: HashMap<String, Bytes>,
+    /// Those that are listed, with their tenants.
+    pub trace_indexes: Vec<(String, TraceIndexObject)>,
     /// Keys whose reads fail with a retryable error.
     pub unavailable: Vec<String>,
     /// The key of each read.
@@ -191,6 +193,11 @@ impl BlockSource for Store {
             live: self.of_tenant(tenant)?,
             ..Countable::default()
         })
+    }
+
+    fn trace_indexes(&self, tenant: &str) -> Vec<TraceIndexObject> {
+        let own = self.trace_indexes.iter().filter(|(of, _)| of == tenant);
+        own.map(|(_, object)| *object).collect()
     }
 
     fn is_gone<'a>(&'a self, _: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {

@@ -21,6 +21,7 @@ use crate::draw::{chance, pick};
 use crate::server::{Server, SpanLocation, Store, simulate};
 use crate::spans::{SECOND, Span, Val};
 use crate::strategies::{ID_SHAPES, LOW, STRATEGIES, Taken, low_limits};
+use crate::trace_index::{add_indexes, any_state};
 
 const SEEDS: u64 = 16;
 /// Seconds in which traces start.
@@ -183,7 +184,7 @@ impl World {
         }
         let mut store = Store::default();
         store.ids = Some(ids);
-        let (mut metas, has_live) = (Vec::new(), chance(2));
+        let has_live = chance(2);
         for spans in &spans {
             let format = pick(&[Format::VParquet4, Format::VParquet5]);
             let block = SpanLocation::Block(format, pick(&[3000, 1 << 30]));
@@ -192,9 +193,11 @@ impl World {
             } else {
                 block
             };
-            metas.extend(store.add("all", place, spans, None).await);
+            store.add("all", place, spans, None).await;
         }
-        // Trace indexes are added here.
+        if !chance(3) {
+            add_indexes(&mut store, "all", any_state).await;
+        }
         let frontend = &mut store.config.query_frontend;
         frontend.search.target_bytes_per_job = pick(&[20_000, 1 << 30, 1 << 30]);
         frontend.metrics.target_bytes_per_job = pick(&[20_000, 1 << 30, 1 << 30]);
