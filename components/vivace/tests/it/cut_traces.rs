@@ -273,7 +273,7 @@ fn cut_traces_are_queried_like_whole_ones() -> Result {
     for (path, query) in [
         (
             "/api/v2/search/tag/span:selfTime/values",
-            "{ kind = server }",
+            "{ kind = server && status = error }",
         ),
         (
             "/api/v2/search/tag/duration/values",

@@ -160,7 +160,7 @@ fn what_is_typed() {
         " && span.b = 1x5",
         " && status = er",
         " && nam span.b = 1",
-        " && parent.b = 1",
+        " && parent = 1",
         " && /* b",
     ] {
         for end in ["", " }"] {

@@ -85,7 +85,8 @@ fn questions_of_the_tree_have_a_form_of_their_own() {
     let of_tree = with("{} | rate() by (parent.a)");
     let length = |job: &QueryJob| encode_job(job, &source).unwrap().len();
     assert!(length(&of_tree) > length(&with("{} | rate() by (.parenta)")));
-    assert_eq!(sent(&(of_tree.clone(), source.clone())).0, of_tree);
+    let message = stored(1, "job-of-tree", || encode_job(&of_tree, &source).unwrap());
+    assert_eq!(decode_job(&message).unwrap().0, of_tree);
     let cart = restricted(&of_tree, "cart");
     assert_eq!(sent(&(cart.clone(), source.clone())).0, cart);
 }
