@@ -103,7 +103,7 @@ impl Querier {
     }
 
     /// The blocks of a view that may have some traces, by position, each with those that it may have; all ascending.
-    async fn holders(
+    pub(super) async fn holders(
         &self,
         view: &TenantView,
         ids: &[TraceId],

@@ -14,6 +14,7 @@ use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summ
 use vivace_traceql::{Field, Intrinsic};
 
 use super::metrics::CountPlan;
+use super::view::TenantView;
 use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
@@ -243,7 +244,12 @@ impl Querier {
         }
         let mut hidden: Vec<_> = job.apart.iter().copied().collect();
         hidden.sort_unstable();
-        let maybe = self.maybe_in(&job.caller.tenant, meta, &hidden).await;
-        maybe.is_ok_and(|maybe| maybe.is_empty())
+        let view = TenantView {
+            tenant: Arc::clone(&job.caller.tenant),
+            live: Arc::default(),
+            blocks: [Arc::clone(meta)].into(),
+        };
+        let holders = self.holders(&view, &hidden, &mut Cost::default()).await;
+        holders.is_ok_and(|holders| holders.is_empty())
     }
 }

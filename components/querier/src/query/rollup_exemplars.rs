@@ -143,7 +143,7 @@ impl Querier {
         .map(drop)?;
         match visitor.counting.answer().partial.found {
             JobOutput::Metrics(partials) => Ok((partials, cost)),
-            JobOutput::Traces(_) | JobOutput::Tags(_) => Err(Error::Internal {
+            _ => Err(Error::Internal {
                 why: "a metrics job returned no series".into(),
             }),
         }
