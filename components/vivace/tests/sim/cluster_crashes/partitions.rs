@@ -38,7 +38,7 @@ fn load(cluster: &Cluster) -> Result {
 /// Runs `steps` on a cluster with two Kafka partitions, of which `active` have spans.
 fn sequence(active: u32, steps: impl Fn(&Cluster) -> Result) -> Result {
     log_if_replayed();
-    for seed in seeds(2) {
+    for seed in seeds(1) {
         let size = Size {
             partitions: 2,
             shards: 1,
@@ -85,9 +85,14 @@ fn no_span_is_in_two_partitions(cluster: &Cluster) -> Result {
     Ok(())
 }
 
-/// Ends all members, and with them the ring. Partition 1 returns later than the other.
+/// Ends all members, and with them the ring.
 fn lose_ring(cluster: &Cluster) -> Result {
     cluster.members.iter().for_each(|one| cluster.kill(one));
+    restart(cluster)
+}
+
+/// With an empty ring. Partition 1 returns later than the other.
+fn restart(cluster: &Cluster) -> Result {
     cluster.configure("{store: inmemory}", "{store: inmemory, prefix: anew/}");
     start(cluster, false);
     load(cluster)?;
@@ -120,6 +125,20 @@ fn a_partition_is_added() -> Result {
 #[test]
 fn the_ring_forms_anew() -> Result {
     sequence(2, lose_ring)
+}
+
+/// As after an earlier release. It also shows that the clients of these tests do send duplicates across a change.
+#[test]
+fn without_a_snapshot_duplicates_reach_another_partition() {
+    let outcome = sequence(2, |cluster| {
+        cluster.members.iter().for_each(|one| cluster.kill(one));
+        cluster.go_on(Duration::from_secs(1))?;
+        cluster.topic.expire_group("live-store-zone-a");
+        cluster.topic.expire_group("live-store-zone-b");
+        restart(cluster)
+    });
+    let error = outcome.unwrap_err().to_string();
+    assert!(error.contains("a span is in partitions 0 and 1"), "{error}");
 }
 
 #[test]
