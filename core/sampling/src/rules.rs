@@ -11,7 +11,7 @@ use crate::learned::{Learned, LearnedPolicy};
 use crate::observe::Observer;
 use crate::policy::Mode;
 use crate::problem::Problem;
-use crate::program::{Gate, Logic, Rate, Tree, Unit};
+use crate::program::{Branch, Gate, Logic, Rate, Tree, Unit};
 use crate::set::PolicySet;
 use crate::summary::Summary;
 
@@ -137,6 +137,17 @@ impl Rules {
             inconsistent_thresholds: Cell::new(0),
             conflicting_randomness: Cell::new(0),
         })
+    }
+
+    /// Whether every trace has a chance, so that the weights of the kept ones estimate all traffic.
+    pub fn may_keep_any_trace(&self) -> bool {
+        let mut enforced = self.rules.iter().filter(|rule| rule.mode == Mode::Enforce);
+        let is_floor = |branch: &Branch| {
+            let is_selective = matches!(branch.learned, Some(Learned::Diversity(_)));
+            branch.when == Tree::Constant(true) && branch.probability > 0.0 && !is_selective
+        };
+        !enforced.clone().any(|rule| rule.logic.drops)
+            && (self.keeps_rest || enforced.any(|rule| rule.logic.branches.iter().any(is_floor)))
     }
 
     /// With `randomness: auto`, the hash of the salt, for [`Stamper::copy`](crate::Stamper::copy).

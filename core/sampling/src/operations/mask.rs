@@ -26,6 +26,12 @@ pub(crate) fn hash(name: &str) -> u64 {
     xxh64(&masked[..length], 0)
 }
 
+/// Sets `masked` to a name with `*` for each ID in it.
+pub fn mask_ids(name: &str, masked: &mut String) {
+    masked.clear();
+    pieces(name, |piece| masked.push_str(piece));
+}
+
 /// Gives the masked name piece by piece. Every ID has a digit.
 pub(crate) fn pieces(name: &str, mut emit: impl FnMut(&str)) {
     let bytes = name.as_bytes();

@@ -12,6 +12,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use crate::operations::name::{Form, Parts, truncate};
 
+pub use crate::operations::mask::mask_ids;
 pub use crate::operations::name::{MAX_NAME_BYTES, Source};
 pub use crate::operations::traceql::quoted;
 

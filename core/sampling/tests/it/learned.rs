@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use vivace_sampling::{Ballot, Candidate, Learner, Limiter, PolicySet};
+use vivace_sampling::{Ballot, Candidate, Learner, Limiter, PolicySet, Rules};
 
 use crate::support::*;
 
@@ -163,4 +163,23 @@ fn a_learner_is_asked_last_and_sees_the_votes_before_its_own() {
     // Without one, `volumetric` is a plain percentage.
     rules.decide(limiter, Duration::ZERO, &candidates, &mut verdicts);
     assert_eq!((winners(&verdicts), verdicts[1].chance), ([2, 0], 0.5));
+}
+
+#[test]
+fn every_trace_has_a_chance_only_with_a_floor_and_without_drops() {
+    let may_keep_any = |document: Value| {
+        let set = PolicySet::from_value(&document).unwrap().set;
+        Rules::compile(&set, 0).unwrap().may_keep_any_trace()
+    };
+    assert!(may_keep_any(json!({"keep": "5%"})));
+    assert!(may_keep_any(set_of(&[errors(), floor(1.0)])));
+    for policies in [
+        vec![errors()],
+        vec![diversity()],
+        vec![and(&[errors(), floor(1.0)])],
+        vec![errors(), with(floor(1.0), "mode", "shadow")],
+        vec![floor(1.0), dropping(&[errors()])],
+    ] {
+        assert!(!may_keep_any(set_of(&policies)), "{policies:?}");
+    }
 }
