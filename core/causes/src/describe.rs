@@ -1,0 +1,169 @@
+//! The sentence and the TraceQL query of a finding.
+
+use std::fmt::Write as _;
+
+use vivace_traceql::Static;
+
+use crate::evidence::Evidence;
+use crate::report::{Concentration, FindingType};
+use crate::summary::Operation;
+
+impl Operation {
+    pub fn kind_name(&self) -> &'static str {
+        let names = [
+            "unspecified",
+            "internal",
+            "server",
+            "client",
+            "producer",
+            "consumer",
+        ];
+        names.get(usize::from(self.kind)).unwrap_or(&names[0])
+    }
+
+    /// Conditions that select its spans, or the children of its spans.
+    pub fn conditions(&self, of_parent: bool) -> String {
+        let (attribute, intrinsic) = if of_parent {
+            ("parent.", "parent:")
+        } else {
+            ("", "")
+        };
+        format!(
+            "{}{} && {intrinsic}kind = {}",
+            of_service(attribute, &self.service),
+            condition(&format!("{intrinsic}name"), &self.name),
+            self.kind_name()
+        )
+    }
+}
+
+/// A condition and `&&`, or nothing for spans without a service.
+fn of_service(scope: &str, service: &str) -> String {
+    match service {
+        "" => String::new(),
+        _ => condition(&format!("{scope}resource.service.name"), service) + " && ",
+    }
+}
+
+/// `*` matches any text.
+fn condition(field: &str, name: &str) -> String {
+    if !name.contains('*') {
+        return format!("{field} = {}", Static::String(name.into()));
+    }
+    let mut pattern = String::new();
+    for character in name.chars() {
+        if character == '*' {
+            pattern.push('.');
+        } else if r"\.+?()|[]{}^$".contains(character) {
+            pattern.push('\\');
+        }
+        pattern.push(character);
+    }
+    format!("{field} =~ {}", Static::String(pattern.into()))
+}
+
+/// A query that all examples match.
+pub(crate) fn query(evidence: &Evidence<'_>) -> String {
+    let own = evidence.operation.conditions(false);
+    let least = evidence
+        .examples
+        .least()
+        .min(evidence.values[1].ceil() as u64);
+    // A duration literal is signed.
+    let micros = least.min(i64::MAX.cast_unsigned()) / 1000;
+    match (evidence.kind, evidence.parent) {
+        (FindingType::SelfTime, _) => format!("{{ {own} && span:selfTime >= {micros}us }}"),
+        (FindingType::CallGap, _) => format!(
+            "{{ {}{} && parent:duration - duration >= {micros}us }}",
+            of_service("", evidence.peer),
+            evidence.operation.conditions(true)
+        ),
+        (FindingType::CallCount, Some(parent)) => {
+            format!(
+                "{{ {own} && {} }} | count() >= {least}",
+                parent.conditions(true)
+            )
+        }
+        (FindingType::CallCount | FindingType::Errors, _) => {
+            format!("{{ {own} && status = error }}")
+        }
+    }
+}
+
+/// Three significant digits, or a whole number.
+fn number(value: f64) -> String {
+    let decimals = 2 - usize::from(value >= 10.0) - usize::from(value >= 100.0);
+    let text = format!("{value:.decimals$}");
+    match decimals {
+        0 => text,
+        _ => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
+    }
+}
+
+pub(crate) fn duration(nanos: f64) -> String {
+    let units = [(1e9, "s"), (1e6, "ms")];
+    let found = units.into_iter().find(|(size, _)| nanos >= *size);
+    let (size, unit) = found.unwrap_or((1e3, "µs"));
+    format!("{}{unit}", number(nanos / size))
+}
+
+pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) -> String {
+    let Operation { service, name, .. } = evidence.operation;
+    let (peer, values) = (evidence.peer, evidence.values);
+    let rose = |[from, to]: [String; 2]| format!("rose from {from} to {to}");
+    let time = rose(values.map(duration));
+    let mut text = match (evidence.kind, evidence.parent) {
+        (FindingType::SelfTime, _) if peer.is_empty() => {
+            format!("The self time of {service}: {name} {time}")
+        }
+        (FindingType::SelfTime, _) => {
+            format!("The time that {service}: {name} waits for {peer} {time}")
+        }
+        (FindingType::CallGap, _) => {
+            format!("The time between {service}: {name} and the span of {peer} {time}")
+        }
+        (FindingType::CallCount, Some(parent)) => {
+            let caller = format!("{}: {}", parent.service, parent.name);
+            match values[0] > 0.0 {
+                true => format!(
+                    "Calls from {caller} to {name} {} per request",
+                    rose(values.map(number))
+                ),
+                false => format!(
+                    "{caller} has begun to call {name}, {} times per request",
+                    number(values[1])
+                ),
+            }
+        }
+        (FindingType::CallCount | FindingType::Errors, _) => {
+            let rate = rose(values.map(|share| number(100.0 * share) + "%"));
+            match peer {
+                "" => format!("Errors that begin in {service}: {name} {rate}"),
+                _ => format!("Errors that begin in the call of {service}: {name} to {peer} {rate}"),
+            }
+        }
+    };
+    if evidence.is_tail {
+        text.push_str(" on average, mostly in a slow tail");
+    }
+    if evidence.kind != FindingType::Errors {
+        let _ = write!(
+            text,
+            ", which adds {} to the average request",
+            duration(evidence.added)
+        );
+    }
+    if let Some(Concentration {
+        attribute,
+        value,
+        share,
+    }) = place
+    {
+        let _ = write!(
+            text,
+            ". {:.0}% of the change is in {attribute}={value}",
+            100.0 * share
+        );
+    }
+    text + "."
+}

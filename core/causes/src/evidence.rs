@@ -1,0 +1,420 @@
+//! Tests each group for more time, each operation for more errors, and each parent for more calls.
+
+use std::collections::BTreeMap;
+
+use crate::report::FindingType;
+use crate::statistics::{Events, Sample, difference_of_counts, difference_of_logs, p_value};
+use crate::strata::{Compared, Row};
+use crate::summary::{CLIENT, Group, Link, Operation, Role};
+use crate::sums::{BUCKETS, Calls, Examples, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio};
+
+/// The probability of reporting a change where there is none, over all tests.
+const FALSE_ALARMS: f64 = 0.025;
+/// Once something has changed, evidence of this strength is reported.
+const NOTABLE_Z: f64 = 2.5;
+/// About 10 %.
+const LEAST_SHIFT: f64 = 0.1;
+/// Of the duration of the requests that have the operation.
+const LEAST_ADDED_SHARE: f64 = 0.02;
+const LEAST_ADDED_ERRORS: f64 = 0.005;
+/// The slowest shares of the traces that are tested as tails.
+const TAILS: [f64; 4] = [0.2, 0.05, 0.01, 0.002];
+/// What time that is not on the critical path counts for.
+const OFF_PATH: f64 = 0.1;
+/// The variance of logarithms when nothing is known.
+const USUAL_VARIANCE: f64 = 0.25;
+
+/// The outcome of one test.
+pub(crate) struct Evidence<'s> {
+    pub kind: FindingType,
+    pub operation: &'s Operation,
+    /// None for calls.
+    pub group: Option<&'s Group>,
+    /// For calls.
+    pub parent: Option<&'s Operation>,
+    /// What the spans call; may be empty.
+    pub peer: &'s str,
+    /// A gap in a call also counts against the caller.
+    pub blamed: &'s str,
+    /// A lower bound of the logarithm of the factor by which it has grown; at least 0.
+    pub shift: f64,
+    /// Nanoseconds of a span, calls of a request, or the share of errors.
+    pub values: [f64; 2],
+    /// Nanoseconds or errors for each request.
+    pub added: f64,
+    /// `added`, reduced if requests do not wait for it.
+    pub impact: f64,
+    /// The weight of the observed spans.
+    pub calls: f64,
+    /// Some spans have changed rather than all.
+    pub is_tail: bool,
+    pub examples: Examples,
+    /// 0 if the shift is too small.
+    pub z: f64,
+    cautious_z: f64,
+    /// It adds enough to matter.
+    is_relevant: bool,
+    /// Nanoseconds in slow spans of both sides. It does not depend on which side has them, so it may weight the test.
+    excess: f64,
+}
+
+impl Evidence<'_> {
+    pub fn is_shifted(&self) -> bool {
+        self.z > NOTABLE_Z
+    }
+
+    pub fn is_notable(&self) -> bool {
+        self.is_shifted() && self.is_relevant
+    }
+}
+
+/// A weighted Bonferroni correction: half of the false alarms are shared equally, and half by where the time is.
+pub(crate) fn has_changed(all: &[Evidence<'_>]) -> bool {
+    let tests = |one: &Evidence<'_>| match one.kind {
+        // The mean and the tail.
+        FindingType::SelfTime | FindingType::CallGap => 2.0,
+        FindingType::CallCount | FindingType::Errors => 1.0,
+    };
+    let count: f64 = all.iter().map(tests).sum();
+    let excess = all.iter().map(|one| one.excess).sum::<f64>().max(1.0);
+    all.iter().filter(|one| one.is_notable()).any(|one| {
+        let share = (1.0 / count + one.excess / excess / tests(one)) / 2.0;
+        p_value(one.cautious_z) < FALSE_ALARMS * share
+    })
+}
+
+pub(crate) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
+    let prior = prior_variance(compared);
+    let groups = compared.timings.chunk_by(|a, b| a.key == b.key);
+    let mut all: Vec<_> = groups
+        .filter_map(|rows| time(compared, rows, prior))
+        .collect();
+    let operations = compared
+        .timings
+        .chunk_by(|a, b| a.key.operation == b.key.operation);
+    all.extend(operations.filter_map(|rows| errors(compared, rows)));
+    let mut spans = SpanCounts::new();
+    for row in &compared.calls {
+        let sums = spans.entry((&row.key.child, row.stratum)).or_default();
+        for (sum, side) in sums.iter_mut().zip(row.sides) {
+            sum.add(&side.map_or(0, |calls| calls.calls));
+        }
+    }
+    let links = compared.calls.chunk_by(|a, b| a.key == b.key);
+    all.extend(links.filter_map(|rows| calls(compared, rows, &spans)));
+    all
+}
+
+fn logs(timing: &Timing, size: f64) -> Sample {
+    let mean = ratio(timing.logs, timing.weights.sum) / LOG_UNIT;
+    let squares = ratio(timing.log_squares, timing.weights.sum) / (LOG_UNIT * LOG_UNIT);
+    Sample::new(size, mean, squares)
+}
+
+/// The mean variance of the baseline's rows.
+fn prior_variance(compared: &Compared<'_>) -> f64 {
+    let (mut sum, mut count) = (USUAL_VARIANCE, 1.0);
+    for timing in compared.timings.iter().filter_map(|row| row.sides[0]) {
+        let size = timing.weights.sum as f64 / timing.weights.typical();
+        if size >= 2.0 {
+            sum += logs(timing, size).variance * size / (size - 1.0);
+            count += 1.0;
+        }
+    }
+    sum / count
+}
+
+/// Nanoseconds of a mean of logarithms.
+fn typical(log: f64) -> f64 {
+    log.exp_m1() * MILLISECOND
+}
+
+/// The strongest evidence that the observed side has more than its share of the slowest traces.
+fn tail_z(strata: &[([&Timing; 2], [f64; 2])]) -> f64 {
+    let mut tails = [Events::default(); TAILS.len()];
+    for (sides, sizes) in strata {
+        for (events, tail) in tails.iter_mut().zip(TAILS) {
+            let mut shares = [0.0; 2];
+            for bucket in (0..BUCKETS).rev() {
+                let more = [0, 1].map(|side| {
+                    let timing = sides[side];
+                    shares[side] + ratio(timing.histogram.0[bucket].into(), timing.weights.sum)
+                });
+                if more[0] * sizes[0] + more[1] * sizes[1] > tail * (sizes[0] + sizes[1]) {
+                    break;
+                }
+                shares = more;
+            }
+            events.add(*sizes, shares);
+        }
+    }
+    tails.iter().map(Events::z).fold(0.0, f64::max)
+}
+
+fn time<'s>(
+    compared: &Compared<'s>,
+    rows: &[Row<'s, Group, Timing>],
+    prior: f64,
+) -> Option<Evidence<'s>> {
+    let group = rows.first()?.key;
+    let strata = rows.iter().filter_map(|row| {
+        let sides = row.both()?;
+        Some((sides, compared.sizes(sides.map(|side| &side.weights))?))
+    });
+    let strata: Vec<_> = strata.collect();
+    if strata.iter().map(|(_, sizes)| sizes[1]).sum::<f64>() < 1.5 {
+        return None;
+    }
+    // The baseline's means are those that it would have with the observed mix of requests.
+    let (mut means, mut typicals) = ([0.0_f64; 2], [0.0_f64; 2]);
+    let (mut request_time, mut excess) = (0.0, 0.0);
+    let (mut samples, mut all) = (Vec::new(), Timing::default());
+    for (sides, sizes) in &strata {
+        let [baseline, observed] = *sides;
+        let pair = [0, 1].map(|side| logs(sides[side], sizes[side]));
+        for (side, Timing { totals, .. }) in sides.iter().enumerate() {
+            let calls = observed.totals.calls as f64;
+            means[side] += calls * ratio(totals.time, totals.calls);
+            typicals[side] += calls * typical(pair[side].mean);
+        }
+        request_time +=
+            observed.weights.sum as f64 * ratio(baseline.request_time, baseline.weights.sum);
+        let mut both = baseline.clone();
+        both.add(observed);
+        let usual = both.totals.calls as f64 * typical(logs(&both, 1.0).mean);
+        excess += (both.totals.time as f64 - usual).max(0.0);
+        samples.push(pair);
+        all.add(observed);
+    }
+    let calls = (all.totals.calls as f64).max(1.0);
+    let [means, typicals] = [means, typicals].map(|sums| sums.map(|sum| sum / calls));
+
+    let difference = difference_of_logs(&samples, prior);
+    let mut shift = (difference.value - 2.0 * difference.error).max(0.0);
+    let (mut z, mut cautious_z) = match shift >= LEAST_SHIFT {
+        true => (difference.z, difference.cautious_z),
+        false => (0.0, 0.0),
+    };
+    let (tail_z, mut is_tail) = (tail_z(&strata), false);
+    if tail_z > NOTABLE_Z {
+        let factor = (MILLISECOND + means[1]) / (MILLISECOND + means[0]);
+        let of_tail = factor.ln() * (1.0 - 2.0 / tail_z);
+        if of_tail >= LEAST_SHIFT {
+            is_tail = difference.value < factor.ln() / 2.0;
+            (z, cautious_z) = (z.max(tail_z), cautious_z.max(tail_z));
+            shift = shift.max(of_tail);
+        }
+    }
+    // An outlier in the baseline can hide the change from the arithmetic means.
+    let values = match means[1] - means[0] < (typicals[1] - typicals[0]) / 2.0 {
+        true => typicals,
+        false => means,
+    };
+    let added = ((values[1] - values[0]) * calls).max(0.0);
+    let on_path = ratio(all.critical_time, all.totals.time).clamp(OFF_PATH, 1.0);
+    Some(Evidence {
+        kind: match group.role {
+            Role::Call => FindingType::CallGap,
+            Role::Own | Role::External => FindingType::SelfTime,
+        },
+        operation: &group.operation,
+        group: Some(group),
+        parent: None,
+        peer: &group.peer,
+        blamed: match group.role {
+            Role::Own => &group.operation.service,
+            Role::Call | Role::External => &group.peer,
+        },
+        shift,
+        values,
+        added: compared.per_request(1, added),
+        impact: compared.per_request(1, added * on_path),
+        calls,
+        is_tail,
+        examples: all.slowest,
+        z,
+        cautious_z,
+        is_relevant: added > LEAST_ADDED_SHARE * request_time,
+        excess,
+    })
+}
+
+/// The weights of some traces on each side, and how much of them has failed.
+#[derive(Default)]
+struct Failures {
+    weights: [Weights; 2],
+    failed: [u128; 2],
+}
+
+impl Failures {
+    fn add(&mut self, row: &Row<'_, Group, Timing>) {
+        for (side, timing) in row.sides.iter().enumerate() {
+            if let Some(timing) = timing {
+                self.weights[side].add(&timing.weights);
+                self.failed[side].add(&timing.failed);
+            }
+        }
+    }
+
+    fn share(&self, side: usize) -> f64 {
+        ratio(self.failed[side], self.weights[side].sum)
+    }
+}
+
+/// By operation, not by group: a call that nobody answers has lost its peer.
+fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Option<Evidence<'s>> {
+    let mut all = Failures::default();
+    rows.iter().for_each(|row| all.add(row));
+    if all.failed == [0; 2] {
+        return None;
+    }
+    let mut strata: BTreeMap<usize, Failures> = BTreeMap::new();
+    let mut groups: BTreeMap<&'s Group, (Failures, Examples)> = BTreeMap::new();
+    for row in rows {
+        strata.entry(row.stratum).or_default().add(row);
+        let (failures, examples) = groups.entry(row.key).or_default();
+        failures.add(row);
+        if let Some(observed) = row.sides[1] {
+            examples.add(&observed.failures);
+        }
+    }
+    let (mut events, mut failed, mut calls) = (Events::default(), [0.0_f64; 2], 0.0_f64);
+    for stratum in strata.values() {
+        if let Some(sizes) = compared.sizes(stratum.weights.each_ref()) {
+            let (shares, weight) = (
+                [stratum.share(0), stratum.share(1)],
+                stratum.weights[1].sum as f64,
+            );
+            events.add(sizes, shares);
+            failed = [0, 1].map(|side| failed[side] + shares[side] * weight);
+            calls += weight;
+        }
+    }
+    let values = failed.map(|failed| failed / calls.max(1.0));
+    let (z, rise) = (events.z(), (values[1] - values[0]).max(0.0));
+    let shift = (rise / (values[0] + 0.01)).ln_1p() * (1.0 - 2.0 / z.max(2.0));
+    let z = if shift >= LEAST_SHIFT { z } else { 0.0 };
+
+    let added = |own: &Failures| own.failed[1] as f64 - own.weights[1].sum as f64 * own.share(0);
+    let worst = groups
+        .iter()
+        .max_by(|a, b| added(&a.1.0).total_cmp(&added(&b.1.0)));
+    let (&group, (failures, examples)) = worst?;
+    // How much more of the operation's traffic a group has.
+    let gain = |own: &Failures| {
+        let share = |side: usize| ratio(own.weights[side].sum, all.weights[side].sum);
+        share(1) - share(0)
+    };
+    let is_unanswered =
+        group.role != Role::Call && group.operation.kind == CLIENT && gain(failures) >= rise / 2.0;
+    let answered = groups.iter().filter(|(group, _)| group.role == Role::Call);
+    let silent = answered
+        .map(|(&group, (failures, _))| (group, -gain(failures)))
+        .max_by(|a, b| a.1.total_cmp(&b.1))
+        .filter(|(_, loss)| is_unanswered && *loss >= rise / 2.0);
+    let peer: &'s str = &silent.map_or(group, |(group, _)| group).peer;
+    let added = compared.per_request(1, rise * calls);
+    Some(Evidence {
+        kind: FindingType::Errors,
+        operation: &group.operation,
+        group: Some(group),
+        parent: None,
+        peer,
+        blamed: match silent.is_some() || group.role == Role::External {
+            true => peer,
+            false => &*group.operation.service,
+        },
+        shift,
+        values,
+        added,
+        impact: added,
+        calls,
+        is_tail: false,
+        examples: examples.clone(),
+        z,
+        cautious_z: z,
+        is_relevant: rise >= LEAST_ADDED_ERRORS,
+        excess: 0.0,
+    })
+}
+
+/// The weight of an operation's spans in a stratum, on each side.
+type SpanCounts<'s> = BTreeMap<(&'s Operation, usize), [u128; 2]>;
+
+/// Calls count only as far as they outgrow those of their parent, so an N+1 is found where it begins, and not in all spans below.
+fn calls<'s>(
+    compared: &Compared<'s>,
+    rows: &[Row<'s, Link, Calls>],
+    spans: &SpanCounts<'s>,
+) -> Option<Evidence<'s>> {
+    let link = rows.first()?.key;
+    let parent = link.parent.as_ref()?;
+    let (mut samples, mut examples, none) = (Vec::new(), Examples::default(), Calls::default());
+    let (mut counts, mut requests) = ([0.0_f64; 2], 0.0_f64);
+    let (mut added, mut request_time) = (0.0_f64, 0.0);
+    for row in rows {
+        let stratum = &compared.requests[row.stratum];
+        let weights = stratum.each_ref().map(|side| &side.weights);
+        let parents = spans
+            .get(&(parent, row.stratum))
+            .copied()
+            .unwrap_or_default();
+        let Some(sizes) = compared.sizes(weights).filter(|_| !parents.contains(&0)) else {
+            continue;
+        };
+        let growth = ratio(parents[1], weights[1].sum) / ratio(parents[0], weights[0].sum);
+        let growth = if *parent == link.child {
+            1.0
+        } else {
+            growth.max(1.0)
+        };
+        let sides = row.sides.map(|side| side.unwrap_or(&none));
+        let pair = [(0_usize, 1.0), (1, growth)].map(|(side, scale)| {
+            let mean = ratio(sides[side].calls, weights[side].sum) / scale;
+            let squares = ratio(sides[side].squares, weights[side].sum) / (scale * scale);
+            Sample::new(sizes[side], mean, squares)
+        });
+        let weight = weights[1].sum as f64;
+        let duration = ratio(sides[1].time, sides[1].calls);
+        added += (pair[1].mean - pair[0].mean) * growth * weight * duration;
+        request_time += weight * ratio(stratum[0].time, weights[0].sum);
+        counts = [0, 1].map(|side| counts[side] + pair[side].mean * weight);
+        requests += weight;
+        examples.add(&sides[1].most);
+        samples.push(pair);
+    }
+    let is_constant =
+        |[a, b]: &[Sample; 2]| a.variance + b.variance + (a.mean - b.mean).abs() < 1e-9;
+    let size = |side: usize| samples.iter().map(|pair| pair[side].size).sum::<f64>();
+    if size(0).min(size(1)) < 5.0 || samples.iter().all(is_constant) {
+        return None;
+    }
+    let difference = difference_of_counts(&samples);
+    let values = counts.map(|count| count / requests);
+    let certain = 1.0 - 2.0 * difference.error / difference.value.max(2.0 * difference.error);
+    let shift = ((0.5 + values[1]) / (0.5 + values[0])).ln().max(0.0) * certain;
+    let (z, cautious_z) = match shift >= LEAST_SHIFT {
+        true => (difference.z, difference.cautious_z),
+        false => (0.0, 0.0),
+    };
+    let per_request = compared.per_request(1, added.max(0.0));
+    Some(Evidence {
+        kind: FindingType::CallCount,
+        operation: &link.child,
+        group: None,
+        parent: Some(parent),
+        peer: "",
+        blamed: &parent.service,
+        shift,
+        values,
+        added: per_request,
+        impact: per_request,
+        calls: counts[1],
+        is_tail: false,
+        examples,
+        z,
+        cautious_z,
+        is_relevant: added > LEAST_ADDED_SHARE * request_time,
+        excess: 0.0,
+    })
+}

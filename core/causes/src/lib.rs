@@ -1,0 +1,18 @@
+//! Ranks services by how well they explain the difference between two sets of traces; see README.md.
+
+mod breakdown;
+mod describe;
+mod evidence;
+pub mod limits;
+mod record;
+mod report;
+mod score;
+mod statistics;
+mod strata;
+mod summary;
+mod sums;
+mod wire;
+
+pub use record::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, is_in_sample};
+pub use report::{Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank};
+pub use summary::Summary;

@@ -1,0 +1,432 @@
+//! Turns whole traces into a summary.
+
+use std::cmp::Reverse;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use vivace_model::TraceId;
+
+use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
+use crate::summary::{
+    CLIENT, CONSUMER, Group, Link, Operation, PRODUCER, Role, SERVER, Shape, Site, Stratum, Summary,
+};
+use crate::sums::{Calls, LOG_UNIT, MILLISECOND, Requests, Sum, Timing, Totals, UNIT, product};
+
+/// The resource attributes that findings are broken down by, coarsest first.
+pub const PLACE_ATTRIBUTES: [&str; 3] =
+    ["service.version", "cloud.availability_zone", "k8s.pod.name"];
+
+/// A text of one recorder. The default is the empty one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Name(u32);
+
+/// The values of [`PLACE_ATTRIBUTES`].
+pub type Place = [Name; 3];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Parent {
+    #[default]
+    Root,
+    /// The span is an orphan.
+    Missing,
+    /// A position among the spans of the trace.
+    At(u32),
+}
+
+/// Times are in nanoseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Span {
+    pub id: u64,
+    pub parent: Parent,
+    pub start: u64,
+    pub duration: u64,
+    pub self_time: u64,
+    pub critical_time: u64,
+    pub service: Name,
+    /// `*` stands for any text, such as an ID.
+    pub name: Name,
+    /// OTLP's number.
+    pub kind: u8,
+    pub is_error: bool,
+    /// What its attributes say that it calls. Used only if no span answers it.
+    pub peer: Name,
+    pub place: Place,
+    /// How many spans it stands for. With 0 it only shapes the tree.
+    pub weight: f64,
+}
+
+/// Whether a trace is among the share `rate` of all traces. The hash is independent of the randomness that samplers use.
+#[inline]
+pub fn is_in_sample(trace: TraceId, rate: f64) -> bool {
+    let mix = |bits: u64| {
+        let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        bits ^ (bits >> 31)
+    };
+    let id = u128::from_be_bytes(trace.0);
+    let hash = mix(mix((id >> 64) as u64 ^ u64::from_be_bytes(*b"..causes")) ^ id as u64);
+    ((hash >> 11) as f64) < rate * (1_u64 << 53) as f64
+}
+
+/// Values by key, and by a number that is quicker to use.
+struct Rows<K, V> {
+    numbers: HashMap<K, u32>,
+    rows: Vec<(K, V)>,
+}
+
+impl<K, V> Default for Rows<K, V> {
+    fn default() -> Self {
+        Self {
+            numbers: HashMap::default(),
+            rows: Vec::new(),
+        }
+    }
+}
+
+impl<K: Copy + Eq + Hash, V: Default> Rows<K, V> {
+    #[inline]
+    fn row(&mut self, key: K) -> (u32, &mut V) {
+        let number = *self.numbers.entry(key).or_insert_with(|| {
+            self.rows.push((key, V::default()));
+            self.rows.len() as u32 - 1
+        });
+        (number, &mut self.rows[number as usize].1)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.numbers.capacity() * size_of::<(K, u32)>() + self.rows.capacity() * size_of::<(K, V)>()
+    }
+}
+
+/// The number of an operation, what its time means, and its peer.
+type GroupKey = (u32, Role, Name);
+
+/// What the spans of the current trace have added to a row.
+#[derive(Default)]
+struct Open {
+    spans: u64,
+    weight: u64,
+    logs: u128,
+    failed: u64,
+    largest: u64,
+    largest_failed: u64,
+}
+
+/// What a span's children say about it.
+#[derive(Clone, Copy, Default)]
+struct Node {
+    operation: u32,
+    /// Children that are not asynchronous.
+    awaited: u32,
+    /// The longest of them that answers it as a call.
+    callee: Option<u32>,
+    has_failed_child: bool,
+}
+
+/// Adds traces to a summary. It allocates only for names and rows that are new.
+#[derive(Default)]
+pub struct Recorder {
+    summary: Summary,
+    /// `Name(n)` is at n - 1.
+    names: Vec<Arc<str>>,
+    numbers: HashMap<Arc<str>, Name>,
+    name_bytes: usize,
+    operations: Rows<(Name, Name, u8), ()>,
+    /// By the root's operation. The number of a row is the stratum in the keys below.
+    requests: Rows<(u32, Shape), Requests>,
+    timings: Rows<(GroupKey, u32), (Timing, Open)>,
+    /// By parent, child and stratum.
+    calls: Rows<(Option<u32>, u32, u32), (Calls, Open)>,
+    sites: Rows<(GroupKey, bool, Place), Totals>,
+    nodes: Vec<Node>,
+    /// Rows that the current trace has spans in.
+    open_timings: Vec<u32>,
+    open_calls: Vec<u32>,
+}
+
+#[inline]
+fn weight_of(span: &Span) -> u64 {
+    (span.weight.min(WEIGHT) * UNIT + 0.5) as u64
+}
+
+impl Recorder {
+    /// It is valid until [`Recorder::release_names`].
+    pub fn name(&mut self, text: &str) -> Name {
+        let cut;
+        let text = match text.len() {
+            0 => return Name::default(),
+            1..=NAME_BYTES => text,
+            _ => {
+                cut = format!("{}*", &text[..text.floor_char_boundary(NAME_BYTES)]);
+                &cut
+            }
+        };
+        if let Some(name) = self.numbers.get(text) {
+            return *name;
+        }
+        let text: Arc<str> = text.into();
+        self.name_bytes += text.len() + 4 * size_of::<Arc<str>>();
+        self.names.push(Arc::clone(&text));
+        let name = Name(self.names.len() as u32);
+        self.numbers.insert(text, name);
+        name
+    }
+
+    /// Says that no [`Name`] is in use any more. Call it between batches: it bounds the memory of names.
+    pub fn release_names(&mut self) {
+        if self.names.len() > OPEN_ROWS {
+            self.flush();
+            self.names.clear();
+            self.numbers.clear();
+            self.name_bytes = 0;
+        }
+    }
+
+    /// Counts a trace that is selected, but not recorded.
+    pub fn leave_out(&mut self) {
+        self.summary.left_out.add(&1);
+    }
+
+    /// For [`Summary::earliest_start`].
+    pub fn note_start(&mut self, start: u64) {
+        let earliest = &mut self.summary.earliest;
+        *earliest = Some(earliest.map_or(start, |known| known.min(start)));
+    }
+
+    /// Records all spans of a trace, in any order.
+    pub fn add(&mut self, trace: TraceId, spans: &[Span]) {
+        if spans.len() > TRACE_SPANS {
+            return self.leave_out();
+        }
+        // Orphans compete only if there is no root.
+        let order = |span: &Span| {
+            let has_parent = matches!(span.parent, Parent::At(_));
+            let is_orphan = span.parent == Parent::Missing;
+            (
+                has_parent,
+                is_orphan,
+                span.start,
+                Reverse(span.duration),
+                span.id,
+                span.kind,
+            )
+        };
+        let root = (0..spans.len()).min_by_key(|at| order(&spans[*at]));
+        let Some(root) = root.filter(|_| spans.iter().any(|span| weight_of(span) > 0)) else {
+            return;
+        };
+        self.link(spans);
+        let shape = match spans[root].parent {
+            Parent::Root if spans.iter().all(|span| span.parent != Parent::Missing) => Shape::Whole,
+            Parent::Root => Shape::Orphans,
+            Parent::Missing | Parent::At(_) => Shape::Rootless,
+        };
+        let times = spans.iter().map(|span| span.critical_time);
+        let (time, weight) = (times.fold(0, u64::saturating_add), weight_of(&spans[root]));
+        let (stratum, requests) = self.requests.row((self.nodes[root].operation, shape));
+        if weight > 0 {
+            requests.weights.observe(weight);
+            requests.time.add(&product(weight, time));
+        }
+        for at in 0..spans.len() {
+            self.observe(spans, at, stratum);
+        }
+        self.close(u128::from_be_bytes(trace.0), time, weight);
+        self.summary.recorded.add(&1);
+        if self.timings.rows.len() + self.calls.rows.len() + self.sites.rows.len() > OPEN_ROWS {
+            self.flush();
+        }
+    }
+
+    fn link(&mut self, spans: &[Span]) {
+        self.nodes.clear();
+        self.nodes.extend(spans.iter().map(|span| Node {
+            operation: self.operations.row((span.service, span.name, span.kind)).0,
+            ..Node::default()
+        }));
+        for (at, span) in (0..).zip(spans) {
+            let Parent::At(above) = span.parent else {
+                continue;
+            };
+            let above = above as usize;
+            let (Some(parent), Some(node)) = (spans.get(above), self.nodes.get_mut(above)) else {
+                continue;
+            };
+            node.has_failed_child |= span.is_error;
+            if span.kind == CONSUMER || parent.kind == PRODUCER {
+                continue;
+            }
+            node.awaited += 1;
+            let length = |at: u32| (spans[at as usize].duration, spans[at as usize].id);
+            if parent.kind == CLIENT
+                && (span.kind == SERVER || span.service != parent.service)
+                && node.callee.is_none_or(|known| length(known) < length(at))
+            {
+                node.callee = Some(at);
+            }
+        }
+    }
+
+    fn observe(&mut self, spans: &[Span], at: usize, stratum: u32) {
+        let (span, node) = (&spans[at], self.nodes[at]);
+        let weight = weight_of(span);
+        if weight == 0 {
+            return;
+        }
+        let callee = node.callee.map(|at| &spans[at as usize]);
+        let is_outgoing = matches!(span.kind, CLIENT | PRODUCER);
+        let (role, peer, time) = match callee {
+            Some(callee) => {
+                // A difference of durations is free of clock skew.
+                let gap = span.duration.saturating_sub(callee.duration);
+                let most = if node.awaited > 1 {
+                    span.self_time
+                } else {
+                    gap
+                };
+                (Role::Call, callee.service, gap.min(most))
+            }
+            None if is_outgoing && node.awaited == 0 && span.peer != Name::default() => {
+                (Role::External, span.peer, span.self_time)
+            }
+            None => (Role::Own, Name::default(), span.self_time),
+        };
+        // The slow callee explains a timeout.
+        let has_timed_out = callee.is_some_and(|callee| callee.duration > span.duration);
+        let begins_error = span.is_error && !node.has_failed_child && !has_timed_out;
+        let failed = if begins_error { weight } else { 0 };
+        let totals = Totals {
+            calls: weight.into(),
+            time: product(weight, time),
+            failed: failed.into(),
+        };
+
+        let group = (node.operation, role, peer);
+        let (row, (timing, open)) = self.timings.row((group, stratum));
+        if open.spans == 0 {
+            self.open_timings.push(row);
+        }
+        let log = (1.0 + time as f64 / MILLISECOND).ln() * LOG_UNIT + 0.5;
+        open.spans += 1;
+        open.weight += weight;
+        open.logs += product(weight, log as u64);
+        open.failed += failed;
+        open.largest = open.largest.max(time);
+        if begins_error {
+            open.largest_failed = open.largest_failed.max(time).max(1);
+        }
+        timing.totals.add(&totals);
+        timing
+            .critical_time
+            .add(&product(weight, span.critical_time));
+
+        self.sites.row((group, false, span.place)).1.add(&totals);
+        if let Some(callee) = callee {
+            self.sites.row((group, true, callee.place)).1.add(&totals);
+        }
+
+        let parent = match span.parent {
+            Parent::At(above) => self.nodes.get(above as usize).map(|node| node.operation),
+            Parent::Root | Parent::Missing => None,
+        };
+        let (row, (calls, open)) = self.calls.row((parent, node.operation, stratum));
+        if open.spans == 0 {
+            self.open_calls.push(row);
+        }
+        open.spans += 1;
+        open.weight += weight;
+        calls.time.add(&product(weight, span.duration));
+    }
+
+    /// Turns the spans of the trace into one observation for each row.
+    fn close(&mut self, trace: u128, request_time: u64, root_weight: u64) {
+        for row in self.open_timings.drain(..) {
+            let (timing, open) = &mut self.timings.rows[row as usize].1;
+            let open = std::mem::take(open);
+            let weight = open.weight / open.spans;
+            let log = (open.logs as f64 / open.weight as f64 + 0.5) as u64;
+            timing.weights.observe(weight);
+            timing.logs.add(&product(weight, log));
+            timing.log_squares.add(&product(weight, log * log));
+            timing.failed.add(&open.failed.div_ceil(open.spans).into());
+            timing.request_time.add(&product(weight, request_time));
+            timing.histogram.observe(open.largest, weight);
+            timing.slowest.offer(open.largest, trace);
+            timing.failures.offer(open.largest_failed, trace);
+        }
+        for row in self.open_calls.drain(..) {
+            let (calls, open) = &mut self.calls.rows[row as usize].1;
+            let open = std::mem::take(open);
+            let divisor = if root_weight > 0 {
+                root_weight
+            } else {
+                open.weight / open.spans
+            };
+            calls.calls.add(&open.weight.into());
+            calls
+                .squares
+                .add(&(product(open.weight, open.weight) / u128::from(divisor)));
+            calls.most.offer(open.spans, trace);
+        }
+    }
+
+    /// Moves the rows into the summary, with names in place of numbers.
+    fn flush(&mut self) {
+        let (names, empty) = (&self.names, Arc::<str>::default());
+        let text = |name: Name| {
+            let known = names.get((name.0 as usize).wrapping_sub(1));
+            Arc::clone(known.unwrap_or(&empty))
+        };
+        let operations = std::mem::take(&mut self.operations).rows;
+        let operation = |number: u32| {
+            let (service, name, kind) = operations[number as usize].0;
+            Operation {
+                service: text(service),
+                name: text(name),
+                kind,
+            }
+        };
+        let group = |(number, role, peer): GroupKey| Group {
+            operation: operation(number),
+            role,
+            peer: text(peer),
+        };
+        let mut strata = Vec::new();
+        for ((root, shape), requests) in std::mem::take(&mut self.requests).rows {
+            let root = operation(root);
+            let stratum = Stratum { root, shape };
+            self.summary.requests.add(stratum.clone(), &requests);
+            strata.push(stratum);
+        }
+        for ((key, stratum), (timing, _)) in std::mem::take(&mut self.timings).rows {
+            let key = (group(key), strata[stratum as usize].clone());
+            self.summary.timings.add(key, &timing);
+        }
+        for ((parent, child, stratum), (calls, _)) in std::mem::take(&mut self.calls).rows {
+            let (parent, child) = (parent.map(operation), operation(child));
+            let key = (Link { parent, child }, strata[stratum as usize].clone());
+            self.summary.calls.add(key, &calls);
+        }
+        for ((key, is_callee, place), totals) in std::mem::take(&mut self.sites).rows {
+            let values = place.map(text);
+            let key = (group(key), Site { is_callee, values });
+            self.summary.sites.add(key, &totals);
+        }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.summary.memory_bytes()
+            + self.name_bytes
+            + self.operations.memory_bytes()
+            + self.requests.memory_bytes()
+            + self.timings.memory_bytes()
+            + self.calls.memory_bytes()
+            + self.sites.memory_bytes()
+    }
+
+    pub fn finish(mut self) -> Summary {
+        self.flush();
+        self.summary
+    }
+}

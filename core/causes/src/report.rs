@@ -1,0 +1,243 @@
+//! The result of comparing two summaries. It serializes as most of the response of `/api/causes`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::evidence::{Evidence, gather, has_changed};
+use crate::limits::{CRITICAL_PATH_ROWS, MIN_TRACES};
+use crate::strata::Compared;
+use crate::summary::Summary;
+use crate::sums::{Examples, Sum, ratio};
+use crate::{breakdown, describe, score};
+
+const SECOND: f64 = 1e9;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    Changed,
+    Unchanged,
+    InsufficientData,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingType {
+    SelfTime,
+    CallGap,
+    CallCount,
+    Errors,
+}
+
+/// Times are in seconds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    pub status: Status,
+    pub message: String,
+    /// Those that were compared.
+    pub traces: u64,
+    pub baseline_traces: u64,
+    /// Those that were left out.
+    pub incomplete_traces: u64,
+    pub baseline_incomplete_traces: u64,
+    /// The mean of a request.
+    pub duration: f64,
+    pub baseline_duration: f64,
+    /// There were too many operations to compare all.
+    pub truncated: bool,
+    /// The most likely first. Empty unless the status is `Changed`.
+    pub causes: Vec<Cause>,
+    /// The largest increase first.
+    pub critical_path: Vec<CriticalTime>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Cause {
+    /// Or a database or queue.
+    pub service: String,
+    pub score: f64,
+    /// The strongest first; at least one.
+    pub findings: Vec<Finding>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Finding {
+    pub r#type: FindingType,
+    /// Of the spans. The cause may be their peer instead.
+    pub service: String,
+    pub operation: String,
+    pub kind: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub peer: String,
+    pub baseline: f64,
+    pub observed: f64,
+    pub unit: String,
+    /// To the average request.
+    pub added_seconds: f64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concentrated_in: Option<Concentration>,
+    pub message: String,
+    pub query: String,
+    pub examples: Vec<String>,
+}
+
+/// The value of a resource attribute that has most of a change.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Concentration {
+    pub attribute: String,
+    pub value: String,
+    pub share: f64,
+}
+
+/// The critical time of an operation for each request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CriticalTime {
+    pub service: String,
+    pub operation: String,
+    pub kind: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub peer: String,
+    pub baseline: f64,
+    pub observed: f64,
+    pub query: String,
+    pub examples: Vec<String>,
+    pub baseline_examples: Vec<String>,
+}
+
+/// Ranks services by how well they explain what is slower or fails more often in `observed`.
+pub fn rank(baseline: &Summary, observed: &Summary) -> Report {
+    let truncated = baseline.is_cut() || observed.is_cut();
+    let compared = Compared::new([baseline, observed]);
+    match compared.pooled() {
+        Some(pooled) => report(&Compared::new(pooled.each_ref()), truncated),
+        None => report(&compared, truncated),
+    }
+}
+
+fn report(compared: &Compared<'_>, truncated: bool) -> Report {
+    let totals = compared.totals.each_ref();
+    let traces = totals.map(|side| side.weights.traces);
+    let durations = totals.map(|side| ratio(side.time, side.weights.sum));
+    let has_enough = traces.iter().all(|traces| *traces >= MIN_TRACES);
+    let evidence = if has_enough {
+        gather(compared)
+    } else {
+        Vec::new()
+    };
+    let scored = match has_changed(&evidence) {
+        true => score::services(&evidence),
+        false => Vec::new(),
+    };
+    let causes = scored.iter().map(|one| {
+        let findings = one.evidence.iter();
+        let findings = findings.map(|evidence| finding(compared, evidence, one.service));
+        Cause {
+            service: one.service.to_owned(),
+            score: one.score,
+            findings: findings.collect(),
+        }
+    });
+    let causes: Vec<_> = causes.collect();
+    let counts = format!("{} traces and {} of the baseline", traces[1], traces[0]);
+    let (status, mut message) = match causes.first() {
+        Some(Cause { service, .. }) => (
+            Status::Changed,
+            format!("Compared {counts}. The most likely cause is {service}."),
+        ),
+        None if !has_enough => (
+            Status::InsufficientData,
+            format!("Found {counts}; each side needs at least {MIN_TRACES}."),
+        ),
+        None if evidence.is_empty() => (
+            Status::InsufficientData,
+            format!("Found {counts}, with too few operations in common."),
+        ),
+        None => (
+            Status::Unchanged,
+            format!(
+                "Compared {counts}. No operation is significantly slower, called more often or failing more often."
+            ),
+        ),
+    };
+    let [before, after] = compared.incomplete;
+    if before > 0 || after > 0 {
+        message += &format!(" Left out {after} incomplete traces and {before} of the baseline.");
+    }
+    if truncated {
+        message +=
+            " There are too many operations; those with the longest names were not compared.";
+    }
+    Report {
+        status,
+        message,
+        traces: traces[1],
+        baseline_traces: traces[0],
+        incomplete_traces: compared.incomplete[1],
+        baseline_incomplete_traces: compared.incomplete[0],
+        duration: durations[1] / SECOND,
+        baseline_duration: durations[0] / SECOND,
+        truncated,
+        causes,
+        critical_path: critical_path(compared),
+    }
+}
+
+fn finding(compared: &Compared<'_>, evidence: &Evidence<'_>, cause: &str) -> Finding {
+    let concentrated_in = breakdown::concentration(compared.summaries, evidence, cause);
+    let (unit, divisor, added) = match evidence.kind {
+        FindingType::SelfTime | FindingType::CallGap => ("seconds", SECOND, evidence.added),
+        FindingType::CallCount => ("calls", 1.0, evidence.added),
+        FindingType::Errors => ("ratio", 1.0, 0.0),
+    };
+    Finding {
+        r#type: evidence.kind,
+        service: evidence.operation.service.to_string(),
+        operation: evidence.operation.name.to_string(),
+        kind: evidence.operation.kind_name().to_owned(),
+        peer: evidence.peer.to_owned(),
+        baseline: evidence.values[0] / divisor,
+        observed: evidence.values[1] / divisor,
+        unit: unit.to_owned(),
+        added_seconds: added / SECOND,
+        message: describe::message(evidence, concentrated_in.as_ref()),
+        concentrated_in,
+        query: describe::query(evidence),
+        examples: evidence.examples.ids(),
+    }
+}
+
+fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
+    let mut groups = Vec::new();
+    for rows in compared.timings.chunk_by(|a, b| a.key == b.key) {
+        let sides = [0_usize, 1].map(|side| {
+            let (mut time, mut examples) = (0_u128, Examples::default());
+            for timing in rows.iter().filter_map(|row| row.sides[side]) {
+                time.add(&timing.critical_time);
+                examples.add(&timing.slowest);
+            }
+            (compared.per_request(side, time as f64) / SECOND, examples)
+        });
+        groups.push((sides[0].0.max(sides[1].0), rows[0].key, sides));
+    }
+    groups.retain(|(most, ..)| *most > 0.0);
+    groups.sort_by(|a, b| b.0.total_cmp(&a.0));
+    groups.truncate(CRITICAL_PATH_ROWS);
+    let rows = groups
+        .into_iter()
+        .map(|(_, group, [baseline, observed])| CriticalTime {
+            service: group.operation.service.to_string(),
+            operation: group.operation.name.to_string(),
+            kind: group.operation.kind_name().to_owned(),
+            peer: group.peer.to_string(),
+            baseline: baseline.0,
+            observed: observed.0,
+            query: format!("{{ {} }}", group.operation.conditions(false)),
+            examples: observed.1.ids(),
+            baseline_examples: baseline.1.ids(),
+        });
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by(|a, b| (b.observed - b.baseline).total_cmp(&(a.observed - a.baseline)));
+    rows
+}

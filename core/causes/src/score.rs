@@ -1,0 +1,162 @@
+//! From the evidence about operations to the scores of services.
+
+use std::collections::BTreeMap;
+
+use crate::evidence::Evidence;
+use crate::limits::{CAUSES, FINDINGS};
+use crate::report::FindingType;
+use crate::summary::Role;
+
+/// A change that adds less than this share of what the largest one adds has its shift reduced.
+const FULL_IMPACT: f64 = 0.25;
+/// Services with less than this share of the best score are not listed.
+const LEAST_SCORE: f64 = 0.05;
+
+pub(crate) struct Scored<'e, 's> {
+    pub service: &'s str,
+    pub score: f64,
+    /// The strongest first.
+    pub evidence: Vec<&'e Evidence<'s>>,
+}
+
+/// The calls from one service to another.
+#[derive(Clone, Copy, Default)]
+struct Edge {
+    /// The sum of the shifts of its groups, each times its calls.
+    shifts: f64,
+    calls: f64,
+    impact: f64,
+    is_shifted: bool,
+    is_external: bool,
+}
+
+#[derive(Default)]
+struct Service<'e, 's> {
+    /// The strongest change in its own spans.
+    own: f64,
+    /// The same in the spans of its callers, if it sends none.
+    external: f64,
+    /// With the service at the other end, and whether that is the caller.
+    edges: Vec<(&'s str, bool, Edge)>,
+    evidence: Vec<&'e Evidence<'s>>,
+}
+
+impl<'s> Service<'_, 's> {
+    fn shifted(&self) -> Vec<(&'s str, bool, Edge)> {
+        let edges = self.edges.iter().copied();
+        edges.filter(|(_, _, edge)| edge.is_shifted).collect()
+    }
+
+    /// A slow network at a service shows on all of its edges, and a queue in front of it on the incoming ones.
+    fn network(&self, largest: f64) -> f64 {
+        let mean = |only_incoming: bool| {
+            let edges = self.edges.iter().filter(|edge| edge.1 || !only_incoming);
+            let (sum, count) = edges.fold((0.0, 0.0), |(sum, count), (_, _, edge)| {
+                (sum + edge.shifts / edge.calls, count + 1.0)
+            });
+            sum / f64::max(count, 1.0)
+        };
+        let impact = self.edges.iter().map(|(_, _, edge)| edge.impact).sum();
+        let shift = mean(false).midpoint(mean(false).max(mean(true)));
+        self.external.max(shift * relevance(impact, largest))
+    }
+}
+
+fn relevance(impact: f64, largest: f64) -> f64 {
+    match largest > 0.0 {
+        true => (impact / largest / FULL_IMPACT).min(1.0).sqrt(),
+        false => 0.0,
+    }
+}
+
+/// The services that have notable evidence against them, best first.
+pub(crate) fn services<'e, 's>(all: &'e [Evidence<'s>]) -> Vec<Scored<'e, 's>> {
+    let is_errors = |one: &Evidence<'_>| one.kind == FindingType::Errors;
+    let [most_time, most_errors] = [false, true].map(|of_errors| {
+        let notable = all
+            .iter()
+            .filter(|one| one.is_notable() && is_errors(one) == of_errors);
+        notable.map(|one| one.impact).fold(0.0, f64::max)
+    });
+    let strength = |one: &Evidence<'_>| {
+        let largest = if is_errors(one) {
+            most_errors
+        } else {
+            most_time
+        };
+        one.shift * relevance(one.impact, largest)
+    };
+    let mut services: BTreeMap<&'s str, Service<'e, 's>> = BTreeMap::new();
+    let mut edges: BTreeMap<(&'s str, &'s str), Edge> = BTreeMap::new();
+    for one in all {
+        let group = one.group.filter(|_| !is_errors(one));
+        let role = group.map_or(Role::Own, |group| group.role);
+        let blamed = services.entry(one.blamed).or_default();
+        blamed.evidence.extend(one.is_notable().then_some(one));
+        match role {
+            Role::Own => {
+                blamed.own = blamed.own.max(strength(one));
+                continue;
+            }
+            Role::External => blamed.external = blamed.external.max(strength(one)),
+            Role::Call => {}
+        }
+        let operation = one.operation;
+        let caller: &'s str = &operation.service;
+        let edge = edges.entry((caller, one.blamed)).or_default();
+        edge.shifts += one.shift * one.calls;
+        edge.calls += one.calls;
+        edge.impact += if one.shift > 0.0 { one.impact } else { 0.0 };
+        edge.is_shifted |= one.is_shifted();
+        edge.is_external |= role == Role::External && one.is_shifted();
+        if caller != one.blamed && one.is_notable() {
+            services.entry(caller).or_default().evidence.push(one);
+        }
+    }
+    for ((caller, callee), edge) in edges {
+        services
+            .entry(callee)
+            .or_default()
+            .edges
+            .push((caller, true, edge));
+        if caller != callee {
+            services
+                .entry(caller)
+                .or_default()
+                .edges
+                .push((callee, false, edge));
+        }
+    }
+
+    let mut scored = Vec::new();
+    for (&name, service) in services.iter().filter(|(_, one)| !one.evidence.is_empty()) {
+        let mut network = service.network(most_time);
+        // Its only slow edge is better explained by a service with more of them, or else by the callee.
+        if let [(other, is_incoming, edge)] = service.shifted()[..]
+            && let Some(other) = services.get(other)
+        {
+            let shifted = other.shifted().len();
+            let is_mostly_shifted = 2 * shifted > other.edges.len();
+            let is_explained = match is_incoming {
+                true => is_mostly_shifted && shifted > 1,
+                false => is_mostly_shifted || edge.is_external,
+            };
+            if is_explained {
+                network = network.min(other.network(most_time)) / 2.0;
+            }
+        }
+        let mut evidence = service.evidence.clone();
+        evidence.sort_by(|a, b| strength(b).total_cmp(&strength(a)));
+        evidence.truncate(FINDINGS);
+        scored.push(Scored {
+            service: name,
+            score: service.own + network,
+            evidence,
+        });
+    }
+    scored.sort_by(|a, b| b.score.total_cmp(&a.score));
+    let best = scored.first().map_or(0.0, |first| first.score);
+    scored.retain(|one| one.score >= LEAST_SCORE * best);
+    scored.truncate(CAUSES);
+    scored
+}

@@ -1,0 +1,223 @@
+//! What is kept of a set of traces.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use crate::limits::TABLE_ROWS;
+use crate::sums::{Calls, Requests, Sum, Timing, Totals};
+use crate::wire::{Wire, fields};
+
+pub(crate) const SERVER: u8 = 2;
+pub(crate) const CLIENT: u8 = 3;
+pub(crate) const PRODUCER: u8 = 4;
+pub(crate) const CONSUMER: u8 = 5;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Operation {
+    pub service: Arc<str>,
+    pub name: Arc<str>,
+    /// OTLP's number.
+    pub kind: u8,
+}
+
+/// Whether a trace is known to lack spans.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Shape {
+    #[default]
+    Whole,
+    /// It has a root, and a span whose parent is missing.
+    Orphans,
+    Rootless,
+}
+
+/// Traces that are compared with each other, so that a change in the mix of requests is no change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stratum {
+    /// Without a root: the earliest orphan.
+    pub root: Operation,
+    pub shape: Shape,
+}
+
+/// What the time of a span means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Role {
+    /// Self time: work of its service.
+    Own,
+    /// Its duration less that of the peer's span.
+    Call,
+    /// Self time: waiting for a peer that sends no spans.
+    External,
+}
+
+/// Spans whose times are comparable.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Group {
+    pub operation: Operation,
+    pub role: Role,
+    /// Empty for `Role::Own`.
+    pub peer: Arc<str>,
+}
+
+/// An operation below another.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Link {
+    pub parent: Option<Operation>,
+    pub child: Operation,
+}
+
+/// Where spans ran.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Site {
+    /// It is where the peer of a call ran.
+    pub is_callee: bool,
+    /// Of `PLACE_ATTRIBUTES`.
+    pub values: [Arc<str>; 3],
+}
+
+fields!(Operation {
+    service,
+    name,
+    kind
+});
+fields!(Stratum { root, shape });
+fields!(Group {
+    operation,
+    role,
+    peer
+});
+fields!(Link { parent, child });
+fields!(Site { is_callee, values });
+
+/// Keeps the rows with the shortest names. A row that is dropped can never return, so the result does not depend on the order of additions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Table<K, V> {
+    /// By the length of the key's names.
+    rows: BTreeMap<(usize, K), V>,
+    name_bytes: usize,
+    pub is_cut: bool,
+}
+
+impl<K, V> Default for Table<K, V> {
+    fn default() -> Self {
+        Self {
+            rows: BTreeMap::new(),
+            name_bytes: 0,
+            is_cut: false,
+        }
+    }
+}
+
+impl<K: Wire + Ord + Clone, V: Sum> Table<K, V> {
+    pub fn add(&mut self, key: K, value: &V) {
+        match self.rows.entry((key.name_bytes(), key)) {
+            Entry::Occupied(mut row) => row.get_mut().add(value),
+            Entry::Vacant(row) => {
+                self.name_bytes += row.key().0;
+                row.insert(value.clone());
+            }
+        }
+        if self.rows.len() > TABLE_ROWS
+            && let Some(((bytes, _), _)) = self.rows.pop_last()
+        {
+            self.name_bytes -= bytes;
+            self.is_cut = true;
+        }
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.is_cut |= other.is_cut;
+        for (key, value) in other.iter() {
+            self.add(key.clone(), value);
+        }
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&K, &V)> {
+        self.rows.iter().map(|((_, key), value)| (key, value))
+    }
+
+    /// The rows of two tables, by key, without those that one of them may have dropped.
+    pub fn pair(tables: [&Self; 2]) -> BTreeMap<&K, [Option<&V>; 2]> {
+        let cut = tables.into_iter().filter(|table| table.is_cut);
+        let last = cut.filter_map(|table| table.rows.keys().next_back()).min();
+        let mut pairs: BTreeMap<&K, [Option<&V>; 2]> = BTreeMap::new();
+        for (side, table) in tables.into_iter().enumerate() {
+            for (key, value) in &table.rows {
+                if last.is_none_or(|last| key <= last) {
+                    pairs.entry(&key.1).or_default()[side] = Some(value);
+                }
+            }
+        }
+        pairs
+    }
+
+    /// The nodes of a B-tree are about two thirds full.
+    fn memory_bytes(&self) -> usize {
+        self.rows.len() * size_of::<((usize, K), V)>() * 3 / 2 + self.name_bytes
+    }
+}
+
+/// Sums over a set of traces, of bounded size. A [`Recorder`](crate::Recorder) makes one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    pub(crate) recorded: u64,
+    pub(crate) left_out: u64,
+    pub(crate) earliest: Option<u64>,
+    pub(crate) requests: Table<Stratum, Requests>,
+    pub(crate) timings: Table<(Group, Stratum), Timing>,
+    pub(crate) calls: Table<(Link, Stratum), Calls>,
+    pub(crate) sites: Table<(Group, Site), Totals>,
+}
+
+fields!(Summary {
+    recorded,
+    left_out,
+    earliest,
+    requests,
+    timings,
+    calls,
+    sites
+});
+
+impl Summary {
+    /// Adds the summary of other traces. The result is the same in any order.
+    pub fn merge(&mut self, other: &Self) {
+        self.recorded.add(&other.recorded);
+        self.left_out.add(&other.left_out);
+        self.earliest = self.earliest.into_iter().chain(other.earliest).min();
+        self.requests.merge(&other.requests);
+        self.timings.merge(&other.timings);
+        self.calls.merge(&other.calls);
+        self.sites.merge(&other.sites);
+    }
+
+    /// Those that were recorded or left out.
+    pub fn traces(&self) -> u64 {
+        self.recorded.saturating_add(self.left_out)
+    }
+
+    /// The least value that a recorder has noted, in Unix nanoseconds.
+    pub fn earliest_start(&self) -> Option<u64> {
+        self.earliest
+    }
+
+    /// Merging, encoding and ranking take time in proportion to these.
+    pub fn rows(&self) -> usize {
+        self.requests.rows.len()
+            + self.timings.rows.len()
+            + self.calls.rows.len()
+            + self.sites.rows.len()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.requests.memory_bytes()
+            + self.timings.memory_bytes()
+            + self.calls.memory_bytes()
+            + self.sites.memory_bytes()
+    }
+
+    /// Whether rows that the tests need were dropped.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.requests.is_cut || self.timings.is_cut || self.calls.is_cut
+    }
+}
