@@ -14,6 +14,7 @@ use crate::tools::{COMPOSED_DIFF, Tool};
 
 /// The range of a query without `start`.
 const DEFAULT_RANGE_SECONDS: i64 = 3600;
+const CAUSES_RANGE_SECONDS: i64 = 900;
 
 /// Arguments that are strings, and complete.
 pub struct Arguments<'a>(&'a Map<String, Value>);
@@ -97,6 +98,26 @@ impl<'a> Arguments<'a> {
 
     pub fn metrics(&self, path: &str) -> Result<ApiCall, String> {
         self.over_range(path, &[("q", self.get("query"))])
+    }
+
+    pub fn causes(&self) -> Result<ApiCall, String> {
+        let now = unix_nanos().div_ceil(1_000_000_000).cast_signed();
+        let end = self.time("end")?.unwrap_or(now);
+        let start = self.time("start")?.unwrap_or(end - CAUSES_RANGE_SECONDS);
+        let mut times = vec![("start", start), ("end", end)];
+        let (first, last) = (self.time("baseline_start")?, self.time("baseline_end")?);
+        if first.or(last).is_some() {
+            let last = last.unwrap_or(start);
+            let first = first.unwrap_or(last - DEFAULT_RANGE_SECONDS);
+            times.extend([("baselineStart", first), ("baselineEnd", last)]);
+        }
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        form.append_pair("q", self.get("query"));
+        form.append_pair("baselineQ", self.get("baseline_query"));
+        for (name, time) in times {
+            form.append_pair(name, &time.to_string());
+        }
+        Ok(ApiCall::get("/api/causes".to_owned(), form.finish()))
     }
 
     pub fn trace(&self) -> Result<ApiCall, String> {

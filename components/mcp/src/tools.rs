@@ -1,4 +1,4 @@
-//! The tools. Their names and parameters are Tempo's.
+//! The tools. Their names and parameters are Tempo's, except those of `find-causes`.
 
 use serde_json::{Map, Value, json};
 
@@ -66,7 +66,7 @@ const EARLIEST: &str = "An RFC 3339 time before that trace. With its end, it spe
 const LATEST: &str = "An RFC 3339 time after that trace.";
 
 #[rustfmt::skip]
-pub static TOOLS: [Tool; 9] = [
+pub static TOOLS: [Tool; 10] = [
     Tool {
         name: "traceql-search",
         description: "Find traces with a TraceQL query. Returns some of the matching traces, each with its ID, root span, duration and \
@@ -161,6 +161,23 @@ pub static TOOLS: [Tool; 9] = [
         ],
         result: ("documentation", "1"),
         source: Source::Manual(|arguments| manual::config(arguments.get("name"), arguments.get("section"))),
+    },
+    Tool {
+        name: "find-causes",
+        description: "Find out why requests have become slow or fail. Compares the traces of a time range with a baseline, and ranks the \
+            services that explain the difference. Each finding has a sentence, a TraceQL query and example trace IDs. The list is empty \
+            if nothing has changed. Times in the result are in seconds. Use it before reading traces one by one.",
+        parameters: &[
+            optional("query", r#"A TraceQL query that selects the traces, such as { rootName = "POST /pay" }. Default: all."#),
+            optional("start", "Start of the time range with the problem, in RFC 3339. Default: 15 minutes before the end."),
+            END,
+            optional("baseline_query", "The query that selects the baseline. Default: the same. With {} and the same time range, the \
+                selected traces are compared with the others."),
+            optional("baseline_start", "Start of the baseline in RFC 3339. Default: one hour before its end."),
+            optional("baseline_end", "End of the baseline in RFC 3339. Default: the start of the time range."),
+        ],
+        result: ("causes", "1"),
+        source: Source::Api(|arguments| arguments.causes()),
     },
 ];
 

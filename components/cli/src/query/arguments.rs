@@ -16,6 +16,7 @@ use crate::time::{self, SECOND};
 ///   vivace query trace 5b8efff798038103d269b633813fc60c
 ///   vivace query tags resource.service.name
 ///   vivace query metrics '{ } | rate() by (resource.service.name)'
+///   vivace query causes --since 10m
 ///
 /// The exit code is 1 after an error or if the trace is not found, 2 for an invalid command line, and 3 if the result is partial.
 #[derive(Debug, Parser)]
@@ -53,7 +54,7 @@ pub struct Arguments {
 
 #[derive(Debug, Args)]
 pub struct RangeOptions {
-    /// The length of the time range, such as 15m or 2d (default: 1h; for a trace, all time).
+    /// The length of the time range, such as 15m or 2d (default: 1h; for causes, 15m; for a trace, all time).
     #[arg(long, global = true, value_name = "DURATION", value_parser = humantime::parse_duration)]
     since: Option<Duration>,
     /// The start of the range: now-2h, 2h ago, 2025-03-01 14:30 (UTC), RFC 3339 or a Unix time.
@@ -86,6 +87,45 @@ pub enum Command {
     Tags(Tags),
     /// Draws the time series of a TraceQL metrics query.
     Metrics(Metrics),
+    /// Ranks the services that explain why traces are slower, or fail more often, than a baseline.
+    Causes(Causes),
+}
+
+#[derive(Debug, Args)]
+pub struct Causes {
+    /// A TraceQL query that selects the traces.
+    #[arg(default_value = "{ }")]
+    pub query: String,
+    /// The start of the baseline (default: an hour before its end).
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    baseline_start: Option<String>,
+    /// The end of the baseline (default: the start of the range).
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    baseline_end: Option<String>,
+    /// The query that selects the baseline's traces (default: the same).
+    #[arg(long, value_name = "TRACEQL")]
+    pub baseline_query: Option<String>,
+}
+
+impl Causes {
+    /// None: the server's default.
+    pub fn baseline(&self, observed: Range, now: u64) -> Result<Option<Range>, String> {
+        let seconds =
+            |flag, text| Ok::<_, String>(parse_time(flag, text, now)?.map(|time| time / SECOND));
+        let start = seconds("--baseline-start", self.baseline_start.as_deref())?;
+        let end = seconds("--baseline-end", self.baseline_end.as_deref())?;
+        Ok(start.or(end).map(|_| {
+            let end = end.unwrap_or(observed.start);
+            let start = start.unwrap_or(end.saturating_sub(3_600));
+            Range { start, end }
+        }))
+    }
+}
+
+fn parse_time(flag: &str, text: Option<&str>, now: u64) -> Result<Option<u64>, String> {
+    let time =
+        |text| time::parse(text, now).map_err(|error| format!("invalid {flag} {text:?}: {error}"));
+    text.map(time).transpose()
 }
 
 #[derive(Debug, Args)]
@@ -180,19 +220,14 @@ impl RangeOptions {
         self.since.is_some() || self.start.is_some() || self.end.is_some()
     }
 
-    pub fn resolve(&self, now: u64) -> Result<Range, String> {
-        let parse = |flag, text: &Option<String>| {
-            let time = |text| {
-                time::parse(text, now).map_err(|error| format!("invalid {flag} {text:?}: {error}"))
-            };
-            text.as_deref().map(time).transpose()
-        };
+    pub fn resolve(&self, now: u64, default_length: u64) -> Result<Range, String> {
         if self.since.is_some() && self.start.is_some() {
             return Err("--since and --start cannot be used together".to_owned());
         }
-        let end = parse("--end", &self.end)?.unwrap_or(now);
-        let length = self.since.map_or(3_600 * SECOND, time::nanos);
-        let start = parse("--start", &self.start)?.unwrap_or(end.saturating_sub(length));
+        let end = parse_time("--end", self.end.as_deref(), now)?.unwrap_or(now);
+        let length = self.since.map_or(default_length, time::nanos);
+        let start = parse_time("--start", self.start.as_deref(), now)?
+            .unwrap_or(end.saturating_sub(length));
         if start >= end {
             let (start, end) = (time::rfc3339(start), time::rfc3339(end));
             return Err(format!(

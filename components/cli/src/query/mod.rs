@@ -1,6 +1,7 @@
 //! `vivace query`: from arguments to requests, and from responses to an exit code.
 
 mod arguments;
+mod causes;
 mod chart;
 mod metrics;
 mod search;
@@ -17,7 +18,7 @@ use vivace_protocol::tempopb::{
     TraceByIdResponse,
 };
 
-use self::arguments::{Arguments, Command, Metrics, Range, Search, Tags, Trace};
+use self::arguments::{Arguments, Causes, Command, Metrics, Range, Search, Tags, Trace};
 pub use self::metrics::Response as MetricsResponse;
 use self::tree::Tree;
 use crate::command::{self, Error, FAILURE, PARTIAL, SUCCESS, print, tell};
@@ -31,7 +32,14 @@ pub fn run(arguments: &[String]) -> u8 {
 }
 
 fn query(arguments: Arguments, runtime: &Runtime) -> Result<u8, Error> {
-    let range = arguments.range.resolve(time::now()).map_err(Error::Usage)?;
+    let minutes = match arguments.command {
+        Command::Causes(_) => 15,
+        _ => 60,
+    };
+    let range = arguments
+        .range
+        .resolve(time::now(), minutes * 60 * time::SECOND);
+    let range = range.map_err(Error::Usage)?;
     let sender = Sender::new(&arguments.credentials, arguments.tenant.as_deref())?;
     let query = Query {
         server: Server::new(&arguments.server, &sender, arguments.timeout)?,
@@ -45,6 +53,7 @@ fn query(arguments: Arguments, runtime: &Runtime) -> Result<u8, Error> {
             Command::Trace(options) => query.trace(options, arguments.range.is_given()).await,
             Command::Tags(options) => query.tags(options).await,
             Command::Metrics(options) => query.metrics(options).await,
+            Command::Causes(options) => query.causes(options).await,
         }
     })
 }
@@ -223,6 +232,34 @@ impl Query {
             response.status == PartialStatus::Partial.name(),
             &response.message,
         ))
+    }
+
+    async fn causes(&self, options: &Causes) -> Result<u8, Error> {
+        let mut parameters = self.range.parameters();
+        parameters.push(("q", options.query.clone()));
+        parameters.extend(
+            options
+                .baseline_query
+                .clone()
+                .map(|query| ("baselineQ", query)),
+        );
+        if let Some(range) = options
+            .baseline(self.range, time::now())
+            .map_err(Error::Usage)?
+        {
+            parameters.push(("baselineStart", range.start.to_string()));
+            parameters.push(("baselineEnd", range.end.to_string()));
+        }
+        let body = self
+            .server
+            .get(&["api", "causes"], &parameters, JSON)
+            .await?;
+        let causes::Response { report, partial } = body.json()?;
+        print(|out| match self.is_json {
+            true => write_json(&String::from_utf8_lossy(&body.0), out),
+            false => causes::write(&report, self.screen, out),
+        })?;
+        Ok(partial.map_or(SUCCESS, |message| warn_if_partial(true, &message)))
     }
 
     fn tell_empty(&self, what: &str) {

@@ -82,6 +82,7 @@ fn the_official_sdk_uses_every_tool_and_resource() -> Result {
             json!({"name": "config-reference", "section": "server"}),
             "http_listen_port",
         ),
+        ("find-causes", json!({}), "insufficient_data"),
     ];
     let sent: Vec<_> = calls
         .iter()

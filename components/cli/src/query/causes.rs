@@ -1,0 +1,81 @@
+//! The ranked causes as text.
+
+use std::io::{self, Write};
+
+use console::Style;
+use serde::Deserialize;
+use vivace_causes::{CriticalTime, Report};
+
+use crate::table::{self, Column};
+use crate::text::{Screen, clean};
+use crate::time;
+
+/// Of the critical path.
+const ROWS: usize = 10;
+
+#[derive(Deserialize)]
+pub struct Response {
+    #[serde(flatten)]
+    pub report: Report,
+    /// What could not be read.
+    pub partial: Option<String>,
+}
+
+fn duration(seconds: f64) -> String {
+    time::duration((seconds * 1e9).round() as u64)
+}
+
+fn row(one: &CriticalTime) -> Vec<String> {
+    let sign = if one.observed < one.baseline {
+        '-'
+    } else {
+        '+'
+    };
+    vec![
+        one.service.clone(),
+        one.operation.clone(),
+        one.peer.clone(),
+        duration(one.baseline),
+        duration(one.observed),
+        format!("{sign}{}", duration((one.observed - one.baseline).abs())),
+    ]
+}
+
+/// Sentences and queries are never cut.
+pub fn write(report: &Report, screen: Screen, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "{}", clean(&report.message))?;
+    for (place, cause) in (1..).zip(&report.causes) {
+        let service = screen.paint(Style::new().bold(), &clean(&cause.service));
+        writeln!(out, "\n{place}. {service} (score {:.2})", cause.score)?;
+        for finding in &cause.findings {
+            writeln!(out, "   {}", clean(&finding.message))?;
+            writeln!(out, "     query:    {}", clean(&finding.query))?;
+            writeln!(out, "     examples: {}", clean(&finding.examples.join(" ")))?;
+        }
+    }
+    if report.traces == 0 || report.baseline_traces == 0 {
+        return Ok(());
+    }
+    let (before, after) = (
+        duration(report.baseline_duration),
+        duration(report.duration),
+    );
+    writeln!(
+        out,
+        "\nCritical time per request: {before} in the baseline, {after} observed"
+    )?;
+    let columns = [
+        Column::Text("SERVICE"),
+        Column::Text("OPERATION"),
+        Column::Text("CALLS"),
+        Column::Number("BASELINE"),
+        Column::Number("OBSERVED"),
+        Column::Number("CHANGE"),
+    ];
+    table::write(
+        &columns,
+        report.critical_path.iter().take(ROWS).map(row),
+        screen,
+        out,
+    )
+}
