@@ -25,7 +25,7 @@ impl QueryOperation {
     pub fn of(job: &QueryJob) -> Self {
         match &job.question {
             Question::Search(_) => Self::Search,
-            Question::Metrics(_) => Self::Metrics,
+            Question::Metrics(_) | Question::Causes(_) => Self::Metrics,
             Question::Tags(tags) => match tags.wanted {
                 WantedTags::Names(_) => Self::TagNames,
                 WantedTags::Values(_) => Self::TagValues,

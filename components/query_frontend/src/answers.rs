@@ -28,7 +28,7 @@ use crate::source::tenant_label;
 use crate::{answer, partial, query};
 
 /// The lines of a query in the log.
-struct Lines<'a> {
+pub(crate) struct Lines<'a> {
     request: &'static str,
     response: &'static str,
     tenant: &'a str,
@@ -37,7 +37,7 @@ struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    fn begin(
+    pub(crate) fn begin(
         request: &'static str,
         response: &'static str,
         tenant: &'a str,
@@ -53,7 +53,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn end(&self, outcome: Result<(Response, Progress), QueryError>) -> Response {
+    pub(crate) fn end(&self, outcome: Result<(Response, Progress), QueryError>) -> Response {
         let (response, progress, error) = match outcome {
             Ok((response, progress)) => (partial::marked(response, &progress.gaps), progress, None),
             Err(error) => {

@@ -8,9 +8,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Cost, MetricsQuestion, SearchQuestion, TagsQuestion};
+use vivace_protocol::internal::{
+    Caller, CausesQuestion, Cost, MetricsQuestion, SearchQuestion, TagsQuestion,
+};
 use vivace_query_metrics::Partials;
 use vivace_traceql::Query;
 
@@ -78,6 +81,14 @@ pub struct SearchSpec {
     pub remembered: Remembered,
 }
 
+/// Which copy of a sampled tenant's traces is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TraceOrigin {
+    Stored,
+    /// The traces that samplers have whole, before sampling. None, unless the weights of stored traces estimate all traffic.
+    Recent,
+}
+
 /// Where spans are, for queries. Dropping a future gives its work up.
 pub trait QuerySource {
     /// Jobs of a search. Several may find the same trace.
@@ -106,6 +117,19 @@ pub trait QuerySource {
     /// Whether the tenant has sampling policies now, so that `with(unsampled=true)` reads its spans before sampling.
     fn has_unsampled(&self, _tenant: &str) -> bool {
         false
+    }
+
+    /// Jobs that summarize whole traces, for `/api/causes`.
+    fn summaries<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        _question: CausesQuestion,
+        _origin: TraceOrigin,
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Box<Summary>>, TraceSourceError>> {
+        let why = "this source does not summarize traces";
+        Box::pin(std::future::ready(Err(TraceSourceError::Failed(
+            why.into(),
+        ))))
     }
 
     /// Jobs that look for tags.

@@ -5,6 +5,7 @@ mod answer;
 mod answers;
 mod api;
 mod by_id;
+mod causes;
 mod compare;
 mod config;
 mod convert;
@@ -38,7 +39,9 @@ pub use config::{JaegerConfig, MetricsConfig, QueryConfig, SearchConfig};
 pub use coverage::{Coverage, LivePlan, RecordExtent, RequiredCoverage};
 pub use error::QueryError;
 pub use external::{BadEndpoint, External};
-pub use jobs::{FrontendJob, FrontendJobs, JobStarter, QuerySource, Remembered, SearchSpec};
+pub use jobs::{
+    FrontendJob, FrontendJobs, JobStarter, QuerySource, Remembered, SearchSpec, TraceOrigin,
+};
 pub use metrics::Objective;
 pub use params::{BadParameter, LookupMode, TraceByIdParams, TraceFilter, parse_trace_by_id};
 pub use partial::{LivePolicy, SharedGaps};

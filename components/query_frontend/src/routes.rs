@@ -36,7 +36,7 @@ impl Frontend {
     }
 
     /// `/api/traces/...`, `/api/v2/traces/...`, `/api/echo`, and, if there is a source for queries, `/api/search`, `/api/search/...`,
-    /// `/api/v2/search/...`, `/api/metrics/...` and `/jaeger/api/...`.
+    /// `/api/v2/search/...`, `/api/metrics/...`, `/api/causes` and `/jaeger/api/...`.
     pub fn routes(&self) -> Result<Vec<Route>, TemplateError> {
         let mut routes = vec![
             self.trace("/api/traces/{traceID}", false)?,
@@ -64,6 +64,9 @@ impl Frontend {
             )?);
             routes.push(self.metrics("/api/metrics/query_range", false)?);
             routes.push(self.metrics("/api/metrics/query", true)?);
+            routes.push(self.route("/api/causes", async |api, request, callers| {
+                api.answer_causes(request, callers).await
+            })?);
             routes.extend(jaeger::routes(&self.0)?);
         }
         Ok(routes)

@@ -18,6 +18,9 @@ pub use job::{QueryJob, TraceSet};
 pub use lookup::{BlockLookup, FromBlocks, Gathered};
 pub use mask::Mask;
 pub use partial::{Cost, JobOutput, Partial, Splits};
-pub use question::{MetricsQuestion, Question, SearchQuestion, TagsQuestion, WantedTags};
+pub use question::{
+    CausesQuestion, MetricsQuestion, Question, SearchQuestion, TagsQuestion, TraceSelection,
+    WantedTags,
+};
 pub use request::{LiveData, LiveRange, Request};
 pub use source::{IdRange, Source};

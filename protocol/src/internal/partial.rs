@@ -1,5 +1,6 @@
 //! What a job gives back.
 
+use vivace_causes::Summary;
 use vivace_engine::{FoundTags, Part, TraceResult};
 use vivace_model::TraceId;
 use vivace_query_metrics::Partials;
@@ -18,6 +19,7 @@ pub struct Partial {
 pub enum JobOutput {
     Traces(Vec<TraceResult>),
     Metrics(Partials),
+    Causes(Box<Summary>),
     Tags(FoundTags),
     Splits(Splits),
 }

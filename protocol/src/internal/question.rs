@@ -13,6 +13,40 @@ pub enum Question {
     Search(SearchQuestion),
     Metrics(MetricsQuestion),
     Tags(TagsQuestion),
+    Causes(CausesQuestion),
+}
+
+/// A summary of whole traces: one side of `/api/causes`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CausesQuestion {
+    pub traces: TraceSelection,
+    /// Those of `traces` that belong to the other side.
+    pub except: Option<TraceSelection>,
+    /// Unix nanoseconds: traces that end then or later may lack spans, and are only counted.
+    pub settled: u64,
+    /// The share of the traces that is looked at, by a hash of their IDs.
+    pub sample_rate: f64,
+}
+
+impl CausesQuestion {
+    /// All traces that start within a window.
+    pub fn all(window: RangeInclusive<u64>, settled: u64) -> Self {
+        let query = "{}".into();
+        Self {
+            traces: TraceSelection { query, window },
+            except: None,
+            settled,
+            sample_rate: 1.0,
+        }
+    }
+}
+
+/// The traces that match a query.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TraceSelection {
+    pub query: Arc<str>,
+    /// Unix nanoseconds: traces that start within it.
+    pub window: RangeInclusive<u64>,
 }
 
 /// Which traces match.

@@ -130,7 +130,7 @@ impl Inner {
             Request::Run { job, source } => self.run(job, source, timer).await,
             Request::RunLive { job, live } => {
                 let route = match job.question {
-                    Question::Metrics(_) => METRICS_ROUTE,
+                    Question::Metrics(_) | Question::Causes(_) => METRICS_ROUTE,
                     Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
                 };
                 let held = self.live(&job.caller, live, route).await?;

@@ -1,5 +1,7 @@
 //! Queries over all spans of a tenant: live data and blocks as one.
 
+mod cause_spans;
+mod causes;
 mod derived;
 mod gather;
 mod ids;

@@ -5,6 +5,7 @@ use vivace_engine::Met;
 use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
+use super::causes::CausesPlan;
 use super::metrics::CountPlan;
 use super::prune::Pruning;
 use super::search::SearchPlan;
@@ -23,6 +24,7 @@ pub(super) enum Kind {
     Search(SearchPlan),
     Metrics(CountPlan),
     Tags(TagsPlan),
+    Causes(Box<CausesPlan>),
 }
 
 impl QueryPlan {
@@ -33,6 +35,9 @@ impl QueryPlan {
             Question::Search(question) => Kind::Search(SearchPlan::new(question, dedicated)?),
             Question::Metrics(question) => {
                 Kind::Metrics(CountPlan::new(question, dedicated, mask.is_some())?)
+            }
+            Question::Causes(question) => {
+                Kind::Causes(Box::new(CausesPlan::new(question, dedicated)?))
             }
             Question::Tags(question) => Kind::Tags(TagsPlan::new(question)?),
         };
@@ -50,6 +55,7 @@ impl QueryPlan {
             Kind::Search(plan) => plan.plan.is_never(),
             Kind::Metrics(plan) => plan.metrics.is_trivially_false(),
             Kind::Tags(_) => false,
+            Kind::Causes(plan) => plan.plan.is_never(),
         }
     }
 
@@ -59,6 +65,7 @@ impl QueryPlan {
             Kind::Search(plan) => plan.needs_whole_traces(),
             Kind::Metrics(plan) => plan.needs_whole_traces(),
             Kind::Tags(plan) => plan.needs_whole_traces(),
+            Kind::Causes(_) => true,
         }
     }
 
@@ -68,6 +75,7 @@ impl QueryPlan {
             Kind::Search(plan) => plan.plan.may_match(met),
             Kind::Metrics(plan) => plan.may_match(met),
             Kind::Tags(_) => true,
+            Kind::Causes(plan) => plan.plan.may_match(met),
         }
     }
 
@@ -77,6 +85,7 @@ impl QueryPlan {
             Kind::Search(plan) => plan.plan.looked(),
             Kind::Metrics(plan) => plan.metrics.looked(),
             Kind::Tags(plan) => plan.looked(),
+            Kind::Causes(plan) => plan.looked(),
         }
     }
 
@@ -84,7 +93,7 @@ impl QueryPlan {
     pub fn metrics(&self) -> Option<&MetricsPlan> {
         match &self.kind {
             Kind::Metrics(plan) => Some(&plan.metrics),
-            Kind::Search(_) | Kind::Tags(_) => None,
+            Kind::Search(_) | Kind::Tags(_) | Kind::Causes(_) => None,
         }
     }
 }

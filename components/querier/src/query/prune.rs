@@ -70,6 +70,7 @@ fn required(kind: &Kind, has_parts: bool) -> Required {
         Kind::Metrics(count) => {
             Required::any(count.plans.iter().map(|plan| plan.required(has_parts)))
         }
+        Kind::Causes(causes) => causes.plan.required(has_parts),
         Kind::Tags(tags) => match &tags.filters {
             Some(filters) => Required::any(filters.iter().map(|filter| filter.required())),
             None => Required::NOTHING,

@@ -7,6 +7,7 @@ use vivace_protocol::internal::{Cost, QueryJob, Question, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, spawn};
 
+use super::causes::Summarizing;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
@@ -95,6 +96,11 @@ impl Querier {
                 self.look(job, source, &plan, &mut counting, &mut cost)
                     .await?;
                 counting.answer()
+            }
+            Kind::Causes(causes) => {
+                let mut summarizing = Box::new(Summarizing::new(causes, apart));
+                Box::pin(self.look(job, source, &plan, &mut *summarizing, &mut cost)).await?;
+                summarizing.answer()
             }
             Kind::Tags(tags) => {
                 let mut tags = Tags::new(tags, apart);

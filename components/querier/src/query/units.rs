@@ -61,7 +61,7 @@ impl Querier {
                 }
             }
             super::plan::Kind::Tags(tags) => self.answered_by_tag_sections(job, tags, blocks).await,
-            super::plan::Kind::Search(_) => Vec::new(),
+            super::plan::Kind::Search(_) | super::plan::Kind::Causes(_) => Vec::new(),
         })
     }
 }

@@ -5,12 +5,15 @@ use std::rc::Rc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
+use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, MetricsQuestion, TagsQuestion};
+use vivace_protocol::internal::{
+    BlockLookup, Caller, CausesQuestion, FromBlocks, MetricsQuestion, TagsQuestion,
+};
 use vivace_protocol::trace::Fragment;
 use vivace_query_frontend::{
-    FrontendJobs, QuerySource, Recent, SearchSpec, TraceSource, TraceSourceError,
+    FrontendJobs, QuerySource, Recent, SearchSpec, TraceOrigin, TraceSource, TraceSourceError,
 };
 use vivace_query_metrics::Partials;
 use vivace_traceql::Query;
@@ -100,6 +103,19 @@ impl QuerySource for DeferredSources {
         question: MetricsQuestion,
     ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         async move { self.sources()?.queries.metrics(caller, question).await }.boxed_local()
+    }
+
+    fn summaries<'a>(
+        &'a self,
+        caller: &'a Caller,
+        question: CausesQuestion,
+        origin: TraceOrigin,
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Box<Summary>>, TraceSourceError>> {
+        async move {
+            let sources = self.sources()?;
+            sources.queries.summaries(caller, question, origin).await
+        }
+        .boxed_local()
     }
 
     fn has_unsampled(&self, tenant: &str) -> bool {

@@ -53,6 +53,11 @@ pub trait Samplers {
     /// Whether the tenant's spans go through samplers now.
     fn has_policies(&self, tenant: &str) -> bool;
 
+    /// Whether it has policies, and these give every trace a chance.
+    fn may_keep_any_trace(&self, _tenant: &str) -> bool {
+        false
+    }
+
     /// The ranges of all partitions that may have traces of a window, in Unix nanoseconds. Each trace is in one of them.
     fn ranges<'a>(
         &'a self,

@@ -1,5 +1,6 @@
 //! Parameters of the endpoints and the texts of their refusals (http-api.md §4, §6-8).
 
+mod causes;
 mod cursor;
 mod logfmt;
 mod metrics;
@@ -16,6 +17,7 @@ mod trace;
 
 use thiserror::Error;
 
+pub use causes::plan_causes;
 pub use cursor::Cursor;
 pub use metrics::{BadMetrics, MetricsCall, RawMetrics, plan_metrics};
 pub use moment::param as moment;

@@ -218,7 +218,7 @@ pub fn plan_search(
     })
 }
 
-fn checked(text: &str) -> Result<Query, String> {
+pub(super) fn checked(text: &str) -> Result<Query, String> {
     let query = parse(text).map_err(|error| error.to_string())?;
     validate(&query).map_err(|error| error.to_string())?;
     Ok(query)

@@ -14,7 +14,8 @@ use vivace_traceql::{AccessFilter, reads_tree};
 
 use super::{WireError, encode, form_of};
 use crate::internal::{
-    Caller, MetricsQuestion, Policy, QueryJob, Question, SearchQuestion, TagsQuestion, WantedTags,
+    Caller, CausesQuestion, MetricsQuestion, Policy, QueryJob, Question, SearchQuestion,
+    TagsQuestion, TraceSelection, WantedTags,
 };
 
 #[derive(Archive, Serialize)]
@@ -76,6 +77,13 @@ enum QuestionForm {
     OfTree {
         /// A message with one of the plain variants.
         question: Bytes,
+    },
+    /// A summary of traces. Releases that don't know it refuse it.
+    Causes {
+        /// The query, start and end of the traces; then those of the exception, if there is one.
+        selections: Vec<(String, u64, u64)>,
+        settled: u64,
+        sample_rate: f64,
     },
 }
 
@@ -176,6 +184,19 @@ impl From<&Question> for QuestionForm {
                 max_series: metrics.request.max_series,
                 allow_unsafe_hints: metrics.allow_unsafe_hints,
             },
+            Question::Causes(causes) => Self::Causes {
+                selections: (std::iter::once(&causes.traces).chain(&causes.except))
+                    .map(|one| {
+                        (
+                            one.query.to_string(),
+                            *one.window.start(),
+                            *one.window.end(),
+                        )
+                    })
+                    .collect(),
+                settled: causes.settled,
+                sample_rate: causes.sample_rate,
+            },
             Question::Tags(tags) => Self::Tags {
                 wanted: match &tags.wanted {
                     WantedTags::Names(level) => {
@@ -228,6 +249,24 @@ impl ArchivedQuestionForm {
         Ok(match self {
             Self::Restricted { .. } => return Err(Damage("nested policies")),
             Self::OfTree { .. } => return Err(Damage("nested questions")),
+            Self::Causes {
+                selections,
+                settled,
+                sample_rate,
+            } => {
+                let mut selections = selections.iter().map(|one| TraceSelection {
+                    query: one.0.as_str().into(),
+                    window: one.1.to_native()..=one.2.to_native(),
+                });
+                let sample_rate =
+                    Some(sample_rate.to_native()).filter(|rate| (0.0..=1.0).contains(rate));
+                Question::Causes(CausesQuestion {
+                    traces: selections.next().ok_or(Damage("no traces are selected"))?,
+                    except: selections.next(),
+                    settled: settled.to_native(),
+                    sample_rate: sample_rate.ok_or(Damage("invalid sample rate"))?,
+                })
+            }
             Self::Search {
                 query,
                 start,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rkyv::vec::ArchivedVec;
 use rkyv::{Archive, Serialize};
+use vivace_causes::Summary;
 use vivace_columns::{Level, ServiceStats};
 use vivace_engine::{FoundTags, Met, Part, SpanResult, SpanSetResult, TraceResult};
 use vivace_model::{SpanId, TraceId};
@@ -42,6 +43,8 @@ enum FoundForm {
         /// One ID, or none.
         next: Vec<[u8; 16]>,
     },
+    /// An encoded summary.
+    Causes(Vec<u8>),
 }
 
 #[derive(Archive, Serialize)]
@@ -80,6 +83,7 @@ impl From<&Partial> for PartialForm {
                 JobOutput::Traces(traces) => {
                     FoundForm::Traces(traces.iter().map(TraceForm::from).collect())
                 }
+                JobOutput::Causes(summary) => FoundForm::Causes(summary.encode()),
                 JobOutput::Metrics(partials) => FoundForm::Metrics(partials.into()),
                 JobOutput::Splits(splits) => FoundForm::Splits {
                     by_block: (splits.by_block.iter())
@@ -178,6 +182,7 @@ impl ArchivedFoundForm {
     fn read(&self, plan: Option<&MetricsPlan>) -> Result<JobOutput, Damage> {
         Ok(match (self, plan) {
             (Self::Metrics(partials), Some(plan)) => JobOutput::Metrics(plan.read(partials)?),
+            (Self::Causes(bytes), None) => JobOutput::Causes(Box::new(Summary::decode(bytes)?)),
             (Self::Traces(traces), None) => {
                 let mut names = Names::default();
                 let traces = traces.iter().map(|trace| trace.read(&mut names));

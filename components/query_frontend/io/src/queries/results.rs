@@ -79,7 +79,7 @@ fn of_block(job: &Arc<QueryJob>, meta: &BlockMeta) -> Option<Arc<QueryJob>> {
         }
         // The range has chosen the blocks, and means nothing to a job.
         Question::Tags(tags) => tags.window = own,
-        Question::Metrics(_) => return None,
+        Question::Metrics(_) | Question::Causes(_) => return None,
     }
     Some(Arc::new(QueryJob {
         question,

@@ -8,18 +8,21 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
 use vivace_cache::{Caches, Role};
+use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
 use vivace_messages::{block_error, http_status};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    Caller, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion, TraceSet,
+    Caller, CausesQuestion, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion,
+    TraceSet,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
     JobAnswer, Querier, QueryOperation, QueryPlan, RequestMetrics, matching_spans,
 };
 use vivace_query_frontend::{
-    FrontendJobs, LivePolicy, QuerySource, RequiredCoverage, SearchSpec, TraceSourceError,
+    FrontendJobs, LivePolicy, QuerySource, RequiredCoverage, SearchSpec, TraceOrigin,
+    TraceSourceError,
 };
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_redaction::Redactions;
@@ -48,7 +51,7 @@ pub(super) struct Inner {
     pub(super) build: String,
     /// Of searches and tags.
     pub(super) search: Settings,
-    metrics: Settings,
+    pub(super) metrics: Settings,
     /// Those that keep what jobs have found.
     pub(super) caches: Option<Caches>,
     /// Where this process is the querier too.
@@ -224,7 +227,7 @@ impl Inner {
 }
 
 /// Each span of other blocks was written by three ingesters of Tempo 2, into blocks of their own.
-fn is_written_once(meta: &BlockMeta) -> bool {
+pub(super) fn is_written_once(meta: &BlockMeta) -> bool {
     meta.replication_factor == 1
 }
 
@@ -252,6 +255,21 @@ impl QuerySource for ShardQueries {
         question: MetricsQuestion,
     ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>> {
         async move { self.inner.metrics(caller, question).await }.boxed_local()
+    }
+
+    fn summaries<'a>(
+        &'a self,
+        caller: &'a Caller,
+        question: CausesQuestion,
+        origin: TraceOrigin,
+    ) -> LocalBoxFuture<'a, Result<FrontendJobs<Box<Summary>>, TraceSourceError>> {
+        async move {
+            match origin {
+                TraceOrigin::Stored => self.inner.stored_summaries(caller, question).await,
+                TraceOrigin::Recent => Ok(self.inner.recent_summaries(caller, question).await),
+            }
+        }
+        .boxed_local()
     }
 
     fn has_unsampled(&self, tenant: &str) -> bool {

@@ -95,7 +95,7 @@ impl Inner {
     ) -> FrontendJobs<T> {
         // A trace may overlap the window of a search with some spans before it and the others after it.
         let read = match job.question {
-            Question::Search(_) => *window.start()..=u64::MAX,
+            Question::Search(_) | Question::Causes(_) => *window.start()..=u64::MAX,
             Question::Metrics(_) | Question::Tags(_) => window.clone(),
         };
         let answer = samplers.ranges(&job.caller.tenant, &read).await;
@@ -136,7 +136,7 @@ impl Inner {
     }
 
     /// How far back recent stores are configured to reach, in Unix nanoseconds.
-    fn recent_since(&self) -> u64 {
+    pub(super) fn recent_since(&self) -> u64 {
         let recent = self.limits.config().adaptive_traces.recent.as_std();
         unix_nanos().saturating_sub(u64::try_from(recent.as_nanos()).unwrap_or(u64::MAX))
     }

@@ -1,6 +1,7 @@
 //! `gateway.enabled`: authentication and authorization in real processes.
 
 mod backup;
+mod causes;
 mod cluster;
 mod manual;
 mod matrix;

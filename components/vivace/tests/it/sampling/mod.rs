@@ -1,6 +1,7 @@
 //! Adaptive sampling with real processes. Simulated crashes are in `tests/sim`.
 
 mod anomalies;
+mod causes;
 mod cluster;
 mod forward;
 mod keep;

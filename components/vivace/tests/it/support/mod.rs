@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod cpus;
+pub mod faults;
 pub mod mcp;
 pub mod memcached;
 pub mod pages;

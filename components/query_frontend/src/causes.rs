@@ -1,0 +1,251 @@
+//! `/api/causes`: summarizes two sets of traces, and ranks the services that explain their difference.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use vivace_causes::{Report, Status, Summary, rank};
+use vivace_protocol::internal::{Caller, CausesQuestion, TraceSelection};
+use vivace_shards::http::Response;
+use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+use vivace_shards::metrics::counter_vec;
+use vivace_shards::time::unix_nanos;
+use vivace_shards::{breathe, side};
+
+use crate::accept::{Form, form};
+use crate::answers::Lines;
+use crate::api::Api;
+use crate::config::nanos;
+use crate::error::QueryError;
+use crate::jobs::{FrontendJobs, TraceOrigin};
+use crate::metrics::Op;
+use crate::params::plan_causes;
+use crate::query::{self, Question};
+use crate::run::{Progress, no_memory};
+use crate::source::{TraceSourceError, tenant_label};
+use crate::{answer, traced};
+
+/// A side with more traces is sampled down to about as many.
+const MOST_TRACES: f64 = 200_000.0;
+/// The share of a side's traces that is counted to estimate their number.
+const PILOT_RATE: f64 = 1.0 / 64.0;
+/// Spans of a trace that ended within this time may still be on their way. SDKs export every 5 s.
+const SETTLING: Duration = Duration::from_secs(10);
+/// Larger summaries are merged and ranked beside the shard.
+const ROWS_ON_THE_SHARD: usize = 4096;
+/// Of the critical path, in a response for a language model.
+const ROWS_FOR_MODELS: usize = 10;
+const SECOND: u64 = 1_000_000_000;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Answer {
+    #[serde(flatten)]
+    report: Report,
+    /// Unix seconds, as the parameters take them.
+    start: u64,
+    end: u64,
+    baseline_start: u64,
+    baseline_end: u64,
+    sample_rate: f64,
+    baseline_sample_rate: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial: Option<String>,
+}
+
+/// The summary of one side, and its memory.
+struct Summarized {
+    summary: Summary,
+    charge: Charge,
+}
+
+async fn by_size<T: Send + 'static>(
+    rows: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, QueryError> {
+    if rows <= ROWS_ON_THE_SHARD {
+        return Ok(work());
+    }
+    side::blocking(work).await.map_err(|error| {
+        TraceSourceError::Unavailable(format!("failed to compare the traces: {error}")).into()
+    })
+}
+
+/// Processes of earlier releases cannot parse these jobs, and say only that.
+fn explained(error: QueryError) -> QueryError {
+    match error {
+        QueryError::Source(TraceSourceError::Failed(text))
+            if text.contains("malformed message") =>
+        {
+            let hint = "/api/causes needs queriers, live stores and samplers of this release; retry after the upgrade";
+            TraceSourceError::Unavailable(format!("{text}; {hint}")).into()
+        }
+        error => error,
+    }
+}
+
+fn count(status: Status) {
+    let label = match status {
+        Status::Changed => "changed",
+        Status::Unchanged => "unchanged",
+        Status::InsufficientData => "insufficient_data",
+    };
+    let help = "Responses of /api/causes, by their status.";
+    let responses = counter_vec("vivace_query_frontend_causes_total", help, &["status"]);
+    responses.with_label_values(&[label]).inc();
+}
+
+impl Api {
+    pub(crate) async fn answer_causes(&self, question: &Question, callers: &[Caller]) -> Response {
+        let (text, joined) = (query::first(&question.pairs, "q"), tenant_label(callers));
+        let lines = Lines::begin("causes request", "causes response", &joined, text);
+        traced::asked(callers, text);
+        let work = async {
+            let config = &self.queries()?.config;
+            let bounds = self.search_bounds(callers)?;
+            let sides = plan_causes(&question.pairs, config.search.max_query_bytes, bounds)?;
+            let running = self.metrics.begin(&joined, Op::Metrics);
+            let compared = self.anew(async || self.rank_causes(callers, &sides).await);
+            let (mut found, progress) = compared.await.map_err(explained)?;
+            if form(question.request.header("accept")) == Form::Llm {
+                found.report.critical_path.truncate(ROWS_FOR_MODELS);
+            }
+            let body = serde_json::to_vec(&found);
+            let body = body.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
+            let charge = try_charge(body.capacity() as u64, Kind::Query).map_err(no_memory)?;
+            count(found.report.status);
+            running.complete(progress.cost.inspected_bytes, config.metrics.objective);
+            Ok((answer::json_bytes(body, charge), progress))
+        };
+        lines.end(self.in_time(work).await)
+    }
+
+    async fn rank_causes(
+        &self,
+        callers: &[Caller],
+        [baseline, observed]: &[TraceSelection; 2],
+    ) -> Result<(Answer, Progress), QueryError> {
+        let (own, other) = (&baseline.window, &observed.window);
+        let overlaps = own.start() <= other.end() && other.start() <= own.end();
+        let settled = unix_nanos().saturating_sub(nanos(SETTLING));
+        let question = |traces: &TraceSelection, except: Option<&TraceSelection>| CausesQuestion {
+            traces: traces.clone(),
+            except: except.cloned(),
+            settled,
+            sample_rate: 1.0,
+        };
+        let mut progress = Progress::default();
+        let of_observed = self.sampled(callers, question(observed, None), &mut progress);
+        let (after, sample_rate) = of_observed.await?;
+        let of_baseline = question(baseline, overlaps.then_some(observed));
+        let of_baseline = self.sampled(callers, of_baseline, &mut progress);
+        let (before, baseline_sample_rate) = of_baseline.await?;
+
+        let summaries = [before.summary, after.summary];
+        // Ranking makes tables of references, and at most one copy.
+        let bytes = summaries.iter().map(Summary::memory_bytes).sum::<usize>();
+        let _ranking = try_charge(bytes as u64, Kind::Query).map_err(no_memory)?;
+        let rows = summaries.iter().map(Summary::rows).sum();
+        let mut report = by_size(rows, move || rank(&summaries[0], &summaries[1])).await?;
+        for (rate, side) in [
+            (sample_rate, "the traces"),
+            (baseline_sample_rate, "the baseline"),
+        ] {
+            if rate < 1.0 {
+                let percent = 100.0 * rate;
+                report.message += &format!(" Used a sample of {percent:.2}% of {side}.");
+            }
+        }
+        let found = Answer {
+            report,
+            start: other.start() / SECOND,
+            end: other.end() / SECOND,
+            baseline_start: own.start() / SECOND,
+            baseline_end: own.end() / SECOND,
+            sample_rate,
+            baseline_sample_rate,
+            partial: (!progress.gaps.is_empty()).then(|| progress.gaps.to_string()),
+        };
+        Ok((found, progress))
+    }
+
+    /// The summary of a bounded sample, and its rate. The rate depends only on which traces are selected, not on where they are stored.
+    async fn sampled(
+        &self,
+        callers: &[Caller],
+        mut question: CausesQuestion,
+        progress: &mut Progress,
+    ) -> Result<(Summarized, f64), QueryError> {
+        let pilot = CausesQuestion {
+            settled: 0,
+            sample_rate: PILOT_RATE,
+            ..question.clone()
+        };
+        let counted = self
+            .summarize(callers, &pilot, progress)
+            .await?
+            .summary
+            .traces();
+        question.sample_rate = MOST_TRACES / (counted as f64 / PILOT_RATE).max(MOST_TRACES);
+        let summarized = self.summarize(callers, &question, progress).await?;
+        Ok((summarized, question.sample_rate))
+    }
+
+    /// Takes each trace from one source: from the samplers if it starts with the earliest that they have, or later.
+    async fn summarize(
+        &self,
+        callers: &[Caller],
+        question: &CausesQuestion,
+        progress: &mut Progress,
+    ) -> Result<Summarized, QueryError> {
+        let source = &self.queries()?.source;
+        let mut all = Summarized {
+            summary: Summary::default(),
+            charge: charge(0, Kind::Query),
+        };
+        for caller in callers {
+            let mut question = question.clone();
+            let recent = source.summaries(caller, question.clone(), TraceOrigin::Recent);
+            let recent = self.add_summaries(callers, recent.await?, &mut all, progress);
+            if let Some(earliest) = recent.await? {
+                let window = &mut question.traces.window;
+                *window = *window.start()..=earliest.saturating_sub(1);
+            }
+            let stored = source.summaries(caller, question, TraceOrigin::Stored);
+            self.add_summaries(callers, stored.await?, &mut all, progress)
+                .await?;
+        }
+        Ok(all)
+    }
+
+    /// Runs the jobs. Returns the earliest start of their traces.
+    async fn add_summaries(
+        &self,
+        callers: &[Caller],
+        jobs: FrontendJobs<Box<Summary>>,
+        all: &mut Summarized,
+        progress: &mut Progress,
+    ) -> Result<Option<u64>, QueryError> {
+        if jobs.jobs.is_empty() && jobs.stage.jobs.is_empty() && jobs.stage.next.is_none() {
+            progress.gaps.merge(&jobs.gaps.get());
+            return Ok(None);
+        }
+        let concurrent = self.queries()?.config.metrics.concurrent_jobs;
+        let mut runner = self.runner(callers, Op::Metrics, vec![jobs], (concurrent, false))?;
+        let mut earliest = None;
+        while let Some(found) = runner.next().await {
+            let part = found?.1;
+            earliest = earliest.into_iter().chain(part.earliest_start()).min();
+            let mut sum = std::mem::take(&mut all.summary);
+            let merged = by_size(part.rows(), move || {
+                sum.merge(&part);
+                sum
+            });
+            all.summary = runner.during(merged).await?;
+            let bytes = all.summary.memory_bytes() as u64;
+            all.charge.try_resize(bytes).map_err(no_memory)?;
+            breathe().await;
+        }
+        *progress = std::mem::take(progress).and(runner.progress());
+        Ok(earliest)
+    }
+}

@@ -1,0 +1,71 @@
+//! The two sets of traces that `/api/causes` compares.
+
+use vivace_protocol::internal::TraceSelection;
+
+use super::moment::{self, SECOND};
+use super::search::{check_size, checked};
+use super::time::{Asked, Bounds, Window, complete};
+use super::{BadParameter, Pairs, value};
+
+const DEFAULT_RANGE: u64 = 15 * 60 * SECOND;
+const DEFAULT_BASELINE: u64 = 3600 * SECOND;
+
+/// The baseline, and the observed traces.
+pub fn plan_causes(
+    pairs: &Pairs,
+    max_query_bytes: usize,
+    bounds: Bounds,
+) -> Result<[TraceSelection; 2], BadParameter> {
+    let bad = |name: &str, why: String| BadParameter(format!("invalid {name}: {why}"));
+    let query = |name: &str| {
+        let Some(text) = value(pairs, name).filter(|text| !text.trim().is_empty()) else {
+            return Ok(None);
+        };
+        check_size(text, max_query_bytes)?;
+        let query = checked(text).map_err(|why| bad(&format!("TraceQL query in {name}"), why))?;
+        match query.is_metrics() || query.search_pipeline().is_none() {
+            true => Err(bad(name, "a metrics query does not select traces".into())),
+            false => Ok(Some(text)),
+        }
+    };
+    let observed = query("q")?.unwrap_or("{}");
+    let baseline = query("baselineQ")?.unwrap_or(observed);
+
+    let allowed = |length: u64| match bounds.max_range {
+        0 => length,
+        most => length.min(most),
+    };
+    let bounds = Bounds {
+        default_range: allowed(DEFAULT_RANGE),
+        ..bounds
+    };
+    let window = complete(Asked::from_pairs(pairs, bad)?, bounds)?;
+    let time = |name| moment::param(pairs, name).map_err(|why| bad(name, why));
+    let bad_range = |why: &str| bad("baseline range", why.to_owned());
+    let baseline_window = match (time("baselineStart")?, time("baselineEnd")?) {
+        (None, None) => Window {
+            start: window.start.saturating_sub(allowed(DEFAULT_BASELINE)),
+            end: window.start.saturating_sub(1),
+        },
+        (Some(start), Some(end)) if start >= end => {
+            return Err(bad_range("baselineStart must be before baselineEnd"));
+        }
+        (Some(start), Some(_)) if start > bounds.newest() => {
+            return Err(bad_range("baselineStart is in the future"));
+        }
+        (start @ Some(_), end @ Some(_)) => {
+            let since = None;
+            complete(Asked { start, end, since }, bounds).map_err(|why| bad_range(&why.0))?
+        }
+        _ => {
+            return Err(bad_range(
+                "provide both baselineStart and baselineEnd, or neither",
+            ));
+        }
+    };
+    let sides = [(baseline, baseline_window), (observed, window)];
+    Ok(sides.map(|(query, window)| TraceSelection {
+        query: query.into(),
+        window: window.start..=window.end,
+    }))
+}

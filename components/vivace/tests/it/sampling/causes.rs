@@ -1,0 +1,98 @@
+//! `/api/causes` of a sampled tenant.
+
+use super::*;
+use crate::support::cluster::{Cluster, Size};
+use crate::support::faults::traffic;
+
+const FLOOR: &str = "{name: floor, type: probabilistic, body: {sampling_percentage: 25}}";
+const NO_PROBES: &str = "{name: probes, type: drop, body: {drop_sub_policy: [{type: string_attribute, body: {key: probe, values: [a]}}]}}";
+
+/// Sends a baseline, slow traces that are no longer recent by their times, and 100 that are. Returns the answer once all are decided.
+fn causes(server: &Server, port: u16) -> Result<Value> {
+    for body in [
+        traffic(1..401, 1200, 10),
+        traffic(401..601, 600, 200),
+        traffic(601..701, 60, 200),
+    ] {
+        let answer = post_to(
+            port,
+            "/v1/traces",
+            &body,
+            &[("content-type", "application/json")],
+        )?;
+        assert_eq!(answer.status, 200, "{}", answer.text());
+    }
+    let mut answer = Value::Null;
+    let waited = eventually(PATIENCE, || {
+        let count = stored(server, "").unwrap_or_default();
+        std::thread::sleep(Duration::from_millis(1500));
+        answer = server.get("/api/causes")?.json().unwrap_or_default();
+        let is_whole = answer["causes"][0]["service"] == "cart" && answer["partial"].is_null();
+        Ok(is_whole && count > 0.0 && stored(server, "").is_ok_and(|later| later == count))
+    });
+    assert!(waited.is_ok(), "{answer}");
+    Ok(answer)
+}
+
+/// The stored traces that began within so many seconds.
+fn stored_traces(server: &Server, seconds: u64) -> Result<u64> {
+    let found = server.query(
+        "/api/search",
+        &[
+            ("q", "{}"),
+            ("since", &format!("{seconds}s")),
+            ("limit", "1000"),
+        ],
+    )?;
+    Ok(list(&found["traces"]).len() as u64)
+}
+
+/// Each trace counts once, and all recent ones do.
+fn assert_uses_recent_traces(server: &Server, answer: &Value) -> Result {
+    let [recent, observed, all] = [
+        stored_traces(server, 300)?,
+        stored_traces(server, 900)?,
+        stored_traces(server, 3000)?,
+    ];
+    assert!((10..50).contains(&recent), "{recent}");
+    assert_eq!(answer["traces"], observed - recent + 100, "{answer}");
+    assert_eq!(answer["baselineTraces"], all - observed, "{answer}");
+    Ok(())
+}
+
+#[test]
+fn recent_traces_are_used_unless_some_traces_have_no_chance() -> Result {
+    let with = |policies: &str| {
+        start(&format!(
+            "adaptive_traces: {{decision: {{wait: 200ms}}, policies: [{policies}]}}"
+        ))
+    };
+    let server = with(FLOOR)?;
+    assert_uses_recent_traces(&server, &causes(&server, server.otlp_http)?)?;
+    let server = with(&format!("{FLOOR}, {NO_PROBES}"))?;
+    assert_eq!(
+        causes(&server, server.otlp_http)?["traces"],
+        stored_traces(&server, 900)?
+    );
+    Ok(())
+}
+
+#[test]
+fn a_cluster_summarizes_on_live_stores_and_samplers() -> Result {
+    let yaml = |id: &str| {
+        let set = format!("decision: {{wait: 200ms}}, policies: [{FLOOR}]");
+        format!(
+            "{NO_CUTOFF}adaptive_traces: {{partitions: 2, replicas: 1, instance_id: '{id}', {set}}}\n"
+        )
+    };
+    let size = Size {
+        zones: 1,
+        ..Size::SMALL
+    };
+    let Some(mut cluster) = Cluster::start(size, &yaml(""))? else {
+        return Ok(());
+    };
+    cluster.add("sampler-0", "sampler", &yaml("sampler-0"))?;
+    let door = cluster.add_sampler_gateway("gateway-0")?;
+    assert_uses_recent_traces(&cluster.face, &causes(&cluster.face, door)?)
+}
