@@ -1,0 +1,6 @@
+//! The ranking over synthetic traffic.
+
+mod faults;
+mod quiet;
+mod summaries;
+mod world;

@@ -1,0 +1,184 @@
+//! Summaries merge exactly, stay bounded, and survive any input.
+
+use fastrand::Rng;
+use vivace_causes::limits::{TABLE_ROWS, TRACE_SPANS};
+use vivace_causes::{Parent, Recorder, Span, Status, Summary, is_in_sample, rank};
+use vivace_model::TraceId;
+
+use crate::world::{Fault, Traffic};
+
+fn id(number: u64) -> TraceId {
+    TraceId(u128::from(number).to_be_bytes())
+}
+
+fn merged(parts: &[Summary]) -> Summary {
+    let mut all = Summary::default();
+    for part in parts {
+        all.merge(&Summary::decode(&part.encode()).unwrap());
+    }
+    all
+}
+
+#[test]
+fn any_partition_merges_to_the_same_summary() {
+    let traffic = Traffic {
+        keep: Some(0.3),
+        cut: 0.1,
+        ..Traffic::of(600).with(&[Fault::Errors("bank"), Fault::Down("cart")])
+    };
+    for seed in 0..5 {
+        let (mut random, mut recorders) = (Rng::with_seed(seed), <[Recorder; 7]>::default());
+        traffic.record(seed, &mut recorders, || random.usize(..7));
+        let mut parts = recorders.map(Recorder::finish);
+        random.shuffle(&mut parts);
+        assert!(merged(&parts) == traffic.summary(seed), "seed {seed}");
+    }
+}
+
+/// Traces of one span. Every tenth has the same short name, and each other one a name of its own.
+fn with_many_names(numbers: impl Iterator<Item = u64>) -> Summary {
+    let mut recorder = Recorder::default();
+    for number in numbers {
+        let name = if number.is_multiple_of(10) {
+            "a".to_owned()
+        } else {
+            format!("user-{number}")
+        };
+        let span = Span {
+            name: recorder.name(&name),
+            self_time: number,
+            weight: 1.0,
+            ..Span::default()
+        };
+        recorder.add(id(number), &[span]);
+        recorder.release_names();
+    }
+    recorder.finish()
+}
+
+#[test]
+fn too_many_operations_are_cut_in_the_same_way_in_any_order() {
+    let count = TABLE_ROWS as u64 * 5 / 4;
+    let whole = with_many_names(0..count);
+    assert_eq!((whole.rows(), whole.traces()), (4 * TABLE_ROWS, count));
+    assert!(whole.memory_bytes() < 100 << 20, "{}", whole.memory_bytes());
+    let halves =
+        [1, 0].map(|rest| with_many_names((0..count).rev().filter(|number| number % 2 == rest)));
+    assert!(merged(&halves) == whole);
+    let report = rank(&halves[1], &whole);
+    assert!(
+        report.truncated && report.causes.is_empty(),
+        "{}",
+        report.message
+    );
+}
+
+#[test]
+fn spans_of_weight_zero_count_nowhere() {
+    let summary = |others: &[(Parent, f64)]| {
+        let mut recorder = Recorder::default();
+        let span = |&(parent, weight): &(Parent, f64)| Span {
+            parent,
+            weight,
+            ..Span::default()
+        };
+        recorder.add(id(1), &[span(&(Parent::Root, 4.0))]);
+        recorder.add(id(2), &others.iter().map(span).collect::<Vec<_>>());
+        recorder.finish()
+    };
+    assert_eq!(
+        summary(&[(Parent::Root, 0.0), (Parent::At(0), 0.0)]),
+        summary(&[])
+    );
+    assert_eq!(
+        summary(&[(Parent::Root, 2.0), (Parent::At(0), 0.0)]),
+        summary(&[(Parent::Root, 2.0)])
+    );
+    let spans = vec![(Parent::Root, 1.0); TRACE_SPANS + 1];
+    assert_eq!(rank(&summary(&[]), &summary(&spans)).incomplete_traces, 1);
+}
+
+#[test]
+fn the_sample_has_its_rate_whatever_the_ids() {
+    // Counters, and IDs whose low bits a sampler has selected.
+    let patterns: [fn(u64) -> TraceId; 2] = [id, |number| id(u64::MAX - (number << 20))];
+    for pattern in patterns {
+        let count = |rate| {
+            (0..20_000)
+                .filter(|number| is_in_sample(pattern(*number), rate))
+                .count()
+        };
+        assert!((1850..2150).contains(&count(0.1)), "{}", count(0.1));
+        assert_eq!([count(0.0), count(1.0)], [0, 20_000]);
+    }
+}
+
+/// Any shape, with the extremes of each field.
+fn random_summary(random: &mut Rng) -> Summary {
+    let mut recorder = Recorder::default();
+    let long = "é".repeat(300);
+    let names = ["", "a", "*", "\"`\\\n{(", &long].map(|text| recorder.name(text));
+    let weights = [0.0, 1.0, 1.0, 1.0, 1.0, 1.5, 1e300, f64::NAN];
+    let (scale, weights) = (random.u32(..64), &weights[..random.usize(5..=8)]);
+    for number in 0..random.u64(..60) {
+        let count = random.u32(1..6);
+        let spans = (0..count).map(|_| Span {
+            id: random.u64(..4),
+            parent: [
+                Parent::Root,
+                Parent::Missing,
+                Parent::At(random.u32(..=count)),
+            ][random.usize(..3)],
+            start: random.u64(..),
+            duration: random.u64(..) >> scale,
+            self_time: random.u64(..) >> scale,
+            critical_time: random.u64(..) >> scale,
+            service: names[random.usize(..2)],
+            name: names[random.usize(2..5)],
+            kind: random.u8(2..4),
+            is_error: random.bool(),
+            peer: names[random.usize(..2)],
+            place: [names[random.usize(..5)]; 3],
+            weight: weights[random.usize(..weights.len())],
+        });
+        recorder.add(id(number), &spans.collect::<Vec<_>>());
+    }
+    recorder.finish()
+}
+
+#[test]
+fn any_traces_give_finite_numbers_and_valid_queries() {
+    let mut changed = 0;
+    for seed in 0..200 {
+        let random = &mut Rng::with_seed(seed);
+        let report = rank(&random_summary(random), &random_summary(random));
+        let text = format!("{report:?}");
+        assert!(!text.contains("NaN") && !text.contains("inf"), "{text}");
+        changed += u64::from(report.status == Status::Changed);
+        let findings = report.causes.iter().flat_map(|cause| &cause.findings);
+        let rows = report.critical_path.iter().map(|row| &row.query);
+        for query in findings.map(|finding| &finding.query).chain(rows.take(3)) {
+            let parsed =
+                vivace_traceql::parse(query).unwrap_or_else(|error| panic!("{query}: {error}"));
+            vivace_traceql::validate(&parsed).unwrap_or_else(|error| panic!("{query}: {error}"));
+        }
+    }
+    assert!(changed > 0);
+}
+
+#[test]
+fn damaged_bytes_are_refused_or_harmless() {
+    let summary = Traffic::of(40).summary(1);
+    let (mut bytes, mut random) = (summary.encode(), Rng::with_seed(1));
+    for _ in 0..500 {
+        assert!(Summary::decode(&bytes[..random.usize(..bytes.len())]).is_err());
+        let mut damaged = bytes.clone();
+        damaged[random.usize(..bytes.len())] = random.u8(..);
+        if let Ok(read) = Summary::decode(&damaged) {
+            rank(&summary, &read);
+            rank(&read, &summary);
+        }
+    }
+    bytes[0] += 1;
+    assert!(Summary::decode(&bytes).is_err());
+}
