@@ -349,6 +349,7 @@ run_soak() {
   nextest --release -p vivace-storage --lib --run-ignored only --no-capture
   nextest -p vivace-kafka -p vivace-ring --run-ignored only --no-capture
   nextest --release -p vivace-anomaly --lib --run-ignored only --no-capture
+  nextest -p vivace-causes --run-ignored only --no-capture
 
   step "chart, image, packages" 45
   for part in helm prometheus image packages; do deploy "$part" soak; done
