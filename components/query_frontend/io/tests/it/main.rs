@@ -1,6 +1,7 @@
 //! The query API, and label-based access through it: front end, queriers, live data and blocks in one process.
 
 mod cases;
+mod causes;
 mod draw;
 mod external;
 mod jaeger;
