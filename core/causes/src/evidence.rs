@@ -322,7 +322,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         peer,
         blamed: match silent.is_some() || group.role == Role::External {
             true => peer,
-            false => &*group.operation.service,
+            false => &group.operation.service,
         },
         shift,
         values,
