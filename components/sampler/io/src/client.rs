@@ -15,8 +15,9 @@ use vivace_protocol::trace::Fragment;
 use vivace_querier_io::addresses_of;
 use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{Connections, FromSamplers, RecentRange, Samplers};
+use vivace_sampling::Rules;
 use vivace_shards::dns::host_of;
-use vivace_shards::time::timeout;
+use vivace_shards::time::{timeout, unix_nanos};
 use vivace_shards::{BoxError, Class, tls};
 
 use crate::counts::partitions_of;
@@ -288,6 +289,15 @@ impl Samplers for SamplerClient {
 
     fn has_policies(&self, tenant: &str) -> bool {
         self.shared.policies.of(tenant).is_some()
+    }
+
+    fn may_keep_any_trace(&self, tenant: &str) -> bool {
+        let (policies, now) = (
+            self.shared.policies.of(tenant),
+            unix_nanos() / 1_000_000_000,
+        );
+        let rules = policies.and_then(|policies| Rules::compile(&policies.set, now).ok());
+        rules.is_some_and(|rules| rules.may_keep_any_trace())
     }
 
     fn ranges<'a>(

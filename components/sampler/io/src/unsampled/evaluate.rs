@@ -108,6 +108,10 @@ impl<'j> Results<'j> {
                 all.merge(more);
                 all.memory_bytes()
             }
+            (JobOutput::Causes(all), JobOutput::Causes(more)) => {
+                all.merge(&more);
+                all.memory_bytes()
+            }
             (JobOutput::Tags(all), JobOutput::Tags(mut more)) => {
                 all.names.append(&mut more.names);
                 all.values.append(&mut more.values);
