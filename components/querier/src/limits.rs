@@ -3,9 +3,6 @@
 /// Blocks whose bloom filters are asked at once for one lookup.
 pub const FILTERS_AT_ONCE: usize = 64;
 
-/// A single block's trace index is asked for up to so many traces; for more, its bloom filter.
-pub const INDEXED_TRACES: usize = 16;
-
 /// Blocks whose sidecars a query reads at once.
 pub const SIDECARS_AT_ONCE: usize = 64;
 

@@ -25,8 +25,7 @@ use vivace_shards::time::Instant;
 use crate::Error;
 use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
-    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, INDEXED_TRACES,
-    LISTS_AT_MOST,
+    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
@@ -245,21 +244,6 @@ impl Querier {
             Err(error) if error.damaged_block().is_some() => Ok(None),
             maybe => maybe.map(Some),
         }
-    }
-
-    /// Those of some traces that the block's trace index or bloom filter admits, ascending.
-    pub(crate) async fn admitted(
-        &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        ids: &[TraceId],
-    ) -> Result<Vec<TraceId>, Error> {
-        if ids.len() <= INDEXED_TRACES
-            && let Some(ids) = self.indexed_in_block(tenant, meta, ids).await
-        {
-            return Ok(ids);
-        }
-        self.in_filter(tenant, meta, ids, &Reads::default()).await
     }
 
     /// Those of some traces that the block's bloom filter admits, ascending; all of them if it is damaged.

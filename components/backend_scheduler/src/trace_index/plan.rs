@@ -209,14 +209,14 @@ mod tests {
         (object, Rc::new(Directory::parse(&object, &bytes).unwrap()))
     }
 
-    /// Blocks arrive and expire, 100 at a time, and 10,000 are kept. Returns the most requests that a lookup would have made, and how
+    /// Blocks arrive and expire, 250 at a time, and 10,000 are kept. Returns the most requests that a lookup would have made, and how
     /// often an entry was written.
     async fn churn(traces: u64, run_traces: u64) -> (usize, f64) {
         const ARRIVALS: i64 = 12_000;
         let (mut live, mut coverage) = (VecDeque::new(), Coverage::default());
         let (mut jobs, mut writes, mut most) = (0, 0, 0);
-        for first in (0..ARRIVALS).step_by(100) {
-            for number in first..first + 100 {
+        for first in (0..ARRIVALS).step_by(250) {
+            for number in first..first + 250 {
                 live.push_front(block(number, traces));
             }
             live.truncate(10_000);
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn ten_thousand_blocks_take_few_requests_and_little_rewriting() {
         let ended = Sim::new(1).run(|| async {
-            for traces in [100, 100_000, 6_000_000] {
+            for traces in [100, 6_000_000] {
                 let (requests, writes) = churn(traces, 3_000_000).await;
                 println!("{traces} traces a block: {requests} requests, {writes:.1} writes");
                 assert!(

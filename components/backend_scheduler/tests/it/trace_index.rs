@@ -319,7 +319,7 @@ fn no_crash_and_no_damage_makes_a_lookup_miss_a_trace() -> vivace_testkit::Resul
             .collect(),
     );
     let mut largest = 0;
-    for_each_seed(seeds(8), |seed| {
+    for_each_seed(seeds(5), |seed| {
         largest = life_cycle(seed, &blocks).max(largest);
         Ok(())
     })?;

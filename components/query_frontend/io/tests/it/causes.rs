@@ -23,7 +23,8 @@ fn first_second() -> u64 {
 
 /// The root calls stock, which asks a database; then it calls pay, and renders. With `is_faulty` each of these has a fault of its own.
 fn trace(trace: u64, start: u64, is_faulty: bool) -> Vec<Span> {
-    let time = |usual: u64, added: u64| (usual + u64::from(is_faulty) * added) * MILLI + below(MILLI);
+    let time =
+        |usual: u64, added: u64| (usual + u64::from(is_faulty) * added) * MILLI + below(MILLI);
     let span = |(id, parent), (service, name, kind), (offset, duration): (u64, u64)| Span {
         trace,
         id,
@@ -34,8 +35,14 @@ fn trace(trace: u64, start: u64, is_faulty: bool) -> Vec<Span> {
         duration,
         resource: vec![
             ("service.name", Val::Text(service)),
-            ("k8s.pod.name", Val::Text(["one", "two"][trace as usize % 2])),
-            ("team", Val::Text(if service == "web" { "front" } else { "back" })),
+            (
+                "k8s.pod.name",
+                Val::Text(["one", "two"][trace as usize % 2]),
+            ),
+            (
+                "team",
+                Val::Text(if service == "web" { "front" } else { "back" }),
+            ),
         ],
         ..Span::default()
     };
@@ -44,19 +51,36 @@ fn trace(trace: u64, start: u64, is_faulty: bool) -> Vec<Span> {
     let (paying, paid) = (stock + MILLI, stock + MILLI + pay + gap);
     let renders = if is_faulty { 9 } else { 1 };
     let mut spans = vec![
-        span((1, 0), ("web", "POST /pay", 2), (0, paid + renders * 5 * MILLI + time(3, 0))),
+        span(
+            (1, 0),
+            ("web", "POST /pay", 2),
+            (0, paid + renders * 5 * MILLI + time(3, 0)),
+        ),
         span((2, 1), ("web", "GET", 3), (0, paying)),
-        span((3, 2), (STOCK, RESERVE[trace as usize / 2 % 2], 2), (0, stock)),
+        span(
+            (3, 2),
+            (STOCK, RESERVE[trace as usize / 2 % 2], 2),
+            (0, stock),
+        ),
         span((4, 3), (STOCK, "SELECT", 3), (0, query)),
         span((5, 1), ("web", "GET", 3), (paying, pay + gap)),
         // Its clock is ahead.
         span((6, 5), ("pay", "charge", 2), (paying + 7 * MILLI, pay)),
     ];
-    spans[3].attributes = vec![("db.system", Val::Text("postgresql")), ("db.namespace", Val::Text("orders"))];
+    spans[3].attributes = vec![
+        ("db.system", Val::Text("postgresql")),
+        ("db.namespace", Val::Text("orders")),
+    ];
     if is_faulty && trace.is_multiple_of(3) {
         [0, 4, 5].into_iter().for_each(|at| spans[at].status = 2);
     }
-    let render = |number| span((7 + number, 1), ("web", "render", 1), (paid + number * 5 * MILLI, 5 * MILLI));
+    let render = |number| {
+        span(
+            (7 + number, 1),
+            ("web", "render", 1),
+            (paid + number * 5 * MILLI, 5 * MILLI),
+        )
+    };
     spans.extend((0..renders).map(render));
     spans
 }
@@ -73,7 +97,9 @@ fn traffic(first: u64) -> Vec<Span> {
 
 fn target(first: u64, more: &str) -> String {
     let [baseline_end, start, end] = [100, 200, 300].map(|seconds| first + seconds);
-    format!("/api/causes?start={start}&end={end}&baselineStart={first}&baselineEnd={baseline_end}{more}")
+    format!(
+        "/api/causes?start={start}&end={end}&baselineStart={first}&baselineEnd={baseline_end}{more}"
+    )
 }
 
 /// Most spans of a trace lie together.
@@ -86,7 +112,11 @@ async fn spread(store: &mut Store, tenant: &str, spans: &[Span]) {
     ]
     .map(|place| (place, Vec::new()));
     for span in spans {
-        let at = if below(12) == 0 { below(4) } else { span.trace / 3 };
+        let at = if below(12) == 0 {
+            below(4)
+        } else {
+            span.trace / 3
+        };
         places[at as usize % 4].1.push(span.clone());
     }
     for (place, spans) in places {
@@ -109,7 +139,10 @@ async fn live(spans: &[Span]) -> Result<(Server, Caller), BoxError> {
     for batch in spans.chunks(25_000) {
         store.add("a", SpanLocation::Live, batch, None).await;
     }
-    Ok((Server::start(store, 0, None).await?, Caller::unrestricted("a")))
+    Ok((
+        Server::start(store, 0, None).await?,
+        Caller::unrestricted("a"),
+    ))
 }
 
 #[test]
@@ -120,22 +153,41 @@ fn the_answer_depends_neither_on_where_spans_lie_nor_on_hidden_ones() {
             let spans = traffic(first);
             let is_visible = |span: &&Span| span.resource[2].1 == Val::Text("back");
             let visible: Vec<_> = spans.iter().filter(is_visible).cloned().collect();
-            store.add("together", SpanLocation::Live, &spans, None).await;
-            store.add("visible", SpanLocation::Live, &visible, None).await;
+            store
+                .add("together", SpanLocation::Live, &spans, None)
+                .await;
+            store
+                .add("visible", SpanLocation::Live, &visible, None)
+                .await;
             spread(&mut store, "spread", &spans).await;
             let server = Server::start(store, 64 << 20, None).await?;
             let reader = restricted("spread", &[r#"{ resource.team = "back" }"#]);
-            let [together, spread, visible] = ["together", "spread", "visible"].map(Caller::unrestricted);
-            let range = format!("start={first}&end={0}&baselineStart={first}&baselineEnd={0}", first + 300);
+            let [together, spread, visible] =
+                ["together", "spread", "visible"].map(Caller::unrestricted);
+            let range = format!(
+                "start={first}&end={0}&baselineStart={first}&baselineEnd={0}",
+                first + 300
+            );
             for target in [
                 target(first, ""),
-                target(first, r#"&q={ name = "SELECT" && resource.k8s.pod.name = "two" }"#),
+                target(
+                    first,
+                    r#"&q={ name = "SELECT" && resource.k8s.pod.name = "two" }"#,
+                ),
                 target(first, "&q={ kind = server } >> { span.db.system != nil }"),
-                target(first, "&q={ span:selfTime > 9ms }&baselineQ={ duration > 1ms }"),
+                target(
+                    first,
+                    "&q={ span:selfTime > 9ms }&baselineQ={ duration > 1ms }",
+                ),
                 format!("/api/causes?{range}&q={{ trace:duration > 100ms }}&baselineQ={{}}"),
             ] {
                 let expected = ask(&server, &together, &target).await;
-                assert_eq!(expected.json()["status"], "changed", "{target}: {}", expected.2);
+                assert_eq!(
+                    expected.json()["status"],
+                    "changed",
+                    "{target}: {}",
+                    expected.2
+                );
                 for _ in ["cold", "warm"] {
                     assert_eq!(ask(&server, &spread, &target).await, expected, "{target}");
                 }
@@ -154,35 +206,72 @@ fn each_finding_has_a_query_that_finds_its_examples() {
     simulate(1, || async {
         let (first, mut store) = (first_second(), Store::default());
         spread(&mut store, "a", &traffic(first)).await;
-        let (server, caller) = (Server::start(store, 64 << 20, None).await?, Caller::unrestricted("a"));
+        let (server, caller) = (
+            Server::start(store, 64 << 20, None).await?,
+            Caller::unrestricted("a"),
+        );
         let answer = ask(&server, &caller, &target(first, "")).await.json();
-        assert!(answer["traces"] == TRACES && answer["baselineTraces"] == TRACES, "{answer}");
+        assert!(
+            answer["traces"] == TRACES && answer["baselineTraces"] == TRACES,
+            "{answer}"
+        );
         let mut findings = Vec::new();
         for cause in list(&answer["causes"]) {
-            findings.extend(list(&cause["findings"]).iter().map(|finding| (&cause["service"], finding)));
+            findings.extend(
+                list(&cause["findings"])
+                    .iter()
+                    .map(|finding| (&cause["service"], finding)),
+            );
         }
         let find = |service: &str, kind: &str| {
-            let found = findings.iter().find(|(cause, finding)| **cause == service && finding["type"] == kind);
-            found.unwrap_or_else(|| panic!("no {kind} of {service} in {answer:#}")).1
+            let found = findings
+                .iter()
+                .find(|(cause, finding)| **cause == service && finding["type"] == kind);
+            found
+                .unwrap_or_else(|| panic!("no {kind} of {service} in {answer:#}"))
+                .1
         };
-        assert_eq!(find(STOCK, "self_time")["operation"], "GET /a.(b)[*]\n/*/\r$");
+        assert_eq!(
+            find(STOCK, "self_time")["operation"],
+            "GET /a.(b)[*]\n/*/\r$"
+        );
         assert_eq!(find(STOCK, "self_time")["concentratedIn"]["value"], "two");
         assert_eq!(find("orders", "self_time")["operation"], "SELECT");
         assert_eq!(find("pay", "call_gap")["service"], "web");
         assert_eq!(find("pay", "errors")["operation"], "charge");
         assert_eq!(find("web", "call_count")["observed"], 9.0);
-        assert_eq!(findings.iter().filter(|one| one.1["type"] == "errors").count(), 1);
+        assert_eq!(
+            findings
+                .iter()
+                .filter(|one| one.1["type"] == "errors")
+                .count(),
+            1
+        );
 
         let number = |id: &Value| u128::from_str_radix(id.as_str().unwrap(), 16).unwrap();
         let findings = findings.iter().map(|one| (one.1, true));
-        for (one, is_finding) in findings.chain(list(&answer["criticalPath"]).iter().map(|row| (row, false))) {
+        for (one, is_finding) in
+            findings.chain(list(&answer["criticalPath"]).iter().map(|row| (row, false)))
+        {
             let query = one["query"].as_str().unwrap();
-            let search = format!("/api/search?q={query}&start={first}&end={}&limit=200", first + 300);
+            let search = format!(
+                "/api/search?q={query}&start={first}&end={}&limit=200",
+                first + 300
+            );
             let found = ask(&server, &caller, &search).await.json();
-            let found: Vec<_> = list(&found["traces"]).iter().map(|trace| number(&trace["traceID"])).collect();
+            let found: Vec<_> = list(&found["traces"])
+                .iter()
+                .map(|trace| number(&trace["traceID"]))
+                .collect();
             let examples = list(&one["examples"]);
-            assert!(examples.len() == 3 && examples.iter().all(|id| found.contains(&number(id))), "{one}");
-            assert!(!is_finding || found.iter().all(|trace| *trace > TRACES.into()), "{one}");
+            assert!(
+                examples.len() == 3 && examples.iter().all(|id| found.contains(&number(id))),
+                "{one}"
+            );
+            assert!(
+                !is_finding || found.iter().all(|trace| *trace > TRACES.into()),
+                "{one}"
+            );
         }
         Ok(())
     });
@@ -223,8 +312,16 @@ fn many_traces_are_sampled() {
         let (server, caller) = live(&(1..=230_000).map(span).collect::<Vec<_>>()).await?;
         let answer = ask(&server, &caller, &target(first, "")).await.json();
         let [rate, traces] = ["sampleRate", "traces"].map(|name| answer[name].as_f64().unwrap());
-        assert!((190_000.0..210_000.0).contains(&traces) && (traces / rate / 230_000.0 - 1.0).abs() < 0.01, "{answer}");
-        assert!(answer["baselineSampleRate"] == 1.0 && answer["message"].to_string().contains("a sample of 8"), "{answer}");
+        assert!(
+            (190_000.0..210_000.0).contains(&traces)
+                && (traces / rate / 230_000.0 - 1.0).abs() < 0.01,
+            "{answer}"
+        );
+        assert!(
+            answer["baselineSampleRate"] == 1.0
+                && answer["message"].to_string().contains("a sample of 8"),
+            "{answer}"
+        );
         Ok(())
     });
 }
@@ -236,15 +333,35 @@ fn bad_parameters_are_named() {
         let (server, caller) = live(&trace(1, first * SECOND, false)).await?;
         for (parameters, text) in [
             ("q={ a".to_owned(), "invalid TraceQL query in q"),
-            ("baselineQ={} | rate()".into(), "invalid baselineQ: a metrics query"),
+            (
+                "baselineQ={} | rate()".into(),
+                "invalid baselineQ: a metrics query",
+            ),
             ("start=soon&end=later".into(), "invalid start"),
             ("baselineEnd=x".into(), "invalid baselineEnd"),
-            (format!("baselineStart={first}"), "provide both baselineStart and baselineEnd"),
-            (format!("baselineStart={first}&baselineEnd={first}"), "must be before baselineEnd"),
-            (format!("baselineStart=1&baselineEnd={first}"), "invalid baseline range: range specified"),
+            (
+                format!("baselineStart={first}"),
+                "provide both baselineStart and baselineEnd",
+            ),
+            (
+                format!("baselineStart={first}&baselineEnd={first}"),
+                "must be before baselineEnd",
+            ),
+            (
+                format!("baselineStart=1&baselineEnd={first}"),
+                "invalid baseline range: range specified",
+            ),
         ] {
-            let answer = server.ask(std::slice::from_ref(&caller), &format!("/api/causes?{parameters}")).await;
-            assert!(answer.0 == 400 && answer.2.contains(text), "{parameters}: {answer:?}");
+            let answer = server
+                .ask(
+                    std::slice::from_ref(&caller),
+                    &format!("/api/causes?{parameters}"),
+                )
+                .await;
+            assert!(
+                answer.0 == 400 && answer.2.contains(text),
+                "{parameters}: {answer:?}"
+            );
         }
         let nothing = ask(&server, &caller, "/api/causes?q={ false }").await;
         assert_eq!(nothing.json()["status"], "insufficient_data");

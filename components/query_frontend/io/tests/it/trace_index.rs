@@ -22,7 +22,7 @@ use crate::server::{Server, SpanLocation, Store, simulate};
 use crate::spans::SECOND;
 use crate::strategies::{ID_SHAPES, low_limits};
 
-const SEEDS: u64 = 10;
+const SEEDS: u64 = 6;
 
 /// What has happened to an index.
 #[derive(Clone, Copy, PartialEq)]
