@@ -49,7 +49,7 @@ const SEARCHES: [&str; 22] = [
     "{ status = error } | select(parent.resource.service.name, parent.span.hidden, parent:duration)",
     "{ } | by(parent.zone) | sum(span:criticalTime) > 2ms",
 ];
-const METRICS: [&str; 13] = [
+const METRICS: [&str; 14] = [
     "{ nestedSetParent < 0 } | rate() by (name)",
     "{ } | count_over_time() by (rootName, span:childCount)",
     "{ kind = server } | compare({ status = error }, 5)",
@@ -62,6 +62,7 @@ const METRICS: [&str; 13] = [
     "{ status = error } | quantile_over_time(span:selfTime, .5, .9) by (parent:kind)",
     "{ kind = server } | rate() by (parent.resource.service.name, resource.service.name)",
     "{ kind = server } | compare({ parent:status = error }, 5)",
+    "({ span.number = 8 && status = error } > { span.number = 8 && status = error } | rate()) + ({ kind = server } >> { kind = client } | rate())",
     "({ name = `n1` } | rate()) / ({ parent:name = `n1` } | rate())",
 ];
 

@@ -13,6 +13,13 @@ use crate::dedicated::Dedicated;
 use crate::error::PlanError;
 use crate::filter::{Compiler, Filter, General, Needs};
 
+/// What structural operators read.
+pub(super) static NESTED_SETS: [Column; 3] = [
+    Column::Intrinsic(Intrinsic::NestedSetLeft),
+    Column::Intrinsic(Intrinsic::NestedSetRight),
+    Column::Intrinsic(Intrinsic::NestedSetParent),
+];
+
 /// A pipeline ready to run over chunks; shared by threads.
 #[derive(Debug)]
 pub struct Plan {
@@ -208,6 +215,14 @@ impl Plan {
         Looked {
             columns: fields.flat_map(Column::of_field).collect(),
             tables: Vec::new(),
+        }
+    }
+
+    /// The columns that it loads for its own traces although the query does not name them.
+    pub fn implied_columns(&self) -> &'static [Column] {
+        match self.is_structural {
+            true => &NESTED_SETS,
+            false => &[],
         }
     }
 

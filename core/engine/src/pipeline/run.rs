@@ -11,7 +11,7 @@ use vivace_traceql::{Intrinsic, Static};
 
 use super::bounds::SpanBound;
 use super::parts::{Met, Part};
-use super::plan::Plan;
+use super::plan::{NESTED_SETS, Plan};
 use super::spansets::Evaluation;
 use super::structural::Numbers;
 use crate::error::EngineError;
@@ -304,14 +304,8 @@ async fn complex(
     let mut columns = plan.expr_columns();
     let of_level = |level| columns.iter().any(|column| column.level() == level);
     let (events, links) = (of_level(Level::Event), of_level(Level::Link));
-    let numbers = [
-        Column::Intrinsic(Intrinsic::NestedSetLeft),
-        Column::Intrinsic(Intrinsic::NestedSetRight),
-        Column::Intrinsic(Intrinsic::NestedSetParent),
-    ];
-    if plan.is_structural {
-        columns.extend(numbers.iter().cloned());
-    }
+    let numbers = &NESTED_SETS;
+    columns.extend_from_slice(plan.implied_columns());
     let loaded = chunk.load(&columns, keep.traces()).await;
     loaded.map_err(EngineError::Load)?;
     if events {
