@@ -49,7 +49,14 @@ impl CountPlan {
                 &leaf.fields_of_function(),
                 dedicated,
             )?);
-            let own = columns_of(leaf);
+            let mut own = columns_of(leaf);
+            own.extend(
+                plans
+                    .last()
+                    .into_iter()
+                    .flat_map(Plan::implied_columns)
+                    .cloned(),
+            );
             shared.extend(own.iter().filter(|one| read.contains(*one)).cloned());
             read.extend(own);
             let filter = leaf.compare_filter();
