@@ -119,9 +119,16 @@ async fn search(
     let jobs = late
         .search(&Caller::unrestricted(tenant), Rc::new(spec))
         .await?;
-    let found = try_join_all(jobs.jobs.iter().map(|job| (job.run)())).await?;
-    let traces = found.into_iter().flat_map(|(traces, _)| traces);
-    Ok(traces.map(|trace| trace.trace_id).collect())
+    let (mut stage, mut all) = (jobs.stage, BTreeSet::new());
+    loop {
+        let found = try_join_all(stage.jobs.iter().map(|job| (job.run)())).await?;
+        let traces = found.into_iter().filter_map(|(traces, _)| traces).flatten();
+        all.extend(traces.map(|trace| trace.trace_id));
+        match stage.next {
+            Some(next) => stage = next.stage.await?,
+            None => return Ok(all),
+        }
+    }
 }
 
 fn simulate<F: Future<Output = Result<(), BoxError>> + 'static>(test: fn() -> F) {

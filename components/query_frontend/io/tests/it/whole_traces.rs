@@ -97,7 +97,7 @@ fn trace(number: u64, second: u64, spans: u64) -> Vec<Span> {
         start: second * SECOND + (1 + below(5)) * TENTH,
         duration: (1 + below(3)) * TENTH,
         resource: vec![("service.name", Val::Text("shop"))],
-        attributes: Vec::from_iter((id == 1).then(|| ("order", Val::Int((number % 50) as i64)))),
+        attributes: Vec::from_iter((id == 1).then_some(("order", Val::Int((number % 50) as i64)))),
         ..Span::default()
     };
     (1..=spans).map(span).collect()
@@ -423,7 +423,7 @@ fn cheap_strategies_read_few_blocks() {
         );
         let (names, blocks) = run(QUERIES[0].0, "&limit=5&order=newest", 5).await;
         assert!(
-            names == ["newest_first", "id_ranges"] && blocks <= BLOCKS / 4,
+            names == ["newest_first", "cached_overlap"] && blocks <= BLOCKS / 4,
             "{names:?}, {blocks}"
         );
         // The trace is split, and in the oldest blocks.
