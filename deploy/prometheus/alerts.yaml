@@ -480,6 +480,15 @@ groups:
           summary: Service {{ $labels.service }} of tenant {{ $labels.tenant }} has a {{ $labels.type }} anomaly.
           description: An operation is slower or fails more often than its baseline. The episode has example traces.
           runbook: docs/troubleshooting.md#vivacetraceanomaly
+      # One series for each incident, whose labels never change. The range bridges a restart of the sampler.
+      - alert: VivaceTraceIncident
+        expr: max by (cluster, namespace, tenant, service, incident) (max_over_time(at_anomaly_open_incidents[3m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Tenant {{ $labels.tenant }} has an incident that points to {{ $labels.service }}.
+          description: Requests are slower or fail more often than before. Incident {{ $labels.incident }} has the episodes and the likely cause.
+          runbook: docs/troubleshooting.md#vivacetraceincident
 
   - name: vivace-gateway
     rules:

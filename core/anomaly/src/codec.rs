@@ -96,6 +96,10 @@ impl<'a> Reader<'a> {
         }
     }
 
+    pub fn rest(self) -> &'a [u8] {
+        self.0
+    }
+
     fn array<const N: usize>(&mut self) -> Parsed<[u8; N]> {
         let (array, rest) = self
             .0

@@ -50,3 +50,33 @@ pub const MAX_EXAMPLES: usize = 20;
 /// Selected traces that are remembered, and for how many seconds.
 pub(crate) const MAX_SELECTED: usize = 16_384;
 pub(crate) const SELECTED_RETENTION: u64 = 3600;
+
+/// Incidents that are listed, and the episodes of one. Those that have ended make room.
+pub const MAX_INCIDENTS: usize = 2 * MAX_OPEN_EPISODES;
+pub(crate) const MAX_INCIDENT_EPISODES: usize = 2 * MAX_OPEN_EPISODES;
+
+/// Seconds for which an episode waits for a cause before it opens an incident without one, and for which a cause is revised.
+pub(crate) const CAUSE_PATIENCE: u64 = 2 * INTERVAL;
+pub(crate) const CAUSE_REVISION: u64 = 5 * INTERVAL;
+
+/// Seconds between the samples of traces for baselines, and the bytes of records in one. They set the cost while nothing is wrong.
+pub(crate) const BASELINE_INTERVAL: u64 = 3 * INTERVAL;
+pub(crate) const BASELINE_BYTES: u64 = 2 << 20;
+
+/// The bytes of each interval's sample while a cause is sought.
+pub(crate) const INCIDENT_BYTES: u64 = 8 << 20;
+
+/// Seconds since the last span of a trace in a sample. SDKs export every 5 s.
+pub(crate) const SETTLING: u64 = 15;
+
+/// Seconds for which samples are kept, their bytes, and how many make a baseline.
+pub(crate) const HISTORY: u64 = 45 * 60;
+pub const MAX_HISTORY_BYTES: u64 = 16 << 20;
+pub(crate) const BASELINE_SAMPLES: usize = 10;
+
+/// Different comparisons in one update of the incidents.
+pub(crate) const MAX_RANKINGS: usize = 8;
+
+/// Ancestors of a span that are looked at, and pairs of an operation and something below it.
+pub(crate) const MAX_PATH_DEPTH: usize = 128;
+pub(crate) const MAX_PATH_PAIRS: usize = 16_384;

@@ -42,6 +42,7 @@ OTLP = 'tempo_tcp_connections_limit{{job="{}", instance="{}", protocol="otlp_htt
 END = 'vivace_ingest_log_end_offset{{instance="{}", partition="0"}} {}'.format
 COMMITTED = 'vivace_ingest_log_committed_offset{{instance="{}", group="live-store", partition="0"}} {}'.format
 LAG = 'tempo_ingest_group_partition_lag_seconds{{instance="{}", group="{}", partition="0"}} {}'.format
+INCIDENTS = 'at_anomaly_open_incidents{{instance="{}", tenant="t", service="s", incident="1f"}} {}'.format
 EPISODES = 'at_anomaly_open_episodes{{instance="{}", tenant="t", service="s", type="{}"}} {}'.format
 LIVE_STORES = [f'vivace_live_store_block_builder_missing{{instance="{name}", partition="0"}} 0x60' for name in "ab"]
 RING = 'tempo_ring_members{{instance="{}", name="live-store", state="ACTIVE"}} {}'.format
@@ -329,6 +330,11 @@ CASES = {
         fires(8, 'tenant="t", service="s", type="latency"', "it lasts", EPISODES("a", "latency", "1x20 stale"), EPISODES("b", "latency", "1x20 stale"), resolves=23),
         quiet("it ends at once", EPISODES("a", "error_rate", "1x4 stale")),
         quiet("a release adds an operation", EPISODES("a", "new_operation", "1x30")),
+    ],
+    "VivaceTraceIncident": [
+        fires(7, 'tenant="t", service="s", incident="1f"', "two samplers report it", INCIDENTS("a", "_x5 1x15 stale"), INCIDENTS("b", "_x6 1x15 stale"), resolves=26),
+        fires(12, 'tenant="t", service="s", incident="1f"', "its sampler restarts", INCIDENTS("a", "1x10 stale _ 1x10 stale"), resolves=28),
+        quiet("an episode without an incident", EPISODES("a", "new_operation", "1x30")),
     ],
     "VivaceGatewayUpstreamDown": [
         fires(18, 'upstream="distributor"', "no instance responds", UPSTREAM("answered", "0+9x10 90x19 99+9x30"), UPSTREAM("unsent", "_x11 9+9x49"), resolves=32),

@@ -1,6 +1,7 @@
 //! What samplers are asked. Between processes a message is its version in one byte, then protobuf.
 
 use bytes::Bytes;
+use vivace_anomaly::SampleRequest;
 use vivace_distributor::{PushError, Pushed};
 use vivace_model::SpanBatch;
 use vivace_protocol::record::Header;
@@ -23,6 +24,13 @@ pub enum Message {
     Ask {
         request: Request,
         reply: Reply<Result<Response, String>>,
+    },
+    /// Summarize recent traces for the incidents of this process.
+    Sample {
+        partition: u32,
+        tenant: String,
+        request: SampleRequest,
+        reply: Reply<Result<unsampled::sample::Sample, String>>,
     },
     /// See `Samplers::erase`.
     Erase { begin: bool, reply: Reply<bool> },

@@ -27,7 +27,7 @@ use crate::limits::{RANGES_AT_ONCE, STOP_PATIENCE};
 use crate::message::Message;
 use crate::session::Partition;
 use crate::shared::SamplingState;
-use crate::{answer, topic};
+use crate::{answer, topic, unsampled};
 
 /// What a shard's samplers need.
 pub struct SamplerResources {
@@ -206,6 +206,20 @@ fn handle(context: Rc<Context>, embedded: Option<Rc<EmbeddedLogs>>, message: Mes
                 }
             };
             spawn(Class::Query, ask).detach();
+        }
+        Message::Sample {
+            partition,
+            tenant,
+            request,
+            mut reply,
+        } => {
+            let take = async move {
+                let work = unsampled::sample::take(&context, partition, &tenant, &request);
+                if let Some(sample) = reply.work(work).await {
+                    drop(reply.send(sample.map_err(|error| error.to_string())));
+                }
+            };
+            spawn(Class::Background, take).detach();
         }
         Message::Erase { begin, reply } => {
             let log = embedded.and_then(|logs| logs.adaptive());

@@ -1,6 +1,7 @@
 mod bounds;
 mod episodes;
 mod formats;
+mod incidents;
 mod novelty;
 mod samplers;
 mod support;

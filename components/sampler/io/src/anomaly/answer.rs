@@ -1,7 +1,7 @@
-//! What a sampler says of a tenant's episodes: the JSON of the API.
+//! What a sampler says of a tenant's episodes and incidents: the JSON of the API.
 
 use serde_json::{Value, json};
-use vivace_anomaly::{Detector, Episode, Kind};
+use vivace_anomaly::{Detector, Episode, Incident, Kind};
 use vivace_policy_store::timestamp;
 use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{BoxError, side};
@@ -32,11 +32,12 @@ pub async fn answer(shared: &SamplingState, tenant: &str, ask: Ask) -> Result<Re
     };
     let is_complete = timeout(RESTORE_PATIENCE, restored).await.is_ok();
     let now = unix_seconds();
+    let incidents = shared.anomalies.lock().incidents.get(tenant).cloned();
     let work = move || {
         let closed = ask.close.and_then(|id| detector.close(id, now));
         // During a long outage of the bucket it has warmed up anew.
         let listing = (is_complete || detector.status().warm_operations > 0)
-            .then(|| listing(&detector).to_string());
+            .then(|| listing(&detector, incidents.as_deref().unwrap_or_default()).to_string());
         (closed.is_some(), listing)
     };
     let (has_closed, listing) = side::blocking(work).await?;
@@ -51,14 +52,41 @@ pub async fn answer(shared: &SamplingState, tenant: &str, ask: Ask) -> Result<Re
     })
 }
 
-fn listing(detector: &Detector) -> Value {
+fn listing(detector: &Detector, incidents: &[Incident]) -> Value {
     let status = detector.status();
     json!({
         "operations": status.operations,
         "operations_with_baseline": status.warm_operations,
         "evaluated_at": (status.evaluated != 0).then(|| timestamp(status.evaluated)),
         "episodes": detector.episodes().iter().map(to_json).collect::<Value>(),
+        "incidents": incidents.iter().map(incident_json).collect::<Value>(),
     })
+}
+
+fn incident_json(incident: &Incident) -> Value {
+    let ([baseline, observed], hex) = (incident.ranges(), |id: &u64| format!("{id:016x}"));
+    let mut value = json!({
+        "id": hex(&incident.id),
+        "state": if incident.ended.is_none() { "open" } else { "resolved" },
+        "service": incident.service,
+        "message": incident.message,
+        "started_at": timestamp(incident.started),
+        "opened_at": timestamp(incident.opened),
+        "episodes": incident.episodes.iter().map(hex).collect::<Value>(),
+        "ranges": {
+            "start": observed.start,
+            "end": observed.end,
+            "baselineStart": baseline.start,
+            "baselineEnd": baseline.end,
+        },
+    });
+    if let Some(ended) = incident.ended {
+        value["ended_at"] = timestamp(ended).into();
+    }
+    if let Some(cause) = &incident.cause {
+        value["cause"] = json!(cause);
+    }
+    value
 }
 
 fn to_json(episode: &Episode) -> Value {

@@ -57,6 +57,10 @@ async fn listing(client: &SamplerClient, tenant: &str, ask: Ask) -> Result<Value
         let parsed = text.and_then(|text| serde_json::from_str(&text).ok());
         let mut listing = parsed.filter(Value::is_object).unwrap_or_else(|| json!({"operations": 0, "operations_with_baseline": 0, "evaluated_at": null, "episodes": []}));
         listing["enabled"] = is_enabled.into();
+        // Samplers of earlier releases have none.
+        if is_enabled && listing.get("incidents").is_none() {
+            listing["incidents"] = json!([]);
+        }
         let is_redacted = |id: &Value| {
             let id = id.as_str().and_then(|id| TraceId::from_hex(id).ok());
             id.zip(redaction.as_ref())

@@ -122,7 +122,7 @@ async fn read(storage: &Storage, ordinal: u32) -> Result<Option<Reports>, BoxErr
 }
 
 /// Without the bucket each sampler goes on with its own traffic.
-async fn attempt<T, E: ToString>(
+pub async fn attempt<T, E: ToString>(
     operation: &str,
     request: impl Future<Output = Result<T, E>>,
 ) -> Option<T> {

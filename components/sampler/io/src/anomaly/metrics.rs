@@ -1,10 +1,10 @@
 //! The metrics of anomaly detection. They change once a minute, and when an episode is closed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use prometheus::{GaugeVec, IntCounterVec};
-use vivace_anomaly::{Episode, Kind, Status};
+use vivace_anomaly::{Episode, Incident, Kind, Status};
 use vivace_shards::metrics::{counter_vec, float_gauge_vec};
 
 struct Metrics {
@@ -15,6 +15,8 @@ struct Metrics {
     overflowed: IntCounterVec,
     failures: IntCounterVec,
     memory: GaugeVec,
+    incidents: GaugeVec,
+    failed_samples: IntCounterVec,
 }
 
 static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics {
@@ -45,12 +47,22 @@ static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics {
     ),
     failures: counter_vec(
         "at_anomaly_store_failures_total",
-        "Failed reads and writes of baselines and of the reports of samplers.",
+        "Failed reads and writes of baselines, incidents and the reports of samplers.",
         &["operation"],
     ),
     memory: float_gauge_vec(
         "at_anomaly_memory_bytes",
         "Memory of the counters, baselines and episodes of all tenants.",
+        &[],
+    ),
+    incidents: float_gauge_vec(
+        "at_anomaly_open_incidents",
+        "1 for each open incident. All samplers report the same ones.",
+        &["tenant", "service", "incident"],
+    ),
+    failed_samples: counter_vec(
+        "at_anomaly_sample_failures_total",
+        "Samples of recent traces for the causes of incidents that could not be read or kept.",
         &[],
     ),
 });
@@ -61,6 +73,11 @@ const REASONS: [&str; 2] = ["episode", "outlier"];
 pub fn failed(operation: &str, error: &dyn std::fmt::Display) {
     METRICS.failures.with_label_values(&[operation]).inc();
     tracing::warn!(operation, %error, "anomaly detection failed to use the object store, and continues with what it has");
+}
+
+pub fn sample_failed(tenant: &str, error: &dyn std::fmt::Display) {
+    METRICS.failed_samples.with_label_values::<&str>(&[]).inc();
+    tracing::warn!(tenant, %error, "failed to sample recent traces; incidents may lack a cause");
 }
 
 pub fn set_memory(bytes: u64) {
@@ -165,5 +182,42 @@ impl Drop for Series {
             .iter()
             .for_each(|kind| drop(metrics.opened.remove_label_values(&[tenant, kind.name()])));
         drop(metrics.overflowed.remove_label_values(&[tenant]));
+    }
+}
+
+/// The series of a tenant's open incidents, which go with it.
+pub struct IncidentSeries {
+    tenant: String,
+    /// Services and IDs.
+    open: BTreeSet<(String, String)>,
+}
+
+impl IncidentSeries {
+    pub fn new(tenant: &str) -> Self {
+        Self {
+            tenant: tenant.to_owned(),
+            open: BTreeSet::new(),
+        }
+    }
+
+    pub fn set_open(&mut self, incidents: &[Incident]) {
+        let open = incidents.iter().filter(|one| one.ended.is_none());
+        let open: BTreeSet<(String, String)> = open
+            .map(|one| (one.service.clone(), format!("{:016x}", one.id)))
+            .collect();
+        let (tenant, gauge) = (&self.tenant, &METRICS.incidents);
+        for (service, id) in self.open.difference(&open) {
+            let _ = gauge.remove_label_values(&[tenant, service, id]);
+        }
+        for (service, id) in &open {
+            gauge.with_label_values(&[tenant, service, id]).set(1.0);
+        }
+        self.open = open;
+    }
+}
+
+impl Drop for IncidentSeries {
+    fn drop(&mut self) {
+        self.set_open(&[]);
     }
 }

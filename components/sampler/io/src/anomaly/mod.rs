@@ -3,13 +3,15 @@
 mod answer;
 mod api;
 mod exchange;
+mod incidents;
 mod metrics;
 mod service;
 mod store;
 
-use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use vivace_anomaly::Incident;
 use vivace_shards::time::unix_nanos;
 
 pub(crate) use answer::{Ask, answer};
@@ -28,6 +30,8 @@ struct Tenants {
     restored: BTreeSet<String>,
     /// Their episodes have changed since their baselines were written.
     changed: BTreeSet<String>,
+    /// As the API lists them.
+    incidents: BTreeMap<String, Arc<[Incident]>>,
 }
 
 impl Flags {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::join3;
+use futures_util::future::join4;
 use futures_util::{StreamExt as _, stream};
 use vivace_anomaly::limits::INTERVAL;
 use vivace_anomaly::{Detector, Episode, Evaluation};
@@ -16,6 +16,7 @@ use vivace_shards::{BoxError, side};
 use vivace_storage::Storage;
 
 use super::exchange::Exchange;
+use super::incidents::IncidentService;
 use super::metrics::{self, Series, failed};
 use super::{is_enabled, store, unix_seconds};
 use crate::limits::{
@@ -45,12 +46,14 @@ pub struct AnomalyService {
     /// This sampler writes the baselines.
     is_first: Cell<bool>,
     tenants: RefCell<BTreeMap<String, Tenant>>,
+    incidents: IncidentService,
 }
 
 impl AnomalyService {
     /// `ordinal` is None in a single process.
     pub fn new(shared: Arc<SamplingState>, storage: Storage, ordinal: Option<u32>) -> Self {
         Self {
+            incidents: IncidentService::new(Arc::clone(&shared), storage.clone(), ordinal),
             shared,
             storage,
             ordinal,
@@ -62,10 +65,11 @@ impl AnomalyService {
     /// Runs until it is dropped. A slow bucket delays an evaluation by seconds at most.
     #[boxed]
     pub async fn run(&self) {
-        join3(
+        join4(
             self.evaluate_each_minute(),
             self.restore_and_save(),
             self.sweep(),
+            self.incidents.run(),
         )
         .await;
     }
@@ -141,6 +145,7 @@ impl AnomalyService {
                 others = exchange.collect(now).await;
             }
             self.is_first.set(exchange.is_first(now));
+            self.incidents.is_leader.set(self.is_first.get());
             // Any sampler can be asked for the episodes of any tenant.
             for tenant in others
                 .keys()
@@ -164,6 +169,7 @@ impl AnomalyService {
             };
             let (evaluation, status, episodes) = side::blocking(evaluate).await?;
             log(&tenant, &evaluation);
+            self.incidents.notify(&tenant);
             if !evaluation.opened.is_empty()
                 || episodes
                     .iter()
@@ -192,6 +198,7 @@ impl AnomalyService {
                 let flags = &mut *self.shared.anomalies.lock();
                 flags.restored.remove(name);
                 flags.changed.remove(name);
+                self.incidents.notify(name);
             }
             !is_dropped
         });
@@ -280,6 +287,7 @@ impl AnomalyService {
             .lock()
             .restored
             .insert(tenant.to_owned());
+        self.incidents.notify(tenant);
         Ok(())
     }
 
@@ -296,6 +304,7 @@ impl AnomalyService {
             has_changed |= side::blocking(move || redact(&detector, &redactions)).await?;
         }
         if has_changed {
+            self.incidents.notify(tenant);
             self.with(tenant, |own| own.saved = 0);
             let detector = Arc::clone(&detector);
             let episodes = side::blocking(move || detector.episodes()).await?;

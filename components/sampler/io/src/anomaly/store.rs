@@ -27,10 +27,18 @@ pub fn report_key(ordinal: u32) -> String {
     format!("{REPORT_PREFIX}{ordinal:05}.report")
 }
 
-/// The hash suits every store and file system.
 pub fn baselines_key(tenant: &str) -> String {
+    tenant_key(tenant, "baselines")
+}
+
+pub fn incidents_key(tenant: &str) -> String {
+    tenant_key(tenant, "incidents")
+}
+
+/// The hash suits every store and file system.
+fn tenant_key(tenant: &str, extension: &str) -> String {
     let hash = Uuid::new_v5(&Uuid::NAMESPACE_OID, tenant.as_bytes());
-    format!("{PREFIX}{}.baselines", hash.simple())
+    format!("{PREFIX}{}.{extension}", hash.simple())
 }
 
 pub async fn get(storage: &Storage, key: &str) -> Result<Option<Bytes>, Error> {
@@ -40,7 +48,7 @@ pub async fn get(storage: &Storage, key: &str) -> Result<Option<Bytes>, Error> {
     }
 }
 
-/// Deletes the reports of samplers that are gone, and the baselines of tenants that have long been silent.
+/// Deletes the reports of samplers that are gone, and the baselines and incidents of tenants that have long been silent.
 pub async fn sweep(storage: &Storage) -> Result<(), Error> {
     for (key, written) in storage.list_root(PREFIX).await? {
         let retention = match key.starts_with(REPORT_PREFIX) {

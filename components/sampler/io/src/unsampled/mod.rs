@@ -7,6 +7,7 @@ mod client;
 mod evaluate;
 pub mod message;
 mod reader;
+pub mod sample;
 mod zones;
 
 use std::ops::RangeInclusive;
