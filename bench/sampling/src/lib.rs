@@ -4,14 +4,17 @@ mod cardinality;
 mod cluster;
 mod control;
 mod episodes;
+mod incidents;
 mod kept;
 mod report;
 mod run;
+mod summaries;
 mod variants;
 mod workload;
 
 pub use cardinality::flood;
 pub use episodes::{is_error_target, is_latency_target};
+pub use incidents::{TrialArguments, run_trials};
 pub use run::{Arguments, Results, cpu_time, run};
 pub use variants::checked;
 

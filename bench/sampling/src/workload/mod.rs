@@ -2,6 +2,7 @@
 
 mod faults;
 mod partition;
+mod planted;
 mod random;
 mod records;
 #[cfg(test)]

@@ -49,6 +49,11 @@ impl Partition {
         Some((*second, record))
     }
 
+    /// Oldest first, each with its time.
+    pub fn records(&self) -> impl DoubleEndedIterator<Item = &(u32, AdaptiveRecord)> {
+        self.records.iter()
+    }
+
     pub fn offsets_of(&self, id: TraceId) -> impl Iterator<Item = u64> {
         self.offsets.get(&id).into_iter().flatten().copied()
     }

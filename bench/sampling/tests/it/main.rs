@@ -1,7 +1,9 @@
 //! Short runs with fixed seeds. The full run is in README.md.
 
 use clap::Parser as _;
-use vivace_sampling_bench::{Arguments, Results, is_error_target, is_latency_target, run};
+use vivace_sampling_bench::{
+    Arguments, Results, TrialArguments, is_error_target, is_latency_target, run, run_trials,
+};
 
 fn results(flags: &str) -> Results {
     let flags = format!("sampling-quality --huge-every 10000 {flags}");
@@ -56,4 +58,15 @@ fn the_default_policies_find_faults_and_keep_rare_shapes() {
         quality.counts.bias.abs() <= 4.0 * quality.counts.standard_error,
         "{report}"
     );
+}
+
+#[test]
+fn each_planted_fault_gives_one_incident_that_names_its_service() {
+    let flags = "sampling-incidents --single 2 --double 1 --rate 25 --wander 0";
+    let trials = run_trials(&TrialArguments::parse_from(flags.split(' '))).unwrap();
+    assert!(trials.0.iter().all(|one| one.is_right()), "{trials}");
+    let episodes: usize = trials.0.iter().map(|one| one.episodes).sum();
+    assert!(episodes >= 8, "{trials}");
+    let false_causes = trials.0.iter().flat_map(|one| &one.false_causes);
+    assert!(false_causes.flatten().count() <= 1, "{trials}");
 }
