@@ -19,6 +19,8 @@ const LEAST_ADDED_SHARE: f64 = 0.02;
 const LEAST_ADDED_ERRORS: f64 = 0.005;
 /// The slowest shares of the traces that are tested as tails.
 const TAILS: [f64; 4] = [0.2, 0.05, 0.01, 0.002];
+/// So are the traces this many buckets above the median: 4, 11, 32 and 90 times as slow. One of them sets a distant mode apart.
+const DISTANCES: [usize; 4] = [4, 7, 10, 13];
 /// What time that is not on the critical path counts for.
 const OFF_PATH: f64 = 0.1;
 /// The variance of logarithms when nothing is known.
@@ -131,21 +133,30 @@ fn typical(log: f64) -> f64 {
 
 /// The strongest evidence that the observed side has more than its share of the slowest traces.
 fn tail_z(strata: &[([&Timing; 2], [f64; 2])]) -> f64 {
-    let mut tails = [Events::default(); TAILS.len()];
+    let mut tails = [Events::default(); TAILS.len() + DISTANCES.len()];
     for (sides, sizes) in strata {
-        for (events, tail) in tails.iter_mut().zip(TAILS) {
-            let mut shares = [0.0; 2];
-            for bucket in (0..BUCKETS).rev() {
-                let more = [0, 1].map(|side| {
-                    let timing = sides[side];
-                    shares[side] + ratio(timing.histogram.0[bucket].into(), timing.weights.sum)
-                });
-                if more[0] * sizes[0] + more[1] * sizes[1] > tail * (sizes[0] + sizes[1]) {
-                    break;
-                }
-                shares = more;
-            }
-            events.add(*sizes, shares);
+        // Each side's share in a bucket and the later ones.
+        let mut shares = [[0.0_f64; 2]; BUCKETS + 1];
+        for bucket in (0..BUCKETS).rev() {
+            shares[bucket] = [0_usize, 1].map(|side| {
+                let Timing {
+                    histogram, weights, ..
+                } = sides[side];
+                shares[bucket + 1][side] + ratio(histogram.0[bucket].into(), weights.sum)
+            });
+        }
+        // The first bucket from which on both sides together have at most this share.
+        let first = |tail: f64| {
+            let most = tail * (sizes[0] + sizes[1]);
+            shares.partition_point(|share| share[0] * sizes[0] + share[1] * sizes[1] > most)
+        };
+        let median = first(0.5).saturating_sub(1);
+        let distant = DISTANCES.map(|distance| median + distance);
+        for (events, bucket) in tails
+            .iter_mut()
+            .zip(TAILS.map(first).into_iter().chain(distant))
+        {
+            events.add(*sizes, shares[bucket.min(BUCKETS)]);
         }
     }
     tails.iter().map(Events::z).fold(0.0, f64::max)

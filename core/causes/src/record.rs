@@ -245,6 +245,16 @@ impl Recorder {
             operation: self.operations.row((span.service, span.name, span.kind)).0,
             ..Node::default()
         }));
+        let orphans = spans
+            .iter()
+            .filter(|span| span.is_error && span.parent == Parent::Missing);
+        if let Some((duration, start)) = orphans.map(|span| (span.duration, span.start)).max() {
+            // The spans around a failed orphan may be above its missing parent.
+            for (node, span) in self.nodes.iter_mut().zip(spans) {
+                let within = span.start..span.start.saturating_add(span.duration);
+                node.has_failed_child = span.duration > duration && within.contains(&start);
+            }
+        }
         for (at, span) in (0..).zip(spans) {
             let Parent::At(above) = span.parent else {
                 continue;

@@ -1,7 +1,7 @@
 //! A planted fault is ranked first.
 
 use vivace_causes::FindingType::{CallCount, CallGap, Errors, SelfTime};
-use vivace_causes::{FindingType, Report, Status};
+use vivace_causes::{FindingType, Report, Status, rank};
 
 use crate::world::{Fault, Traffic, compare};
 
@@ -33,9 +33,12 @@ fn first(report: &Report) -> Option<(&str, FindingType)> {
 
 /// Each fault is first in all trials but `misses`.
 fn assert_found(baseline: &Traffic, observed: &Traffic, trials: u64, misses: usize) {
+    let baselines: Vec<_> = (0..trials).map(|seed| baseline.summary(2 * seed)).collect();
     let mut missed = Vec::new();
     for (fault, service, kind) in FAULTS {
-        let reports = (0..trials).map(|seed| compare(baseline, &observed.with(&[fault]), seed));
+        let observed = observed.with(&[fault]);
+        let seeds = (0_u64..).zip(&baselines);
+        let reports = seeds.map(|(seed, baseline)| rank(baseline, &observed.summary(2 * seed + 1)));
         let wrong: Vec<_> = reports
             .filter(|report| first(report) != Some((service, kind)))
             .collect();
@@ -67,7 +70,7 @@ fn each_kind_of_fault_is_first() {
 
 #[test]
 fn each_kind_of_fault_is_first_against_a_sampled_baseline() {
-    assert_found(&sampled(12_000), &Traffic::of(600), 1, 0);
+    assert_found(&sampled(12_000), &Traffic::of(600), 2, 0);
 }
 
 #[test]
