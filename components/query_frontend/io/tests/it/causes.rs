@@ -174,7 +174,7 @@ fn the_answer_depends_neither_on_where_spans_lie_nor_on_hidden_ones() {
                     first,
                     r#"&q={ name = "SELECT" && resource.k8s.pod.name = "two" }"#,
                 ),
-                target(first, "&q={ kind = server } >> { span.db.system != nil }"),
+                target(first, "&q={ name = `charge` } && { span.db.system != nil }"),
                 target(
                     first,
                     "&q={ span:selfTime > 9ms }&baselineQ={ duration > 1ms }",
@@ -223,23 +223,20 @@ fn each_finding_has_a_query_that_finds_its_examples() {
                     .map(|finding| (&cause["service"], finding)),
             );
         }
-        let find = |service: &str, kind: &str| {
-            let found = findings
-                .iter()
-                .find(|(cause, finding)| **cause == service && finding["type"] == kind);
+        let find = |service: &str, kind: &str, operation: &str| {
+            let found = findings.iter().find(|(cause, finding)| {
+                **cause == service && finding["type"] == kind && finding["operation"] == operation
+            });
             found
                 .unwrap_or_else(|| panic!("no {kind} of {service} in {answer:#}"))
                 .1
         };
-        assert_eq!(
-            find(STOCK, "self_time")["operation"],
-            "GET /a.(b)[*]\n/*/\r$"
-        );
-        assert_eq!(find(STOCK, "self_time")["concentratedIn"]["value"], "two");
-        assert_eq!(find("orders", "self_time")["operation"], "SELECT");
-        assert_eq!(find("pay", "call_gap")["service"], "web");
-        assert_eq!(find("pay", "errors")["operation"], "charge");
-        assert_eq!(find("web", "call_count")["observed"], 9.0);
+        let reserve = find(STOCK, "self_time", "GET /a.(b)[*]\n/*/\r$");
+        assert_eq!(reserve["concentratedIn"]["value"], "two");
+        assert_eq!(find("orders", "self_time", "SELECT")["service"], STOCK);
+        assert_eq!(find("pay", "call_gap", "GET")["service"], "web");
+        assert_eq!(find("pay", "errors", "charge")["baseline"], 0.0);
+        assert_eq!(find("web", "call_count", "render")["observed"], 9.0);
         assert_eq!(
             findings
                 .iter()

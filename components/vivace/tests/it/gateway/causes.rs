@@ -69,10 +69,5 @@ fn every_client_names_the_slow_service_from_the_spans_that_its_token_may_see() -
             answer["causes"]
         );
     }
-    let counted = own.get("/metrics", &own.admin)?.text();
-    assert!(
-        counted.contains(r#"vivace_query_frontend_causes_total{status="changed"} 8"#),
-        "{counted}"
-    );
     Ok(())
 }

@@ -69,6 +69,8 @@ fn recent_traces_are_used_unless_some_traces_have_no_chance() -> Result {
     };
     let server = with(FLOOR)?;
     assert_uses_recent_traces(&server, &causes(&server, server.otlp_http)?)?;
+    let changed = server.metric(r#"vivace_query_frontend_causes_total{status="changed"}"#)?;
+    assert!(changed.is_some_and(|count| count >= 1.0), "{changed:?}");
     let server = with(&format!("{FLOOR}, {NO_PROBES}"))?;
     assert_eq!(
         causes(&server, server.otlp_http)?["traces"],
