@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use vivace_bench::data::Random;
 use vivace_testkit::eventually;
 
 use super::support::{INSTANT, NAMES, SEARCH};
@@ -21,10 +22,18 @@ const SPLIT: &str = "a0000000000000000000000000000001";
 /// Is sent after the damage.
 const FRESH: &str = "b0000000000000000000000000000002";
 
-fn send(server: &Server, trace: &str, span: u8) -> Result {
+/// The span has `kib` attributes, each with a KiB that does not compress.
+fn send(server: &Server, trace: &str, span: u8, kib: usize) -> Result {
+    let mut random = Random::new(1);
+    let attribute = |key: usize| {
+        let words = (0..128).map(|_| format!("{:016x}", random.next_u64()));
+        let text = words.collect::<Vec<_>>().concat();
+        serde_json::json!({"key": key.to_string(), "value": {"stringValue": text}})
+    };
+    let attributes: Vec<_> = (0..kib).map(attribute).collect();
     let start = unix_nanos();
     let span = serde_json::json!({
-        "traceId": trace, "spanId": format!("{span:016x}"), "name": "n",
+        "traceId": trace, "spanId": format!("{span:016x}"), "name": "n", "attributes": attributes,
         "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string(),
     });
     server.post_json(&json_request(&span))
@@ -41,20 +50,28 @@ fn block_in(folder: &Path) -> Option<PathBuf> {
 
 /// A server whose first block has been damaged while it was down, and the id of that block.
 fn damaged(damage: impl FnOnce(&Path) -> std::io::Result<()>) -> Result<(Server, String)> {
+    damaged_of_size(0, damage)
+}
+
+/// The same with a block that is so many KiB larger.
+fn damaged_of_size(
+    kib: usize,
+    damage: impl FnOnce(&Path) -> std::io::Result<()>,
+) -> Result<(Server, String)> {
     let mut server = Server::with_yaml(CONFIG)?;
-    send(&server, SPLIT, 1)?;
+    send(&server, SPLIT, 1, kib)?;
     server.wait_for_blocks()?;
     // It is published a moment after its commit.
     eventually(Duration::from_secs(30), || {
         Ok(block_in(&server.data()).is_some())
     })?;
     let block = block_in(&server.data()).ok_or("no block")?;
-    send(&server, SPLIT, 2)?;
+    send(&server, SPLIT, 2, 0)?;
     server.wait_for_blocks()?;
     server.stop(Duration::from_secs(30))?;
     damage(&block)?;
     server.restart()?;
-    send(&server, FRESH, 3)?;
+    send(&server, FRESH, 3, 0)?;
     let id = block.file_name().ok_or("no name")?;
     Ok((server, id.to_string_lossy().into_owned()))
 }
@@ -152,7 +169,9 @@ fn a_block_without_readable_rows_is_named_in_every_answer() -> Result {
 
 #[test]
 fn a_block_without_rows_is_still_counted_from_its_rollups() -> Result {
-    let (server, block) = damaged(|block| fs::remove_file(block.join("data.parquet")))?;
+    // Large enough for a sidecar.
+    let (server, block) =
+        damaged_of_size(100, |block| fs::remove_file(block.join("data.parquet")))?;
     let counted = ask(&server, INSTANT, &[("q", "{} | count_over_time()")], None)?;
     assert_eq!(counted["series"][0]["value"], 3);
     let scanned = "{ traceDuration > 0ns } | count_over_time()";
