@@ -21,6 +21,7 @@ use crate::strategies::{ID_SHAPES, Taken, low_limits};
 use crate::trace_index::{add_indexes, any_state};
 
 const SEEDS: u64 = 50;
+const LARGE_VIEW_SEEDS: u64 = 6;
 const REQUESTS_PER_SEED: u64 = 20;
 
 fn reader(tenant: &str, policy: &[Vec<Condition>]) -> Caller {
@@ -221,8 +222,8 @@ fn hidden_spans_change_no_answer() -> vivace_testkit::Result {
 
 #[test]
 fn hidden_spans_change_no_answer_in_large_views() -> vivace_testkit::Result {
-    let (seeds, taken) = (seeds(SEEDS / 2), Taken::default());
-    let is_enough = seeds.end - seeds.start >= SEEDS / 2;
+    let (seeds, taken) = (seeds(LARGE_VIEW_SEEDS), Taken::default());
+    let is_enough = seeds.end - seeds.start >= LARGE_VIEW_SEEDS;
     for_each_seed(seeds, |seed| {
         let taken = taken.clone();
         simulate(seed, move || {

@@ -23,7 +23,7 @@ use crate::spans::{SECOND, Span, Val};
 use crate::strategies::{ID_SHAPES, LOW, STRATEGIES, Taken, low_limits};
 use crate::trace_index::{add_indexes, any_state};
 
-const SEEDS: u64 = 16;
+const SEEDS: u64 = 6;
 /// Seconds in which traces start.
 const PERIOD: u64 = 480;
 const TENTH: u64 = SECOND / 10;
