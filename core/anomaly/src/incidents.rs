@@ -171,6 +171,11 @@ impl Incidents {
                 (one.id == episode.id || paths.waits_for(one.key, episode.key))
                     && now >= one.opened + CAUSE_PATIENCE
             });
+            let waits = |one: &&Episode| paths.waits_for(episode.key, one.key) && !self.has(one);
+            // It would take the deeper one with it, into an incident that is merely near.
+            if cause.is_none() && !is_overdue && new.iter().any(waits) {
+                continue;
+            }
             if let Some(place) = self.place_of(episode, cause, &open, &paths) {
                 self.all[place].add(episode, &open);
             } else if cause.is_some() || is_overdue {
