@@ -167,7 +167,10 @@ fn time<'s>(
     rows: &[Row<'s, Group, Timing>],
     prior: f64,
 ) -> Option<Evidence<'s>> {
-    let group = rows.first()?.key;
+    let group = rows
+        .first()
+        .filter(|row| row.key.role != Role::Outlasted)?
+        .key;
     let strata = rows.iter().filter_map(|row| {
         let sides = row.both()?;
         Some((sides, compared.sizes(sides.map(|side| &side.weights))?))
@@ -225,7 +228,7 @@ fn time<'s>(
     let on_path = ratio(all.critical_time, all.totals.time).clamp(OFF_PATH, 1.0);
     Some(Evidence {
         kind: match group.role {
-            Role::Call => FindingType::CallGap,
+            Role::Call | Role::Outlasted => FindingType::CallGap,
             Role::Own | Role::External => FindingType::SelfTime,
         },
         operation: &group.operation,
@@ -234,7 +237,7 @@ fn time<'s>(
         peer: &group.peer,
         blamed: match group.role {
             Role::Own => &group.operation.service,
-            Role::Call | Role::External => &group.peer,
+            Role::Call | Role::External | Role::Outlasted => &group.peer,
         },
         shift,
         values,

@@ -287,6 +287,9 @@ impl Recorder {
         let callee = node.callee.map(|at| &spans[at as usize]);
         let is_outgoing = matches!(span.kind, CLIENT | PRODUCER);
         let (role, peer, time) = match callee {
+            Some(callee) if callee.duration > span.duration => {
+                (Role::Outlasted, callee.service, span.self_time)
+            }
             Some(callee) => {
                 // A difference of durations is free of clock skew.
                 let gap = span.duration.saturating_sub(callee.duration);
@@ -303,8 +306,7 @@ impl Recorder {
             None => (Role::Own, Name::default(), span.self_time),
         };
         // The slow callee explains a timeout.
-        let has_timed_out = callee.is_some_and(|callee| callee.duration > span.duration);
-        let begins_error = span.is_error && !node.has_failed_child && !has_timed_out;
+        let begins_error = span.is_error && !node.has_failed_child && role != Role::Outlasted;
         let failed = if begins_error { weight } else { 0 };
         let totals = Totals {
             calls: weight.into(),

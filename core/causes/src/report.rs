@@ -210,7 +210,10 @@ fn finding(compared: &Compared<'_>, evidence: &Evidence<'_>, cause: &str) -> Fin
 
 fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
     let mut groups = Vec::new();
-    for rows in compared.timings.chunk_by(|a, b| a.key == b.key) {
+    let timings = &compared.timings;
+    for rows in
+        timings.chunk_by(|a, b| a.key.operation == b.key.operation && a.key.peer == b.key.peer)
+    {
         let sides = [0_usize, 1].map(|side| {
             let (mut time, mut examples) = (0_u128, Examples::default());
             for timing in rows.iter().filter_map(|row| row.sides[side]) {

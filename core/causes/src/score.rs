@@ -99,7 +99,7 @@ pub(crate) fn services<'e, 's>(all: &'e [Evidence<'s>]) -> Vec<Scored<'e, 's>> {
                 continue;
             }
             Role::External => blamed.external = blamed.external.max(strength(one)),
-            Role::Call => {}
+            Role::Call | Role::Outlasted => {}
         }
         let operation = one.operation;
         let caller: &'s str = &operation.service;

@@ -48,15 +48,17 @@ pub(crate) enum Role {
     Call,
     /// Self time: waiting for a peer that sends no spans.
     External,
+    /// None: the peer's span lasts longer, as after a timeout, or if the caller does not wait.
+    Outlasted,
 }
 
 /// Spans whose times are comparable.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Group {
     pub operation: Operation,
-    pub role: Role,
     /// Empty for `Role::Own`.
     pub peer: Arc<str>,
+    pub role: Role,
 }
 
 /// An operation below another.

@@ -128,7 +128,7 @@ macro_rules! choices {
 choices!(
     bool: [false, true],
     Shape: [Shape::Whole, Shape::Orphans, Shape::Rootless],
-    Role: [Role::Own, Role::Call, Role::External]
+    Role: [Role::Own, Role::Call, Role::External, Role::Outlasted]
 );
 
 impl Wire for Arc<str> {

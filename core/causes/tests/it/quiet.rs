@@ -1,6 +1,7 @@
 //! Without a fault there is no cause.
 
-use vivace_causes::Status;
+use vivace_causes::{Parent, Recorder, Span, Status, rank};
+use vivace_model::TraceId;
 
 use crate::world::{Fault, Traffic, compare};
 
@@ -109,4 +110,29 @@ fn too_few_traces_are_not_judged() {
         );
         assert!(report.duration.is_finite() && report.baseline_duration.is_finite());
     }
+}
+
+#[test]
+fn a_caller_that_does_not_wait_has_no_gap() {
+    // Client spans of 20 ms, with a child of this kind and duration.
+    let summary = |kind: u8, millis: u64| {
+        let mut recorder = Recorder::default();
+        let span = |service, parent, kind, millis: u64| Span {
+            service,
+            parent,
+            kind,
+            duration: millis * 1_000_000,
+            weight: 1.0,
+            ..Span::default()
+        };
+        let client = span(recorder.name("a"), Parent::Root, 3, 20);
+        let child = span(recorder.name("b"), Parent::At(0), kind, millis);
+        (0..50).for_each(|id| recorder.add(TraceId([id; 16]), &[client, child]));
+        recorder.finish()
+    };
+    let status = |kind, before| rank(&summary(kind, before), &summary(kind, 1)).status;
+    let (server, consumer) = (2, 5);
+    assert_eq!(status(server, 19), Status::Changed);
+    assert_eq!(status(server, 100), Status::Unchanged);
+    assert_eq!(status(consumer, 19), Status::Unchanged);
 }
