@@ -366,7 +366,7 @@ run_soak() {
     git archive de7f96c | tar -x -C "$target/earlier"
     OPENSSL_NO_VENDOR=1 cargo build --manifest-path "$target/earlier/Cargo.toml" --target-dir "$target/earlier/target"
   fi
-  nextest --release -p vivace --test it --run-ignored only --no-capture cluster_soak:: gateway::cluster:: kafka_receiver::
+  nextest --release -p vivace --test it --run-ignored only --no-capture cluster_soak:: gateway::cluster:: kafka_receiver:: sampling::anomalies::
 }
 
 step "tools" 2
