@@ -20,6 +20,9 @@ pub const ROUTING_DELAY_SECONDS: i64 = 10;
 /// For so long earlier spans go by the ring before the change: the 5 minutes of deduplication, and 10 for spans that arrive late.
 pub const ROUTING_WINDOW_SECONDS: i64 = 900;
 
+/// For so long after a ring was lost, the spans of a partition that has not returned are refused. Then they go to other partitions.
+pub const RETURN_SECONDS: i64 = 60;
+
 /// A change that is dated further ahead applies to all spans.
 pub const FUTURE_CHANGE_SECONDS: i64 = 60;
 

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use quick_cache::sync::Cache;
 use vivace_model::Partitions;
 
-use crate::desc::{OwnerState, Partition, PartitionRingDesc, PartitionState};
-use crate::limits::CACHED_TOKENS;
+use crate::desc::{History, OwnerState, Partition, PartitionRingDesc, PartitionState};
+use crate::limits::{CACHED_TOKENS, RETURN_SECONDS};
 use crate::routing::{self, Routes, RoutingSnapshot};
 use crate::{shuffle, tokens};
 
@@ -144,6 +144,13 @@ impl PartitionRing {
             current: of(&self.active)?,
             earlier: earlier.collect(),
         })
+    }
+
+    /// Whether the ring has only just lost a partition, so that its live stores may be about to return. `now` is in seconds since 1970.
+    pub fn awaits(&self, partition: u32, now: i64) -> bool {
+        let lost = self.desc.history.get(&partition).and_then(History::last);
+        self.state(partition).is_none()
+            && lost.is_some_and(|lost| now < lost.saturating_add(RETURN_SECONDS))
     }
 
     /// What [`Rings::restore`](crate::Rings::restore) needs if this ring is lost. `now` is in seconds since 1970.

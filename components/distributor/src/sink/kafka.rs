@@ -80,8 +80,18 @@ impl KafkaPartitions {
         ring: &PartitionRing,
     ) -> Result<u64, PushError> {
         let partition = part.partition;
-        let is_inactive = ring.state(partition) == Some(PartitionState::Inactive);
-        if !is_inactive || !self.is_lost(partition, push.partition).await {
+        if ring.awaits(partition, (unix_nanos() / 1_000_000_000) as i64) {
+            return Err(PushError::Unavailable(format!(
+                "partition {partition} was active before the cluster restarted, and has no live store yet: retry later"
+            )));
+        }
+        let takes_spans = match ring.state(partition) {
+            // The cluster may have been restarted without it. Then nothing would read these spans.
+            None => false,
+            Some(PartitionState::Inactive) => !self.is_lost(partition, push.partition).await,
+            Some(_) => true,
+        };
+        if takes_spans {
             let bytes = self.write(push, partition, &part.batch).await?;
             if partition != push.partition {
                 metrics::rerouted_spans().inc_by(part.batch.view().span_count() as u64);

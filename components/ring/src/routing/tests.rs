@@ -8,7 +8,7 @@ use vivace_testkit::hex;
 use super::*;
 use crate::desc::Desc as _;
 use crate::lifecycle::{self, Rules};
-use crate::limits::{PARTITIONS, SNAPSHOT_BYTES};
+use crate::limits::{PARTITIONS, RETURN_SECONDS, SNAPSHOT_BYTES};
 use crate::{PartitionRing, tokens};
 
 const START: i64 = 1_700_000_000;
@@ -233,6 +233,9 @@ fn a_partition_that_never_returns_takes_no_new_spans() {
     world.go_on(30);
     assert_eq!(world.taking(0), [0, 1]);
     assert_eq!(world.taking(30), [0, 1, 2]);
+    let (ring, _) = world.rings.last().unwrap();
+    assert!(ring.awaits(2, world.now()) && !ring.awaits(1, world.now()));
+    assert!(!ring.awaits(2, world.now() + RETURN_SECONDS));
     world.go_on(ROUTING_WINDOW_SECONDS);
     assert!(world.is_steady());
 }

@@ -150,6 +150,29 @@ fn the_ring_forms_anew_just_after_a_partition_was_added() -> Result {
     })
 }
 
+/// Nothing would read partition 1. Its spans are refused while it may return, and then go to the other.
+#[test]
+fn the_ring_forms_anew_with_fewer_partitions() -> Result {
+    sequence(2, |cluster| {
+        cluster.forget_requests()?;
+        cluster.members.iter().for_each(|one| cluster.kill(one));
+        cluster.configure("{store: inmemory}", "{store: inmemory, prefix: anew/}");
+        start(cluster, false);
+        cluster.requests().never_repeats = true;
+        let (end, mut since_restart) = (cluster.end(1), Duration::ZERO);
+        for (pause, is_refused) in [(START, true), (2 * A_WHILE, false)] {
+            cluster.go_on(pause)?;
+            since_restart += pause;
+            cluster.requests().age = since_restart + START;
+            let before = cluster.unacknowledged_spans();
+            cluster.fill(0, cluster.end(0) + 15)?;
+            assert_eq!(cluster.unacknowledged_spans() > before, is_refused);
+            assert_eq!(cluster.end(1), end);
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn a_partition_is_removed() -> Result {
     sequence(2, |cluster| {
