@@ -112,13 +112,17 @@ async fn refresh(
         (usable, is_current) = (counts.in_use(), counts.is_current(own));
         usable.retain(|count| *count <= available);
     }
-    let next = next(stored.clone(), own, (&usable, is_current), unix_seconds());
-    if let Some(next) = next.as_ref().filter(|next| stored.as_ref() != Some(next)) {
+    let now = unix_seconds();
+    // If the write fails, spans still go only where samplers look for them.
+    let unchanged = next(stored.clone(), own, (&usable, false), now);
+    *found = Some(unchanged.unwrap_or_else(|| RoutingSchedule::only(own)));
+    let next = next(stored.clone(), own, (&usable, is_current), now);
+    if let Some(next) = next.filter(|next| stored.as_ref() != Some(next)) {
         // Of two concurrent writes either may win: all gateways read it before either cutover.
         let bytes = serde_json::to_vec(&next.0)?;
         storage.put(KEY, bytes.into()).await?;
+        *found = Some(next);
     }
-    *found = Some(next.unwrap_or_else(|| RoutingSchedule::only(own)));
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use vivace_storage::sim::{Effect, Fault, Operation};
 use vivace_testkit::{for_each_seed, seeds};
 
 use super::troubles::change_partitions;
@@ -52,5 +53,22 @@ fn a_span_that_is_sent_again_counts_once_across_a_change_of_partitions() -> Resu
             world.verify()?;
         }
         Ok(())
+    })
+}
+
+/// Lookups would not ask the third partition.
+#[test]
+fn a_gateway_that_cannot_write_ignores_a_number_that_samplers_do_not_know() -> Result {
+    for_each_seed(seeds(1), |seed| {
+        let cluster = SamplingCluster::start(seed, Layout::Storing, Settings::USUAL)?;
+        let (world, key) = (&cluster.world, "vivace_sampler=routing.json");
+        let bucket = &world.cluster.bucket;
+        bucket.inject(Fault::new(Operation::Put, key, Effect::Refused, u64::MAX));
+        bucket.insert(key, "[[0,3]]");
+        world.go_on(Duration::from_secs(25))?;
+        let clients = world.clients.clone();
+        world.call(async move { clients.deliver_new_traces(30).await })?;
+        assert!(cluster.spans.records(2).is_empty());
+        world.verify().map(drop)
     })
 }
