@@ -9,7 +9,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 const target = join(import.meta.dirname, '../../../../target')
 
 /** The binary of `VIVACE_BIN`, or the newest build of this repository. */
-function binary() {
+export function binary() {
   const found = [
     process.env['VIVACE_BIN'],
     join(target, 'release/vivace'),

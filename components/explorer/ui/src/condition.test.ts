@@ -6,6 +6,12 @@ test.each([
   ['duration > 2s', 'duration > 2s'],
   ['Duration>=1.5 ms', 'duration >= 1.5ms'],
   ['duration < 2 min', 'duration < 2m'],
+  ['selfTime > 500 ms', 'span:selfTime > 500ms'],
+  ['span:criticalTime>=1s parent:duration<2s', 'span:criticalTime >= 1s && parent:duration < 2s'],
+  ['parent:kind=Client parent:name=404', 'parent:kind = client && parent:name = "404"'],
+  ['parent.service=web', 'parent.resource.service.name = "web"'],
+  ['parent.span."a b"=1 parent.name=x', 'parent.span."a b" = 1 && parent.name = "x"'],
+  ['.parent.id=1', '.parent.id = 1'],
   ['key=value', '.key = "value"'],
   ['status=ERROR', 'status = error'],
   ['error=true', 'status = error'],
@@ -35,6 +41,8 @@ test.each(['', 'checkout', 'GET /a?b=c', '{ .a = 1 }', 'two words'])('"%s" is no
 
 test.each([
   ['duration > 2', 'unit'],
+  ['span:selfTime > 2', 'unit'],
+  ['parent:status=500', 'error, ok, unset'],
   ['status=500', 'error, ok, unset'],
   ['key =', 'Add a value'],
   ['key = "x', 'closing quote'],

@@ -7,8 +7,8 @@ const SCOPES = ['span', 'resource', 'event', 'link', 'instrumentation'] as const
 export interface Field {
   /** As in TraceQL: `duration`, `.http.route`, `resource.service.name`. */
   attribute: string
-  /** `any` is an attribute of the span or of its resource. */
-  scope: 'intrinsic' | 'any' | (typeof SCOPES)[number]
+  /** `any` is an attribute of the span or of its resource; `parent` is any attribute of its parent. */
+  scope: 'intrinsic' | 'any' | 'parent' | (typeof SCOPES)[number]
   /** Without scope and quotes. Intrinsics have their short name where there is one. */
   key: string
 }
@@ -32,12 +32,21 @@ const INTRINSICS = new Map(
     status: ['span:status'],
     statusMessage: ['span:statusMessage'],
     kind: ['span:kind'],
+    'span:selfTime': ['selfTime'],
+    'span:criticalTime': ['criticalTime'],
     traceDuration: ['trace:duration'],
     rootName: ['trace:rootName'],
     rootServiceName: ['trace:rootService'],
   }).flatMap(([name, aliases]) => [name, ...aliases].map((alias) => [alias.toLowerCase(), name] as const)),
 )
-const DURATIONS = ['duration', 'traceDuration', 'event:timeSinceStart']
+const DURATIONS = [
+  'duration',
+  'traceDuration',
+  'event:timeSinceStart',
+  'span:selfTime',
+  'span:criticalTime',
+  'parent:duration',
+]
 const KEYWORDS = new Map([
   ['status', ['error', 'ok', 'unset']],
   ['kind', ['server', 'client', 'producer', 'consumer', 'internal', 'unspecified']],
@@ -62,10 +71,15 @@ function unquote(text: string): string {
 export function parseField(typed: string): Field {
   const intrinsic = INTRINSICS.get(typed.toLowerCase())
   if (intrinsic) return { attribute: intrinsic, scope: 'intrinsic', key: intrinsic }
-  if (/^(span|trace|event|link|instrumentation):\w+$|^nestedSet(Left|Right|Parent)$/.test(typed))
+  if (/^(span|parent|trace|event|link|instrumentation):\w+$|^nestedSet(Left|Right|Parent)$/.test(typed))
     return { attribute: typed, scope: 'intrinsic', key: typed }
   if (/^service(\.name)?$/i.test(typed))
     return { attribute: 'resource.service.name', scope: 'resource', key: 'service.name' }
+  if (/^parent\../.test(typed)) {
+    const rest = typed.slice('parent.'.length)
+    const own = parseField(/^(span\.|resource\.|service(\.name)?$)/.test(rest) ? rest : `.${rest}`)
+    return { ...own, attribute: `parent.${own.attribute.replace(/^\./, '')}`, scope: 'parent' }
+  }
   const scope = SCOPES.find((name) => typed.startsWith(`${name}.`))
   const key = typed
     .slice(scope?.length ?? 0)
@@ -74,6 +88,9 @@ export function parseField(typed: string): Field {
   const scoped = attribute(scope ?? 'span', key)
   return { attribute: scope ? scoped : scoped.slice('span'.length), scope: scope ?? 'any', key }
 }
+
+/** Whether an attribute is compared with a duration. */
+export const isDuration = (name: string): boolean => name.endsWith('uration') || DURATIONS.includes(name)
 
 /** `2s`, `1.5 ms`, `1m30s`, `2 min`. */
 function parseDuration(typed: string): { text: string; nanos: number } | null {
@@ -112,7 +129,7 @@ function parseTerm(field: Field, operator: string, typed: string): Term | string
     if (parsed && !pattern) return term('duration', parsed.text, parsed.nanos)
     return `Compare ${field.key} with a number and a unit, such as ${field.key} > 500ms.`
   }
-  const keywords = intrinsic ? KEYWORDS.get(field.key) : undefined
+  const keywords = intrinsic ? KEYWORDS.get(field.key.replace(/^parent:/, '')) : undefined
   if (keywords) {
     if (equality && keywords.includes(text.toLowerCase())) return term('keyword', text.toLowerCase())
     return `Compare ${field.key} by = or != with one of: ${keywords.join(', ')}.`

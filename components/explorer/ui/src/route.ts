@@ -2,7 +2,16 @@ import { batch, effect, signal } from '@preact/signals'
 import { tenant } from './api/client'
 import { redact } from './auth/credential'
 
-export const VIEWS = ['overview', 'search', 'errors', 'map', 'trace', 'sampling', 'operations'] as const
+export const VIEWS = [
+  'overview',
+  'causes',
+  'search',
+  'errors',
+  'map',
+  'trace',
+  'sampling',
+  'operations',
+] as const
 export type View = (typeof VIEWS)[number]
 export type Params = Record<string, string | undefined>
 

@@ -121,7 +121,10 @@ test('an episode shows its traces, and can be closed', async () => {
   await send(backend.receiver, [failed], 'a')
   const page = await open('a', 'sampling/anomalies')
   await page.getByRole('link', { name: 'Anomalies 3 open' }).waitFor()
-  const episode = page.getByRole('listitem').filter({ hasText: 'error rate of shop: pay' })
+  const episode = page
+    .getByRole('list', { name: 'Episodes' })
+    .getByRole('listitem')
+    .filter({ hasText: 'error rate of shop: pay' })
   for (const collapsed of await episode.getByRole('button', { expanded: false }).all())
     await collapsed.click()
   await vi.waitFor(async () => {

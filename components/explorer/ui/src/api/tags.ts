@@ -22,6 +22,16 @@ const FIRST = [
   'traceDuration',
 ]
 
+/** Computed from the tree of spans. The server lists only the intrinsics that Tempo has too. */
+const OF_TREE = [
+  'span:selfTime',
+  'span:criticalTime',
+  'parent:name',
+  'parent:kind',
+  'parent:status',
+  'parent:duration',
+]
+
 const TIMEOUT = 60_000
 const known = new Map<string, Promise<Key[]>>()
 
@@ -52,7 +62,7 @@ async function fetchKeys({ start, end }: Range, signal: AbortSignal): Promise<Ke
   }
   const intrinsics = scopes.find((s) => s.name === 'intrinsic')?.tags ?? []
   const usual = FIRST.filter((name) => intrinsics.includes(name))
-  const others = intrinsics.filter((name) => !FIRST.includes(name)).sort()
+  const others = [...new Set([...intrinsics, ...OF_TREE])].filter((name) => !FIRST.includes(name)).sort()
   const intrinsic = (text: string): Key => ({ scope: 'intrinsic', text })
   const service = keys.filter((key) => key.text === 'resource.service.name')
   return [

@@ -29,6 +29,7 @@ export async function complete(context: CompletionContext): Promise<CompletionRe
   if (!place) return null
   const abort = new AbortController()
   context.addEventListener('abort', () => abort.abort())
+  const ofParent = place.kind === 'key' && place.scope === 'parent'
   const options = async (): Promise<Completion[]> => {
     switch (place.kind) {
       case 'function':
@@ -40,6 +41,10 @@ export async function complete(context: CompletionContext): Promise<CompletionRe
       case 'key':
       case 'attribute': {
         const keys = await loadKeys(currentRange())
+        if (ofParent) {
+          const own = keys.filter(({ scope }) => scope === 'span' || scope === 'resource')
+          return own.map(({ text }, i) => ({ label: `parent.${text}`, boost: -i / 100 }))
+        }
         return keys
           .filter(({ scope }) => place.kind === 'attribute' || scope === place.scope)
           .map(({ text, scope }, i) => ({
@@ -51,7 +56,10 @@ export async function complete(context: CompletionContext): Promise<CompletionRe
     }
   }
   try {
-    return { from: place.from, options: await options(), validFor: /^[^\s{}()=!<>&|,]*$/ }
+    // The keys of the parent would double the list, so they come only after `parent.`.
+    const validFor = (word: string) =>
+      /^[^\s{}()=!<>&|,]*$/.test(word) && word.startsWith('parent.') === ofParent
+    return { from: place.from, options: await options(), validFor }
   } catch {
     // Completion is a help; the search itself says what is wrong with the server.
     return null

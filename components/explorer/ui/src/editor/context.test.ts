@@ -5,6 +5,7 @@ const at = (marked: string) => contextAt(marked.replace('¦', ''), marked.indexO
 
 test('after a scope only its keys fit, with dashes and dots', () => {
   expect(at('{ span.http.re¦')).toEqual({ kind: 'key', scope: 'span', from: 2 })
+  expect(at('{ parent.res¦')).toEqual({ kind: 'key', scope: 'parent', from: 2 })
   expect(at('{ .a = 1 && resource.k8s-po¦ }')).toEqual({ kind: 'key', scope: 'resource', from: 12 })
 })
 

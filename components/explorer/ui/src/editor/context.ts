@@ -26,7 +26,7 @@ export function contextAt(text: string, at: number): Context | null {
   // Inside of quotes that belong to no value nothing can be completed.
   if (/_$/.test(masked) && /["`]/.test(before.slice(masked.search(/_+$/)))) return null
   const name = /[^\s{}()=~!<>&|^,]*$/.exec(masked)?.[0] ?? ''
-  const scope = /^(span|resource|event|link|instrumentation)\./.exec(name)?.[1]
+  const scope = /^(span|resource|event|link|instrumentation|parent)\./.exec(name)?.[1]
   return scope
     ? { kind: 'key', scope, from: at - name.length }
     : { kind: 'attribute', from: at - name.length }

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { loadKeys, loadServices, loadValues } from '../api/tags'
+import { isDuration } from '../condition'
 import { Combobox } from '../parts/combobox'
 import { useLoad } from '../parts/load'
 import { addCondition, isTraceQL, type Condition } from '../query'
@@ -77,7 +78,7 @@ export function AddFilter(): VNode {
           autofocus
           label={`Value of ${chosen}`}
           prefix={chosen}
-          placeholder={chosen.endsWith('uration') ? '> 500ms' : 'value, or != value'}
+          placeholder={isDuration(chosen) ? '> 500ms' : 'value, or != value'}
           options={(values.data ?? []).map(({ text }) => ({ text }))}
           loading={values.loading}
           onPick={(text, listed) => pickValue(chosen, text, listed)}

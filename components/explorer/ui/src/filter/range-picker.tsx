@@ -12,6 +12,7 @@ import {
   rangeText,
   RECENT_RANGE,
   refreshes,
+  type Range,
 } from '../range'
 import { change, route } from '../route'
 
@@ -24,8 +25,8 @@ export const inputText = (seconds: number): string => {
 }
 export const inputTime = (text: string): number => Date.parse(utc.value ? `${text}Z` : text)
 
-function OwnRange({ onDone }: { onDone: () => void }): VNode {
-  const { start, end } = currentRange()
+export function OwnRange({ range, onPick }: { range: Range; onPick: (range: Range) => void }): VNode {
+  const { start, end } = range
   const from = useSignal(inputText(start))
   const to = useSignal(inputText(end))
   const wrong = !(inputTime(from.value) < inputTime(to.value))
@@ -34,9 +35,7 @@ function OwnRange({ onDone }: { onDone: () => void }): VNode {
       class="own-range"
       onSubmit={(event) => {
         event.preventDefault()
-        if (wrong) return
-        change({ from: String(inputTime(from.value)), to: String(inputTime(to.value)), box: undefined })
-        onDone()
+        if (!wrong) onPick({ start: inputTime(from.value) / 1000, end: inputTime(to.value) / 1000 })
       }}
     >
       <input
@@ -76,6 +75,10 @@ export function RangePicker(): VNode {
     own.value = value === 'own'
     if (value !== 'own' && value !== 'fixed') change({ from: value, to: undefined, box: undefined })
   }
+  const pick = ({ start, end }: Range) => {
+    own.value = false
+    change({ from: String(start * 1000), to: String(end * 1000), box: undefined })
+  }
   return (
     <div class="range">
       <select
@@ -92,7 +95,7 @@ export function RangePicker(): VNode {
         {!relative && <option value="fixed">{rangeText(currentRange())}</option>}
         <option value="own">From … to …</option>
       </select>
-      {own.value && <OwnRange onDone={() => (own.value = false)} />}
+      {own.value && <OwnRange range={currentRange()} onPick={pick} />}
       <IconButton icon="refresh" label="Refresh" onClick={() => refreshes.value++} />
       {relative && (
         <Toggle

@@ -1,6 +1,6 @@
 /** Turns typed text into conditions, with the help of the keys and values that the data has. */
 import { loadKeys, loadServices, loadValues } from '../api/tags'
-import { parseConditions, parseField, type Field, type Term } from '../condition'
+import { isDuration, parseConditions, parseField, type Field, type Term } from '../condition'
 import type { Condition } from '../query'
 import type { Range } from '../range'
 import { quote } from '../traceql'
@@ -49,5 +49,5 @@ export async function typedConditions(
 export function typedValue(attribute: string, typed: string): string {
   const [, operator, text = ''] = /^\s*(=~|!~|!=|>=|<=|==?|>|<)?\s*(.*?)\s*$/s.exec(typed) ?? []
   const value = /^[^"`'].*[\s,&|]/s.test(text) ? quote(text) : text
-  return `${operator ?? (attribute.endsWith('uration') ? '>' : '=')} ${value}`
+  return `${operator ?? (isDuration(attribute) ? '>' : '=')} ${value}`
 }

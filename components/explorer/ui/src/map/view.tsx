@@ -103,6 +103,7 @@ function MapCards({ map }: { map: ServiceMap }): VNode {
             )}
           </h2>
           {filtered && <a href={link('overview', filtered)}>Charts</a>}
+          {filtered && <a href={link('causes', filtered)}>Why is it slow?</a>}
           {filtered && <a href={link('errors', filtered)}>Error groups</a>}
           {focus && (
             <a class="button" href={focusLink()}>

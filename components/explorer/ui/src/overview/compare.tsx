@@ -1,25 +1,21 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { instantQuery, storedSpans } from '../api/metrics'
+import { readSides } from '../causes/sides'
+import { CausesSummary } from '../causes/summary'
 import { clock, count, duration, number } from '../format'
 import { Failure, IconButton } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { addCondition, metricsQuery, type Condition } from '../query'
-import { change, link } from '../route'
+import { change, link, route } from '../route'
 import { differences, type Difference } from './differences'
-import type { Box, Heat } from './heat'
-import { about, durationText, filterBy, scope } from './scope'
+import { boxConditions, writeBox, type Box, type Heat } from './heat'
+import { about, filterBy, scope } from './scope'
 
 /** Values of each attribute that the server keeps on each side. */
 const VALUES = 50
 const SHOWN = 15
-
-/** The durations of a box as conditions: longer than `low`, at most `high`. */
-export const boxConditions = ({ low, high }: Box): Condition[] => [
-  ...(low > 0 ? [{ attribute: 'duration', operator: '>', value: durationText(low) }] : []),
-  ...(high > 0 ? [{ attribute: 'duration', operator: '<=', value: durationText(high) }] : []),
-]
 
 const percent = (part: number | null): string => (part === null ? 'rare' : `${number(part * 100)} %`)
 
@@ -122,6 +118,8 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
   }, [loadedOnce, query])
   const words = scope.value.all ? 'span' : 'request'
   const traces = conditions.reduce(addCondition, scope.value.spans)
+  const { q, from, to } = route.value.params
+  const causes = { q, from, to, box: writeBox(box), spans: scope.value.all ? 'all' : undefined }
   return (
     <section ref={section} class="compare" aria-label="Comparison">
       <header>
@@ -138,6 +136,9 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
             ''
           )}
         </h2>
+        <a class="button" href={link('causes', causes)}>
+          Show causes
+        </a>
         <a
           class="button"
           href={link('search', { q: traces, from: String(box.from * 1000), to: String(box.to * 1000) })}
@@ -146,6 +147,7 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
         </a>
         <IconButton icon="close" label="Close the comparison" onClick={onClose} />
       </header>
+      <CausesSummary sides={readSides(causes, range)} version={key + query} />
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       {!found && loaded.loading && <p class="muted">Comparing…</p>}
       {found && found.list.length === 0 && (

@@ -114,13 +114,11 @@ export function Endpoints(): VNode {
   const sparse = list.every(({ rate }) => rate < 0.01)
   const columns = sparse ? COLUMNS.with(1, { key: 'count', title: 'Count' }) : COLUMNS
   const { from, to } = route.value.params
-  const slowTraces = (endpoint: Endpoint) =>
-    link('search', {
-      q: [isService(endpoint.service), equals('name', endpoint.name)].reduce(addCondition, requests),
-      order: 'slowest',
-      from,
-      to,
-    })
+  const only = (endpoint: Endpoint) => ({
+    q: [isService(endpoint.service), equals('name', endpoint.name)].reduce(addCondition, requests),
+    from,
+    to,
+  })
   return (
     <section class="card">
       <h2>{all ? 'Operations' : 'Endpoints'}</h2>
@@ -147,7 +145,7 @@ export function Endpoints(): VNode {
             <tbody>
               {(every.value ? list : list.slice(0, SHOWN)).map((endpoint) => (
                 <tr key={`${endpoint.service}\0${endpoint.name}`}>
-                  <td class={serviceClass(endpoint.service)}>
+                  <td class={`endpoint ${serviceClass(endpoint.service)}`}>
                     <span class="dot" />{' '}
                     <button
                       type="button"
@@ -170,8 +168,11 @@ export function Endpoints(): VNode {
                   <td class="number">
                     <Change endpoint={endpoint} />
                   </td>
-                  <td>
-                    <a href={slowTraces(endpoint)}>slow traces</a>
+                  <td class="endpoint-links">
+                    <a href={link('search', { ...only(endpoint), order: 'slowest' })}>slow traces</a>{' '}
+                    <a href={link('causes', only(endpoint))} title="Why is it slow?">
+                      causes
+                    </a>
                   </td>
                 </tr>
               ))}

@@ -1,4 +1,6 @@
 import type { Chart } from '../api/metrics'
+import type { Condition } from '../query'
+import { durationText } from './scope'
 
 /** Counts by time and duration. Buckets are powers of two; `bounds` are their upper ends in nanoseconds. */
 export interface Heat {
@@ -63,6 +65,12 @@ export function slowest(heat: Heat, share: number): Box | null {
     ? null
     : { from: (heat.times[0] ?? 0) - heat.step, to: heat.times.at(-1) ?? 0, low, high: 0 }
 }
+
+/** The durations of a box as conditions: longer than `low`, at most `high`. */
+export const boxConditions = ({ low, high }: Box): Condition[] => [
+  ...(low > 0 ? [{ attribute: 'duration', operator: '>', value: durationText(low) }] : []),
+  ...(high > 0 ? [{ attribute: 'duration', operator: '<=', value: durationText(high) }] : []),
+]
 
 /** `high` = 0 means no upper end. */
 export const writeBox = ({ from, to, low, high }: Box): string => [from, to, low, high].join('-')

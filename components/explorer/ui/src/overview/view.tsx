@@ -9,7 +9,7 @@ import { Toggle } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { metricsQuery, splitQuery } from '../query'
 import { rangeText } from '../range'
-import { change, link } from '../route'
+import { change, link, route } from '../route'
 import { MetricsChart } from '../search/metrics-chart'
 import { cutoffSeconds, server } from '../server'
 import { Charts } from './charts'
@@ -95,6 +95,7 @@ export function OverviewView(): VNode {
   const found = versions.data ?? []
   const marks = found.map((deploy) => deploy.at)
   const rate = (total.data?.spans ?? 0) / (range.end - range.start)
+  const { from, to } = route.value.params
   const few = (total.data?.stored ?? 0) < FEW_SPANS
   return (
     <div class="page">
@@ -125,6 +126,13 @@ export function OverviewView(): VNode {
                 Count all spans
               </Toggle>
             )}
+            <a
+              class="button"
+              href={link('causes', { q: typed, from, to })}
+              title="Ranks the services that explain a change against the time before"
+            >
+              Why is it slow?
+            </a>
             <GroupBy />
           </div>
           <MetricsLimit />

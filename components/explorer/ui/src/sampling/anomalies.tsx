@@ -9,6 +9,7 @@ import { refreshes, type Range } from '../range'
 import { link } from '../route'
 import { Rows } from '../search/rows'
 import { closeEpisode, type Anomalies, type Episode } from './api'
+import { Incidents } from './incidents'
 import { mayEdit, TraceLinks, useAction } from './parts'
 
 const TRACES = 8
@@ -96,7 +97,7 @@ function Item({ episode, first }: { episode: Episode; first: boolean }): VNode {
   )
 }
 
-/** The episodes of the last day, each with its traces. */
+/** The incidents and episodes of the last day, each episode with its traces. */
 export function AnomaliesTab({ loaded }: { loaded: Loaded<Anomalies> }): VNode {
   const { data } = loaded
   return (
@@ -114,6 +115,7 @@ export function AnomaliesTab({ loaded }: { loaded: Loaded<Anomalies> }): VNode {
           </p>
         </section>
       )}
+      {data?.enabled && <Incidents incidents={data.incidents ?? []} />}
       {data?.enabled && (
         <section class="card">
           <h2>

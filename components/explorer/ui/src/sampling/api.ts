@@ -100,11 +100,26 @@ export interface Episode {
   query: string
 }
 
+export interface Incident {
+  id: string
+  state: 'open' | 'resolved'
+  service: string
+  message: string
+  started_at: string
+  ended_at?: string
+  episodes: string[]
+  cause?: { service: string }
+  /** For `/api/causes`, in Unix seconds. */
+  ranges: { start: number; end: number; baselineStart: number; baselineEnd: number }
+}
+
 export interface Anomalies {
   enabled: boolean
   operations: number
   operations_with_baseline: number
   episodes: Episode[]
+  /** Absent in the response of an earlier release. */
+  incidents?: Incident[]
 }
 
 export interface Vote {

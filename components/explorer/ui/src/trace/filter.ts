@@ -25,8 +25,10 @@ const INTRINSICS: Record<string, (span: FlatSpan) => Values> = {
 
 /** Why the terms cannot be evaluated on single spans; empty if they can. */
 export function unsupported(terms: Term[]): string {
-  const term = terms.find(({ scope, key }) => scope === 'intrinsic' && !(key in INTRINSICS))
-  return term ? `${term.key} is not supported within a trace.` : ''
+  const term = terms.find(
+    ({ scope, key }) => scope === 'parent' || (scope === 'intrinsic' && !(key in INTRINSICS)),
+  )
+  return term ? `${term.attribute} is not supported within a trace.` : ''
 }
 
 /** An array matches if one of its elements does. */
@@ -49,6 +51,7 @@ function reader({ scope, key }: Term): (span: FlatSpan) => Values {
     span.events.length > 0 ? (span.read().events ?? []).flatMap((item) => valuesIn(item.attributes, key)) : []
   const readers: Record<Term['scope'], (span: FlatSpan) => Values> = {
     intrinsic: INTRINSICS[key] ?? (() => []),
+    parent: () => [],
     span: own,
     resource,
     event,

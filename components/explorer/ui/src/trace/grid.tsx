@@ -3,6 +3,7 @@ import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { duration } from '../format'
 import { serviceClass } from '../parts/common'
+import { Elided } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { Bar } from './bar'
 import { focusDetails, useFocus } from './focus'
@@ -52,7 +53,7 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
       {has(trace, index, FLAG.error) && <Icon name="alert" label="failed" />}
       {isRun(row) && <b class="times">×{trace.run[index]}</b>}
       <span class="label" title={`${service}: ${name}`}>
-        <span class="operation">{name || 'unnamed'}</span> <span class="muted">{service}</span>
+        <Elided text={name || 'unnamed'} /> <span class="muted">{service}</span>
       </span>
       {has(trace, index, FLAG.linked) && <Icon name="link" label="has span links" />}
       {has(trace, index, FLAG.skew) && (

@@ -4,12 +4,14 @@ import { useMemo } from 'preact/hooks'
 import { tenant } from '../api/client'
 import { ago, count, duration, number, timestamp } from '../format'
 import { CopyButton, Failure, IconButton, serviceClass } from '../parts/common'
+import { Elided } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { lazyView } from '../parts/lazy'
 import { change, link, route } from '../route'
 import { absence, sampled } from '../tenants'
 import { FileWarnings } from './files/view'
 import { FLAG, type TraceData } from './model'
+import { waits } from './operations'
 import { skewOf, skewSummary } from './skew'
 import type { TraceState } from './state'
 
@@ -25,7 +27,13 @@ function download(blob: Blob, name: string): void {
 
 /** The operations that the trace waited for longest. */
 function Waited({ trace, state }: { trace: TraceData; state: TraceState }): VNode | null {
-  const top = trace.operations.filter((operation) => operation.critical > trace.critical * 0.05).slice(0, 3)
+  const top = useMemo(
+    () =>
+      waits(trace)
+        .filter(({ critical }) => critical > trace.critical * 0.05)
+        .slice(0, 3),
+    [trace],
+  )
   if (top.length === 0) return null
   return (
     <p class="waited">
@@ -35,11 +43,13 @@ function Waited({ trace, state }: { trace: TraceData; state: TraceState }): VNod
           type="button"
           class={`chip ${serviceClass(operation.service)}`}
           key={operation.example}
-          title={`${operation.service}: ${duration(operation.critical)} on the critical path`}
+          title={`${operation.name}: ${duration(operation.critical)} on the critical path`}
           onClick={() => state.go(operation.example)}
         >
           <span class="dot" />
-          {operation.name || 'unnamed'} {operation.count > 1 && `×${operation.count} `}
+          <span class="muted caller">{operation.service}</span> <Elided text={operation.name || 'unnamed'} />{' '}
+          {operation.callee !== undefined && <span class="callee">→ {operation.callee} </span>}
+          {operation.count > 1 && `×${operation.count} `}
           <b>{number((operation.critical / Math.max(trace.critical, 1)) * 100)} %</b>
         </button>
       ))}

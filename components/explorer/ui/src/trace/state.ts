@@ -7,6 +7,7 @@ import { TraceClient } from './client'
 import type { TraceSummary } from './files/read'
 import { unsupported } from './filter'
 import { errorOrigin, FLAG, has, spanId, spanIndex, type SpanDetails, type TraceData } from './model'
+import { calleeOf } from './operations'
 import { isRun, keepFlagged, NO_FOLDS, reveal, rowSpan, visibleRows, type Folds } from './rows'
 import type { Typical } from './typical'
 
@@ -169,6 +170,7 @@ export class TraceState {
     const implied = this.panel.value === 'waterfall' && !route.peek().params['with']
     return {
       span: trace ? spanId(trace, rowSpan(this.active.value)) : undefined,
+      callee: undefined,
       panel: implied ? undefined : this.panel.value,
       zoom: to - from < (trace?.duration ?? 0) ? `${Math.floor(from)}-${Math.ceil(to)}` : undefined,
       find: this.findText.value.trim(),
@@ -189,7 +191,7 @@ export class TraceState {
   restore(): void {
     const trace = this.trace.peek()
     if (!trace || sourceOf(route.peek()) !== this.source) return
-    const { span = '', panel, zoom = '', find = '', only, with: other } = route.peek().params
+    const { span = '', panel, zoom = '', find = '', only, callee, with: other } = route.peek().params
     const all = Math.max(trace.duration, 1)
     const [from = 0, to = 0] = zoom.split('-').map(Number)
     const flag = ONLY.find(([name]) => name === only)?.[1] ?? 0
@@ -205,7 +207,17 @@ export class TraceState {
       this.matches.value = null
       this.go(asked >= 0 ? asked : Math.max(0, flag === FLAG.critical ? flagged : origin))
     })
-    void this.find(asked < 0)
+    if (span === 'longest') void this.find(false).then(() => this.goToLongestMatch(trace, callee))
+    else void this.find(asked < 0)
+  }
+
+  /** Goes to the match with the most self time, among those that call `callee` if there are any. */
+  private goToLongestMatch(trace: TraceData, callee: string | undefined): void {
+    const matches = Array.from(this.matches.peek() ?? [])
+    if (matches.length === 0 || trace !== this.trace.peek()) return
+    const calls = matches.filter((span) => trace.services[calleeOf(trace, span)] === callee)
+    const { self } = trace
+    this.go((calls.length > 0 ? calls : matches).reduce((a, b) => ((self[b] ?? 0) > (self[a] ?? 0) ? b : a)))
   }
 
   /** Goes to a span wherever it is folded away. */

@@ -1,0 +1,227 @@
+import { useSignal } from '@preact/signals'
+import type { VNode } from 'preact'
+import { duration, number } from '../format'
+import { isService } from '../overview/scope'
+import { serviceClass } from '../parts/common'
+import { addCondition } from '../query'
+import { link } from '../route'
+import type { Cause, Causes, Finding, Spans } from './api'
+import { exampleLink, searchLink } from './links'
+
+const CAUSES = 3
+const FINDINGS = 2
+const OPERATIONS = 12
+
+const TYPES: Record<string, string> = {
+  self_time: 'Self time',
+  call_gap: 'Between caller and callee',
+  call_count: 'Calls per request',
+  errors: 'Errors',
+}
+
+export const seconds = (value: number): string => duration(value * 1e9)
+export const signed = (value: number): string => `${value < 0 ? '−' : '+'}${seconds(Math.abs(value))}`
+
+const UNITS: Record<Finding['unit'], (value: number) => string> = {
+  seconds,
+  calls: number,
+  ratio: (value) => `${number(value * 100)} %`,
+}
+
+/** The response, and the query that selected its observed traces. */
+export interface Shown {
+  found: Causes
+  selection: string
+}
+
+function Operation({ spans }: { spans: Spans }): VNode {
+  return (
+    <span class={serviceClass(spans.service)}>
+      <span class="dot" /> <span class="muted">{spans.service}</span> {spans.operation || 'unnamed'}
+      {spans.peer !== undefined && (
+        <>
+          {' → '}
+          <b>{spans.peer}</b>
+        </>
+      )}
+    </span>
+  )
+}
+
+function Examples(props: { ids: string[]; spans: Spans; label: string; failed?: boolean }): VNode {
+  const { ids, spans, label, failed = false } = props
+  return (
+    <>
+      {ids.map((id, i) => (
+        <a
+          key={id}
+          class="example"
+          href={exampleLink(id, spans, failed)}
+          title={`Trace ${id}`}
+          aria-label={`${label} ${i + 1}`}
+        >
+          {i + 1}
+        </a>
+      ))}
+    </>
+  )
+}
+
+/** Shows the first of a list, and a button for all. */
+function useFirst<T>(list: T[], first: number, what: string): [T[], VNode | false] {
+  const every = useSignal(false)
+  return [
+    every.value ? list : list.slice(0, first),
+    list.length > first && (
+      <button type="button" class="quiet" onClick={() => (every.value = !every.value)}>
+        {every.value ? `First ${first}` : `All ${list.length}`} {what}
+      </button>
+    ),
+  ]
+}
+
+function FindingItem({ finding, found, selection }: Shown & { finding: Finding }): VNode {
+  const { type, concentratedIn: place, addedSeconds, examples } = finding
+  const value = UNITS[finding.unit]
+  return (
+    <li class="finding" title={finding.message}>
+      <div>
+        <Operation spans={finding} />
+        <p>
+          <span class="muted">{TYPES[type] ?? type}:</span> {value(finding.baseline)} →{' '}
+          <b>{value(finding.observed)}</b>
+          {addedSeconds > 0 && <span class="muted">, {signed(addedSeconds)} per request</span>}{' '}
+          {place && (
+            <span class="badge">
+              {number(place.share * 100)} % in {place.attribute} = {place.value}
+            </span>
+          )}
+        </p>
+      </div>
+      <p class="examples">
+        {examples.length > 0 && <span class="muted">Examples</span>}
+        <Examples ids={examples} spans={finding} label="Example" failed={type === 'errors'} />
+        <a href={searchLink(finding, selection, found)}>Search</a>
+      </p>
+    </li>
+  )
+}
+
+function CauseItem({ cause, ...shown }: Shown & { cause: Cause }): VNode {
+  const { found } = shown
+  const [findings, more] = useFirst(cause.findings, FINDINGS, 'findings')
+  const share = cause.score / (found.causes[0]?.score || 1)
+  // A database or queue sends no spans, so it has no charts.
+  const hasSpans = cause.findings.some(
+    ({ service, type }) => service === cause.service || type === 'call_gap',
+  )
+  const from = String(
+    Math.min(found.start, Math.max(found.baselineStart, 2 * found.start - found.end)) * 1000,
+  )
+  const charts = { q: addCondition('', isService(cause.service)), from, to: String(found.end * 1000) }
+  return (
+    <li class={serviceClass(cause.service)}>
+      <header>
+        <h3>
+          <span class="dot" /> {cause.service || 'unnamed'}
+        </h3>
+        <span class="score" aria-hidden="true">
+          <span style={{ width: `${share * 100}%` }} />
+        </span>
+        <span class="muted" title="Scores compare only within this list">
+          score {number(cause.score)}
+        </span>
+        {hasSpans && <a href={link('overview', charts)}>Charts</a>}
+      </header>
+      <ul>
+        {findings.map((finding, i) => (
+          <FindingItem key={i} finding={finding} {...shown} />
+        ))}
+      </ul>
+      {more}
+    </li>
+  )
+}
+
+/** The services that explain the difference, each with its findings. */
+export function Ranking(shown: Shown): VNode {
+  const [causes, more] = useFirst(shown.found.causes, CAUSES, 'causes')
+  return (
+    <section class="card">
+      <h2>
+        Likely causes <span class="muted">A correlation, the strongest first</span>
+      </h2>
+      <ol class="ranking" aria-label="Likely causes">
+        {causes.map((cause) => (
+          <CauseItem key={cause.service} cause={cause} {...shown} />
+        ))}
+      </ol>
+      {more}
+    </section>
+  )
+}
+
+function Bar({ value, most, kind }: { value: number; most: number; kind: 'selected' | 'others' }): VNode {
+  return (
+    <div class={`share share-${kind}`}>
+      <span class="share-bar" style={{ width: `${(value / most) * 100}%` }} />
+      <span class="share-text">{seconds(value)}</span>
+    </div>
+  )
+}
+
+/** Critical time per request by operation, on both sides. */
+export function CriticalPath({ found, selection }: Shown): VNode {
+  const [rows, more] = useFirst(found.criticalPath, OPERATIONS, 'operations')
+  const most = Math.max(1e-9, ...rows.flatMap((row) => [row.baseline, row.observed]))
+  const compared = found.traces > 0 && found.baselineTraces > 0
+  return (
+    <section class="card">
+      <h2>
+        Critical time per request{' '}
+        <span class="muted">What the average request waited for, the largest increase first</span>
+      </h2>
+      <table class="critical" aria-label="Critical time per request">
+        <thead>
+          <tr>
+            <th>Operation</th>
+            <th>
+              <span class="key key-others" /> baseline <span class="key key-selected" /> observed
+            </th>
+            <th class="number">Change</th>
+            <th>Example traces</th>
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row, i) => {
+            const added = row.observed - row.baseline
+            return (
+              <tr key={i}>
+                <td>
+                  <Operation spans={row} /> <span class="muted">({row.kind})</span>
+                </td>
+                <td>
+                  <Bar value={row.baseline} most={most} kind="others" />
+                  <Bar value={row.observed} most={most} kind="selected" />
+                </td>
+                <td class={`number ${compared && added > found.duration * 0.05 ? 'worse' : 'muted'}`}>
+                  {compared && added !== 0 ? signed(added) : '–'}
+                </td>
+                <td>
+                  <p class="examples">
+                    <Examples ids={row.examples} spans={row} label="Example" />
+                    {row.examples.length > 0 && <a href={searchLink(row, selection, found)}>Search</a>}
+                    {row.baselineExamples[0] && (
+                      <a href={exampleLink(row.baselineExamples[0], row, false)}>Baseline</a>
+                    )}
+                  </p>
+                </td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+      {more}
+    </section>
+  )
+}

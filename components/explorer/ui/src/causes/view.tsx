@@ -1,0 +1,165 @@
+import { useSignal } from '@preact/signals'
+import type { VNode } from 'preact'
+import { useEffect } from 'preact/hooks'
+import { withTypedError } from '../api/search'
+import { FilterBar } from '../filter/bar'
+import { QueryFailure } from '../filter/query-failure'
+import { OwnRange } from '../filter/range-picker'
+import { count, duration } from '../format'
+import { readBox, writeBox, type Box } from '../overview/heat'
+import { IconButton } from '../parts/common'
+import { useLoad } from '../parts/load'
+import { currentRange, rangeText, refreshes, type Range } from '../range'
+import { change, link, route } from '../route'
+import { loadCauses, type Causes } from './api'
+import './causes.css'
+import { CriticalPath, Ranking, seconds, signed } from './rows'
+import { readBaseline, readSides, writeBaseline } from './sides'
+
+const EARLIER: [value: string, title: string][] = [
+  ['', 'The time before'],
+  ['1d', 'A day earlier'],
+  ['7d', 'A week earlier'],
+]
+
+function BaselinePicker({ range }: { range: Range }): VNode {
+  const own = useSignal(false)
+  const text = route.value.params['baseline'] ?? ''
+  const chosen = readBaseline(text, range)
+  const choose = (value: string): void => {
+    own.value = value === 'own'
+    if (!own.value) change({ baseline: value })
+  }
+  return (
+    <div class="own-range">
+      <label>
+        Baseline{' '}
+        <select
+          value={own.value ? 'own' : chosen ? text : ''}
+          onChange={(event) => choose(event.currentTarget.value)}
+        >
+          {EARLIER.map(([value, title]) => (
+            <option key={value} value={value}>
+              {title}
+            </option>
+          ))}
+          {chosen && !EARLIER.some(([value]) => value === text) && (
+            <option value={text}>{rangeText(chosen)}</option>
+          )}
+          <option value="own">From … to …</option>
+        </select>
+      </label>
+      {own.value && (
+        <OwnRange
+          range={chosen ?? { start: 2 * range.start - range.end, end: range.start }}
+          onPick={(picked) => choose(writeBaseline(picked))}
+        />
+      )}
+    </div>
+  )
+}
+
+function BoxChip({ box }: { box: Box }): VNode {
+  const { q, from, to, spans } = route.value.params
+  return (
+    <span class="filter">
+      <a href={link('overview', { q, from, to, spans, box: writeBox(box) })}>Box on the heat map</a>
+      <IconButton icon="close" label="Remove the box" onClick={() => change({ box: undefined })} />
+    </span>
+  )
+}
+
+function headline({ status, causes, traces, partial }: Causes): string {
+  if (status === 'changed') return `Most likely cause: ${causes[0]?.service || 'unnamed'}`
+  if (status === 'unchanged')
+    return `No significant change${partial ? ' in the data that could be read' : ''}`
+  return traces === 0 ? 'No traces to compare' : 'Too little data to compare'
+}
+
+/** The result in a sentence, and what was compared. */
+function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
+  const { traces, baselineTraces, status } = found
+  const { q, from, to } = route.value.params
+  const limits = [box?.low && `longer than ${duration(box.low)}`, box?.high && `up to ${duration(box.high)}`]
+  const long = limits.filter(Boolean).join(' and ')
+  const middle = Math.round((found.start + found.end) / 2)
+  const halves = writeBox({ from: middle, to: found.end, low: 0, high: 0 })
+  return (
+    <section class="card verdict">
+      <div role="status">
+        <h2>{headline(found)}</h2>
+        <p class="muted">{found.message}</p>
+      </div>
+      <dl>
+        <dt>
+          <span class="key key-selected" /> Observed
+        </dt>
+        <dd>
+          {traces > 0 && <b>{seconds(found.duration)} on average </b>}
+          {traces > 0 && baselineTraces > 0 && `(${signed(found.duration - found.baselineDuration)}) `}
+          <span class="muted">
+            {count(traces, 'trace')}
+            {long && ` with a span ${long}`}, {rangeText(found)}
+          </span>
+        </dd>
+        <dt>
+          <span class="key key-others" /> Baseline
+        </dt>
+        <dd>
+          {baselineTraces > 0 && <b>{seconds(found.baselineDuration)} on average </b>}
+          <span class="muted">
+            {count(baselineTraces, box ? 'other trace' : 'trace')},{' '}
+            {rangeText({ start: found.baselineStart, end: found.baselineEnd })}
+          </span>
+        </dd>
+      </dl>
+      {status !== 'changed' && (
+        <p class="row-of-buttons">
+          {!box && traces > 0 && (
+            <button type="button" onClick={() => change({ box: halves, spans: 'all' })}>
+              Compare the second half with the first
+            </button>
+          )}
+          <a href={link('overview', { q, from, to })}>Draw a box on the heat map</a>
+        </p>
+      )}
+    </section>
+  )
+}
+
+/** Which service explains that some traces are slower, or fail more often, than others. */
+export function CausesView(): VNode {
+  const { params } = route.value
+  const range = currentRange()
+  const box = readBox(params['box'])
+  const asked = JSON.stringify(params)
+  const loaded = useLoad(`${asked} ${refreshes.value}`, async (signal) => {
+    const sides = readSides(params, range)
+    const found = await withTypedError(params['q'] ?? '', range, signal, loadCauses(sides, signal))
+    return { found, selection: sides.q, box }
+  })
+  useEffect(() => {
+    document.title = 'Causes · Vivace'
+  }, [])
+  const shown = loaded.error === undefined ? loaded.data : undefined
+  return (
+    <div class="page causes">
+      <FilterBar />
+      <header class="state">
+        <h1>Why is it slow?</h1>
+        {box ? <BoxChip box={box} /> : <BaselinePicker range={range} />}
+      </header>
+      {loaded.error !== undefined && !loaded.loading && (
+        <QueryFailure error={loaded.error} retry={loaded.retry} />
+      )}
+      {!shown && loaded.loading && <p class="empty muted">Loading…</p>}
+      {shown && (
+        <div class={`cards ${loaded.loading ? 'stale' : ''}`}>
+          <Verdict found={shown.found} box={shown.box} />
+          {shown.found.causes.length > 0 && <Ranking {...shown} />}
+          {shown.found.criticalPath.length > 0 && <CriticalPath {...shown} />}
+        </div>
+      )}
+    </div>
+  )
+}
