@@ -7,6 +7,11 @@ use vivace_shards::memory;
 const SMALL_VIEW: u64 = 1 << 20;
 const SHARE_BYTES_PER_TRACE: u64 = 256;
 
+/// The same for a view whose IDs one shard compares. All shards share the cache, but the IDs are charged to one, and in a cluster the
+/// split traces must fit into the message of a job.
+const LISTED_VIEW: u64 = 4 << 20;
+const SHARE_BYTES_PER_LISTED_TRACE: u64 = 128;
+
 /// A round has at most so many parts of split traces, and one for each `SHARE_BYTES_PER_PART` of a shard's memory.
 const ROUND_PARTS: u64 = 2 << 20;
 const SHARE_BYTES_PER_PART: u64 = 512;
@@ -46,18 +51,37 @@ pub struct WholeTraceLimits {
 
 impl WholeTraceLimits {
     pub(super) fn new(querier: &Querier, workers: usize) -> Self {
-        let small_view = SMALL_VIEW.min(memory::limit() / SHARE_BYTES_PER_TRACE);
+        Self::of(memory::limit(), querier.cached_ids(), workers)
+    }
+
+    fn of(shard_bytes: u64, cached_ids: u64, workers: usize) -> Self {
+        let small_view = SMALL_VIEW.min(shard_bytes / SHARE_BYTES_PER_TRACE);
+        let listed_view = LISTED_VIEW.min(shard_bytes / SHARE_BYTES_PER_LISTED_TRACE);
         Self {
             small_view,
-            listed_view: small_view.max(querier.cached_ids()),
+            listed_view: small_view.max(listed_view.min(cached_ids)),
             first_units: 8,
             needle_traces: 256,
             newest_traces: small_view / 4,
             ranges: workers.clamp(1, RANGES_AT_ONCE),
             range_traces: 64 << 20,
-            round_parts: ROUND_PARTS.min(memory::limit() / SHARE_BYTES_PER_PART) as usize,
+            round_parts: ROUND_PARTS.min(shard_bytes / SHARE_BYTES_PER_PART) as usize,
             range_others: 1 << 20,
             joined_traces: 1 << 16,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_cache_lists_no_more_ids_than_a_shard_and_a_message_hold() {
+        let listed = |shard_bytes, ids| WholeTraceLimits::of(shard_bytes, ids, 16).listed_view;
+        assert_eq!(listed(256 << 20, 24 << 20), 2 << 20);
+        assert_eq!(listed(u64::MAX, 24 << 20), 4 << 20);
+        assert_eq!(listed(1 << 30, 3 << 20), 3 << 20);
+        assert_eq!(listed(256 << 20, 0), 1 << 20);
     }
 }
