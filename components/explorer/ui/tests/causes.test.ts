@@ -44,6 +44,7 @@ test('three clicks lead from the overview to the faulty service and its slow cal
   const page = await open('overview', FAULT)
   await page.getByRole('button', { name: 'Slowest 5 %' }).click()
   await texts(causes(page).locator('b').first()).toEqual(['stock'])
+  await texts(page.locator('.likely > p')).toEqual([expect.stringContaining('web HTTP GET → stock, +1.3 s')])
   await page.getByRole('link', { name: 'Show causes' }).click()
   await verdict(page).toEqual(['Most likely cause: stock'])
   await texts(path(page).first().locator('td').first()).toEqual(['web HTTP GET → stock (client)'])

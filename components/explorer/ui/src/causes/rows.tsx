@@ -1,12 +1,13 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { duration, number } from '../format'
+import { number } from '../format'
 import { isService } from '../overview/scope'
 import { serviceClass } from '../parts/common'
 import { addCondition } from '../query'
 import { link } from '../route'
 import type { Cause, Causes, Finding, Spans } from './api'
 import { exampleLink, searchLink } from './links'
+import { Operation, seconds, signed } from './parts'
 
 const CAUSES = 3
 const FINDINGS = 2
@@ -19,9 +20,6 @@ const TYPES: Record<string, string> = {
   errors: 'Errors',
 }
 
-export const seconds = (value: number): string => duration(value * 1e9)
-export const signed = (value: number): string => `${value < 0 ? '−' : '+'}${seconds(Math.abs(value))}`
-
 const UNITS: Record<Finding['unit'], (value: number) => string> = {
   seconds,
   calls: number,
@@ -32,20 +30,6 @@ const UNITS: Record<Finding['unit'], (value: number) => string> = {
 export interface Shown {
   found: Causes
   selection: string
-}
-
-function Operation({ spans }: { spans: Spans }): VNode {
-  return (
-    <span class={serviceClass(spans.service)}>
-      <span class="dot" /> <span class="muted">{spans.service}</span> {spans.operation || 'unnamed'}
-      {spans.peer !== undefined && (
-        <>
-          {' → '}
-          <b>{spans.peer}</b>
-        </>
-      )}
-    </span>
-  )
 }
 
 function Examples(props: { ids: string[]; spans: Spans; label: string; failed?: boolean }): VNode {

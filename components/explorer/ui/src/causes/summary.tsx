@@ -3,6 +3,7 @@ import { explain } from '../api/http'
 import { serviceClass } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { loadCauses } from './api'
+import { Operation, signed } from './parts'
 import type { Sides } from './sides'
 
 const SHOWN = 3
@@ -13,14 +14,28 @@ export function CausesSummary({ sides, version }: { sides: Sides; version: strin
   if (error !== undefined && !loading)
     return <p class="muted small">The causes could not be ranked: {explain(error)}</p>
   if (!data) return <p class="muted small">Ranking the causes…</p>
-  if (data.causes.length === 0) return <p class={`muted small ${loading ? 'stale' : ''}`}>{data.message}</p>
+  // The ranking passes over an operation that only the observed traces have; the critical path does not.
+  const [top] = data.traces > 0 && data.baselineTraces > 0 ? data.criticalPath : []
   return (
-    <ol class={`likely ${loading ? 'stale' : ''}`} aria-label="Likely causes">
-      {data.causes.slice(0, SHOWN).map(({ service, findings }) => (
-        <li key={service} class={serviceClass(service)}>
-          <span class="dot" /> <b>{service || 'unnamed'}</b> <span class="muted">{findings[0]?.message}</span>
-        </li>
-      ))}
-    </ol>
+    <div class={`likely ${loading ? 'stale' : ''}`}>
+      {top && top.observed > top.baseline && (
+        <p>
+          Largest increase in critical time: <Operation spans={top} />, {signed(top.observed - top.baseline)}{' '}
+          per request
+        </p>
+      )}
+      {data.causes.length === 0 ? (
+        <p class="muted">{data.message}</p>
+      ) : (
+        <ol aria-label="Likely causes">
+          {data.causes.slice(0, SHOWN).map(({ service, findings }) => (
+            <li key={service} class={serviceClass(service)}>
+              <span class="dot" /> <b>{service || 'unnamed'}</b>{' '}
+              <span class="muted">{findings[0]?.message}</span>
+            </li>
+          ))}
+        </ol>
+      )}
+    </div>
   )
 }

@@ -13,7 +13,8 @@ import { currentRange, rangeText, refreshes, type Range } from '../range'
 import { change, link, route } from '../route'
 import { loadCauses, type Causes } from './api'
 import './causes.css'
-import { CriticalPath, Ranking, seconds, signed } from './rows'
+import { seconds, signed } from './parts'
+import { CriticalPath, Ranking } from './rows'
 import { readBaseline, readSides, writeBaseline } from './sides'
 
 const EARLIER: [value: string, title: string][] = [
