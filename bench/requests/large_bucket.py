@@ -16,7 +16,12 @@ from processes import Cluster, Vivace, merged, start_kafka, wait_for
 DAY, MIB, LARGE = 86_400, 1 << 20, "large"
 LEASE = "vivace_scheduler_lease.json"
 # The blocks stay as they are.
-CONFIG = {"memory": {"limit": "2GiB"}, "overrides": {"defaults": {"compaction": {"compaction_disabled": True}}}}
+CONFIG = {
+    "memory": {"limit": "2GiB"},
+    "overrides": {"defaults": {"compaction": {"compaction_disabled": True}}},
+    # This bucket is too slow to serve 10,000 bloom filters within the default.
+    "querier": {"trace_by_id": {"query_timeout": "5m"}},
+}
 
 
 def polling(seconds):
