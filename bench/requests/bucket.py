@@ -1,13 +1,16 @@
 """An S3 bucket in memory, on loopback, which records every request. A client's access key is taken for its name."""
 
+from __future__ import annotations
+
 import bisect
 import re
 import socketserver
 import threading
 import time
 import zlib
-from collections import namedtuple
+from collections.abc import Callable, Iterable
 from email.utils import formatdate
+from typing import NamedTuple
 from urllib.parse import parse_qsl, unquote
 from xml.sax.saxutils import escape
 
@@ -15,52 +18,72 @@ from xml.sax.saxutils import escape
 PRICES = {"PUT": 5e-6, "LIST": 5e-6, "GET": 4e-7, "DELETE": 0}
 PAGE_KEYS = 1000
 
-# `kind` is a key of PRICES: COPY and POST count as PUT, and HEAD as GET. `size`: the bytes of both bodies.
-Request = namedtuple("Request", "time client kind key size")
-# `content` is bytes, or a function that makes them.
-Object = namedtuple("Object", "content size tag time")
+# Status, headers and body.
+Answer = tuple[int, dict[str, str], bytes]
 
 
-def content_of(stored):
+class Request(NamedTuple):
+    """`kind` is a key of PRICES: COPY and POST count as PUT, and HEAD as GET. `size`: the bytes of both bodies."""
+
+    time: float
+    client: str
+    kind: str
+    key: str
+    size: int
+
+
+class Object(NamedTuple):
+    """`content` is bytes, or a function that makes them."""
+
+    content: bytes | Callable[[], bytes]
+    size: int
+    tag: str
+    time: float
+
+
+def content_of(stored: Object) -> bytes:
     return stored.content() if callable(stored.content) else stored.content
 
 
-def error(status, code):
+def error(status: int, code: str) -> Answer:
     return status, {}, f"<Error><Code>{code}</Code><Message>{code}</Message></Error>".encode()
 
 
 class Bucket:
-    def __init__(self):
-        self.objects, self.keys, self.uploads, self.requests = {}, [], {}, []
+    def __init__(self) -> None:
+        self.objects: dict[str, Object] = {}
+        self.keys: list[str] = []
+        self.uploads: dict[str, dict[int, bytes]] = {}
+        self.requests: list[Request] = []
         self.lock = threading.Lock()
         self.server = Server(("127.0.0.1", 0), Connection)
         self.server.bucket = self
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
-    def config(self, client):
+    def config(self, client: str) -> dict[str, object]:
         endpoint = f"127.0.0.1:{self.server.server_address[1]}"
         s3 = {"bucket": "traces", "endpoint": endpoint, "insecure": True, "forcepathstyle": True, "region": "us-east-1"}
         return {"backend": "s3", "s3": {**s3, "access_key": client, "secret_key": "unchecked"}}
 
-    def load(self, objects):
+    def load(self, objects: Iterable[tuple[str, Object]]) -> None:
         """Adds many objects at once, without requests."""
         with self.lock:
             self.objects.update(objects)
             self.keys = sorted(self.objects)
 
-    def put(self, key, content):
+    def put(self, key: str, content: bytes) -> str:
         if key not in self.objects:
             bisect.insort(self.keys, key)
         self.objects[key] = Object(content, len(content), f'"{zlib.crc32(content):08x}{len(content):x}"', time.time())
         return self.objects[key].tag
 
-    def delete(self, key):
+    def delete(self, key: str) -> None:
         if self.objects.pop(key, None):
             del self.keys[bisect.bisect_left(self.keys, key)]
 
-    def answer(self, method, target, headers, body):
-        path, _, query = target.partition("?")
-        key, query = unquote(path).removeprefix("/traces").lstrip("/"), dict(parse_qsl(query, keep_blank_values=True))
+    def answer(self, method: str, target: str, headers: dict[str, str], body: bytes) -> Answer:
+        path, _, parameters = target.partition("?")
+        key, query = unquote(path).removeprefix("/traces").lstrip("/"), dict(parse_qsl(parameters, keep_blank_values=True))
         with self.lock:
             if "list-type" in query:
                 kind, key, answer = "LIST", query.get("prefix", ""), self.page(query)
@@ -71,7 +94,7 @@ class Bucket:
                 deleted = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
                 kind, answer = "DELETE", (200, {}, f"<DeleteResult>{deleted}</DeleteResult>".encode())
             elif method == "DELETE":
-                if self.uploads.pop(query.get("uploadId"), None) is None:
+                if self.uploads.pop(query.get("uploadId", ""), None) is None:
                     self.delete(key)
                 kind, answer = "DELETE", (204, {}, b"")
             elif "uploads" in query or "uploadId" in query:
@@ -85,7 +108,7 @@ class Bucket:
         self.requests.append(Request(time.time(), client, kind, key, size))
         return answer
 
-    def read(self, key, headers):
+    def read(self, key: str, headers: dict[str, str]) -> Answer:
         stored = self.objects.get(key)
         if not stored:
             return error(404, "NoSuchKey")
@@ -98,7 +121,7 @@ class Bucket:
             return 206, {**about, "Content-Range": f"bytes {first}-{last}/{len(content)}"}, content[first : last + 1]
         return 200, about, content
 
-    def write(self, key, headers, body):
+    def write(self, key: str, headers: dict[str, str], body: bytes) -> Answer:
         stored = self.objects.get(key)
         if "if-none-match" in headers and stored or "if-match" in headers and (not stored or headers["if-match"] != stored.tag):
             return error(412, "PreconditionFailed")
@@ -110,7 +133,7 @@ class Bucket:
         tag = self.put(key, content_of(source))
         return 200, {"ETag": tag}, f"<CopyObjectResult><ETag>{tag}</ETag></CopyObjectResult>".encode()
 
-    def upload(self, key, query, body):
+    def upload(self, key: str, query: dict[str, str], body: bytes) -> Answer:
         if "uploads" in query:
             number = str(len(self.requests)) + f"-{time.time_ns()}"
             self.uploads[number] = {}
@@ -121,11 +144,15 @@ class Bucket:
         tag = self.put(key, b"".join(part for _, part in sorted(self.uploads.pop(query["uploadId"]).items())))
         return 200, {}, f"<CompleteMultipartUploadResult><ETag>{tag}</ETag></CompleteMultipartUploadResult>".encode()
 
-    def page(self, query):
+    def page(self, query: dict[str, str]) -> Answer:
         prefix, after = query.get("prefix", ""), query.get("continuation-token") or query.get("start-after", "")
         at = max(bisect.bisect_left(self.keys, prefix), bisect.bisect_right(self.keys, after))
-        has_more = lambda: at < len(self.keys) and self.keys[at].startswith(prefix)
-        files, folders = [], []
+        files: list[str] = []
+        folders: list[str] = []
+
+        def has_more() -> bool:
+            return at < len(self.keys) and self.keys[at].startswith(prefix)
+
         while has_more() and len(files) + len(folders) < PAGE_KEYS:
             after = self.keys[at]
             name, slash, _ = after[len(prefix) :].partition("/")
@@ -145,6 +172,7 @@ class Bucket:
 
 
 class Server(socketserver.ThreadingTCPServer):
+    bucket: Bucket
     daemon_threads = True
     request_queue_size = 1024
 
@@ -152,9 +180,10 @@ class Server(socketserver.ThreadingTCPServer):
 class Connection(socketserver.StreamRequestHandler):
     """HTTP/1.1 by hand: `http.server` takes three times as long for a request."""
 
+    server: Server
     disable_nagle_algorithm = True
 
-    def handle(self):
+    def handle(self) -> None:
         try:
             while line := self.rfile.readline():
                 method, target, _ = line.decode().split()

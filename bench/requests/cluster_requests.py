@@ -5,10 +5,11 @@ import argparse
 import os
 import re
 import time
-from collections import Counter
+from collections import defaultdict
+from functools import partial
 
-from bucket import PRICES, Bucket
-from processes import FOLDER, Cluster, free_port, start_kafka, wait_for
+from bucket import PRICES, Bucket, Request
+from processes import FOLDER, Cluster, Vivace, free_port, start_kafka, wait_for
 
 DAY, PERIOD = 86_400, 300
 # As in values-distributed.yaml, without the replicas that make no requests.
@@ -27,7 +28,7 @@ SUBJECTS = [
 ]
 
 
-def subject(request):
+def subject(request: Request) -> tuple[str, bool]:
     for pattern, name, is_paced in SUBJECTS:
         if re.match(pattern, request.key):
             return name, is_paced
@@ -35,15 +36,19 @@ def subject(request):
     return re.sub(r"\d+", "N", request.key), request.kind == "PUT"
 
 
-def report(title, requests, seconds, speedup):
-    a_day, commit_readers = Counter(), {one.client for one in requests if subject(one)[0] == COMMITS}
+def report(title: str, requests: list[Request], seconds: float, speedup: int) -> None:
+    a_day: defaultdict[tuple[str, str], float] = defaultdict(float)
+    commit_readers = {one.client for one in requests if subject(one)[0] == COMMITS}
     for request in requests:
         name, is_paced = subject(request)
         a_day[request.kind, name] += DAY / seconds / (speedup if is_paced else 1)
         # A poll lists the tenants and the commits once each. The other listings of commits come by the clock.
         if name == TENANTS and request.client in commit_readers:
             a_day["LIST", COMMITS] -= DAY / seconds * (1 - 1 / speedup)
-    dollars = lambda row: a_day[row] * PRICES[row[0]]
+
+    def dollars(row: tuple[str, str]) -> float:
+        return a_day[row] * PRICES[row[0]]
+
     print(f"{title}, from {len(requests):,} requests in {seconds:.0f} s\n\n| Type | Of | A day | Dollars |\n|---|---|---|---|")
     for row in sorted(a_day, key=dollars, reverse=True):
         print(f"| {row[0]} | {row[1]} | {a_day[row]:,.0f} | {dollars(row):.3f} |")
@@ -53,7 +58,11 @@ def report(title, requests, seconds, speedup):
     print(f"| all | all | {sum(a_day.values()):,.0f} | {sum(map(dollars, a_day)):.3f} |")
 
 
-def start(arguments, bucket, partitions, period):
+def is_listening(member: Vivace) -> bool:
+    return member.call("/ready")[0] != 0
+
+
+def start(arguments: argparse.Namespace, bucket: Bucket, partitions: int, period: int) -> Cluster:
     config = {
         "storage": {"trace": {"blocklist_poll": f"{period}s"}},
         "block_builder": {"consume_cycle_duration": f"{period}s"},
@@ -71,11 +80,11 @@ def start(arguments, bucket, partitions, period):
     upstreams = {"sampler_gateway": nowhere, "query_frontend": nowhere}
     cluster.add("gateway", 3, {"gateway": {"enabled": True, "cluster_key_file": key.name, "upstreams": upstreams}})
     for member in cluster.members.values():
-        wait_for(member.name, lambda: member.call("/ready")[0])
+        wait_for(member.name, partial(is_listening, member))
     return cluster
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
     parser.add_argument("load", choices=["idle", "busy"], help="3 partitions without spans, or 10 with 50 tenants")
@@ -92,7 +101,7 @@ def main():
         wait_for("active partitions", lambda: distributor.send("t0", 1)[0] == 200)
         time.sleep(15)
 
-    def run(periods):
+    def run(periods: int) -> None:
         # In each of four rounds a period, a tenant sends 8 traces for each partition.
         for _ in range(4 * periods):
             due = time.time() + period / 4
@@ -110,4 +119,5 @@ def main():
     report(f"{arguments.load}: {len(cluster.members)} processes", bucket.requests[first:], time.time() - began, arguments.speedup)
 
 
-main()
+if __name__ == "__main__":
+    main()

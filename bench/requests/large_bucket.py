@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Counts the requests, bytes and memory of polls, lookups and searches in a bucket of very many blocks; see README.md."""
 
+from __future__ import annotations
+
 import argparse
 import json
 import os
@@ -8,10 +10,11 @@ import random
 import time
 import uuid
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
 from urllib.parse import urlencode
 
-from bucket import Bucket, Object
-from processes import Cluster, Vivace, merged, start_kafka, wait_for
+from bucket import Bucket, Object, Request, content_of
+from processes import Cluster, Config, Vivace, merged, start_kafka, wait_for
 
 DAY, MIB, LARGE = 86_400, 1 << 20, "large"
 LEASE = "vivace_scheduler_lease.json"
@@ -24,11 +27,11 @@ CONFIG = {
 }
 
 
-def polling(seconds):
+def polling(seconds: int) -> Config:
     return merged(CONFIG, {"storage": {"trace": {"blocklist_poll": f"{seconds}s"}}})
 
 
-def real_blocks(binary, traces):
+def real_blocks(binary: str, traces: int) -> tuple[list[dict[str, Object]], str]:
     """Has the binary write two blocks. Returns the objects of each by name, and a trace that only the second has."""
     bucket = Bucket()
     cuts = {key: "1s" for key in ("flush_check_period", "max_trace_idle", "max_block_duration")}
@@ -44,35 +47,43 @@ def real_blocks(binary, traces):
     return [{path[2]: one for path, one in kept if path[0] == tenant} for tenant in ("hay", "needle")], sent[1][1]
 
 
-def copies(block, tenants, ages):
+def copies(block: dict[str, Object], tenants: Iterable[str], ages: Iterable[float]) -> Iterator[tuple[str, Object]]:
     """The objects of one copy of a block for each tenant and age in seconds."""
-    meta, now = json.loads(block["meta.json"].content), time.time()
+    meta, now = json.loads(content_of(block["meta.json"])), time.time()
     del meta["vivace"]
-    text = lambda at: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(at))
+
+    def text(at: float) -> str:
+        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(at))
+
     for tenant, age in zip(tenants, ages):
         own = {"blockID": str(uuid.uuid4()), "tenantID": tenant, "startTime": text(now - age - 60), "endTime": text(now - age)}
         folder = f"{tenant}/{own['blockID']}"
         yield from ((f"{folder}/{name}", one) for name, one in block.items() if name != "meta.json")
-        content = lambda own=own: json.dumps({**meta, **own}).encode()
+
+        def content(own: dict[str, str] = own) -> bytes:
+            return json.dumps({**meta, **own}).encode()
+
         yield f"{folder}/meta.json", Object(content, block["meta.json"].size, '"meta"', now - age)
 
 
-def row(name, server, requests, seconds):
+def row(name: str, server: Vivace, requests: list[Request], seconds: float) -> None:
     # The documents that every process polls are not part of it.
-    is_polled = lambda key: key.startswith("vivace_") and not key.startswith("vivace_blocklist")
+    def is_polled(key: str) -> bool:
+        return key.startswith("vivace_") and not key.startswith("vivace_blocklist")
+
     requests = [one for one in requests if one.client == server.name and not is_polled(one.key)]
     kinds, size = Counter(one.kind for one in requests), sum(one.size for one in requests)
     counts = " | ".join(f"{kinds[kind]:,}" for kind in ("LIST", "GET", "PUT"))
     print(f"| {name} | {counts} | {size / MIB:,.2f} | {seconds:.2f} | {server.rss() / MIB:,.0f} |", flush=True)
 
 
-def hold_lease(bucket):
+def hold_lease(bucket: Bucket) -> None:
     """For a minute, a server that starts now does no backend work."""
     with bucket.lock:
         bucket.put(LEASE, json.dumps({"holder": "benchmark", "run": uuid.uuid4().hex, "until": ""}).encode())
 
 
-def poll_ends(server):
+def poll_ends(server: Vivace) -> Iterator[float]:
     """Yields when each poll has ended. The log is cheaper to ask than the metrics of thousands of tenants."""
     with open(server.log) as log:
         while True:
@@ -84,7 +95,7 @@ def poll_ends(server):
                 time.sleep(0.05)
 
 
-def queries(binary, bucket, name, wanted):
+def queries(binary: str, bucket: Bucket, name: str, wanted: list[tuple[str, str, str]]) -> None:
     """Measures each query on a server that has just started."""
     for number, (title, path, expected) in enumerate(wanted):
         hold_lease(bucket)
@@ -98,22 +109,29 @@ def queries(binary, bucket, name, wanted):
         server.stop()
 
 
-def build_trace_indexes(binary, bucket, blocks):
+def build_trace_indexes(binary: str, bucket: Bucket, blocks: int) -> int | None:
     """Returns their bytes, or None if the binary builds none."""
     with bucket.lock:
         bucket.delete(LEASE)
     server = Vivace(binary, "indexer", bucket, polling(3600))
     next(poll_ends(server))
     began = time.time()
-    indexes = lambda: [key for key in list(bucket.keys) if key.endswith(".traceindex")]
-    covered = lambda: sum(int(key.removesuffix(".traceindex").rpartition("_")[2]) for key in indexes())
-    last_read = lambda: next((one.time for one in reversed(bucket.requests) if one.key.startswith(LARGE + "/")), began)
+
+    def indexes() -> list[str]:
+        return [key for key in list(bucket.keys) if key.endswith(".traceindex")]
+
+    def covered() -> int:
+        return sum(int(key.removesuffix(".traceindex").rpartition("_")[2]) for key in indexes())
+
+    def last_read() -> float:
+        return next((one.time for one in reversed(bucket.requests) if one.key.startswith(LARGE + "/")), began)
+
     wait_for("trace indexes", lambda: covered() >= blocks or time.time() - last_read() > 70, 1800)
     server.stop()
     return sum(bucket.objects[key].size for key in indexes()) or None
 
 
-def polls(bucket, server, titles, add_blocks, first=0):
+def polls(bucket: Bucket, server: Vivace, titles: list[str | None], add_blocks: Callable[[], None], first: int = 0) -> None:
     """Measures one poll for each title that is not None. New blocks come between any two."""
     for title, seconds in zip(titles, poll_ends(server)):
         last = len(bucket.requests)
@@ -123,7 +141,7 @@ def polls(bucket, server, titles, add_blocks, first=0):
         add_blocks()
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
     parser.add_argument("--blocks", type=int, default=100_000)
@@ -137,7 +155,10 @@ def main():
     arguments = parser.parse_args()
     binary, bucket = arguments.binary, Bucket()
     (hay, needle), trace = real_blocks(binary, arguments.traces)
-    ages = lambda count: (1800 + 13 * DAY * number / count for number in range(count))
+
+    def ages(count: int) -> Iterator[float]:
+        return (1800 + 13 * DAY * number / count for number in range(count))
+
     bucket.load(copies(hay, [LARGE] * (arguments.large - 1), ages(arguments.large)))
     bucket.load(copies(needle, [LARGE], [DAY / 2]))
     print("| What | LIST | GET | PUT | MiB | Seconds | RSS, MiB |\n|---|---|---|---|---|---|---|")
@@ -153,7 +174,10 @@ def main():
 
     others = [f"t{number % (arguments.tenants - 1)}" for number in range(arguments.blocks - arguments.large)]
     bucket.load(copies(hay, others, ages(len(others))))
-    add_blocks = lambda: bucket.load(copies(hay, random.choices(others, k=arguments.new), [0] * arguments.new))
+
+    def add_blocks() -> None:
+        bucket.load(copies(hay, random.choices(others, k=arguments.new), [0] * arguments.new))
+
     if arguments.only in (None, "polls"):
         hold_lease(bucket)
         server = Vivace(binary, "single", bucket, polling(5))
@@ -173,4 +197,5 @@ def main():
         polls(bucket, cluster.members["querier-0"], ["querier, first poll", None, "querier, later poll"], add_blocks)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -1,5 +1,7 @@
 """Starts Vivace and Kafka on loopback, and stops them when the script ends."""
 
+from __future__ import annotations
+
 import atexit
 import itertools
 import json
@@ -15,9 +17,15 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Mapping
+from typing import cast
+
+from bucket import Bucket
+
+Config = Mapping[str, object]
 
 FOLDER = tempfile.mkdtemp(prefix="vivace-requests-")
-STARTED = []
+STARTED: list[subprocess.Popen[bytes]] = []
 # Below the ephemeral ports, which any client may take meanwhile.
 PORTS = itertools.count(random.randrange(10_000, 30_000))
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -25,27 +33,28 @@ signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 
 
 @atexit.register
-def stop_all():
+def stop_all() -> None:
     for process in STARTED:
         process.kill()
         process.wait()
     shutil.rmtree(FOLDER)
 
 
-def launch(name, command):
+def launch(name: str, command: list[str]) -> subprocess.Popen[bytes]:
     environment = {key: value for key, value in os.environ.items() if not re.search("^AWS_|^OTEL_|_PROXY$", key.upper())}
     with open(f"{FOLDER}/{name}.log", "a") as log:
         STARTED.append(subprocess.Popen(command, stdout=log, stderr=log, cwd=FOLDER, env=environment))
     return STARTED[-1]
 
 
-def is_open(port):
+def is_open(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def free_port():
-    for port in PORTS:
+def free_port() -> int:
+    while True:
+        port = next(PORTS)
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))
@@ -54,7 +63,7 @@ def free_port():
                 pass
 
 
-def wait_for(what, is_done, seconds=600):
+def wait_for(what: str, is_done: Callable[[], object], seconds: float = 600) -> None:
     deadline = time.time() + seconds
     while not is_done():
         if time.time() > deadline:
@@ -62,12 +71,12 @@ def wait_for(what, is_done, seconds=600):
         time.sleep(0.2)
 
 
-def merged(base, more):
-    both = {key: merged(base[key], value) for key, value in more.items() if isinstance(base.get(key), dict)}
+def merged(base: Config, more: Config) -> Config:
+    both = {key: merged(cast(Config, base[key]), cast(Config, value)) for key, value in more.items() if isinstance(base.get(key), dict)}
     return {**base, **more, **both}
 
 
-def start_kafka(home):
+def start_kafka(home: str) -> str:
     """Returns the address of one broker."""
     port, controller = free_port(), free_port()
     settings = {
@@ -92,7 +101,7 @@ def start_kafka(home):
 class Vivace:
     """One process with one shard. Its name is its access key."""
 
-    def __init__(self, binary, name, bucket, config, grpc_port=None):
+    def __init__(self, binary: str, name: str, bucket: Bucket, config: Config, grpc_port: int | None = None) -> None:
         self.name, self.port, self.otlp_port, data = name, free_port(), free_port(), f"{FOLDER}/{name}"
         self.log = f"{data}.log"
         listeners = {"http_listen_port": self.port, "grpc_listen_port": grpc_port or free_port()}
@@ -111,7 +120,7 @@ class Vivace:
             json.dump(merged(own, config), file)
         self.process = launch(name, [os.path.abspath(binary), f"-config.file={data}.yaml"])
 
-    def call(self, path, tenant="none", body=None, port=None):
+    def call(self, path: str, tenant: str = "none", body: bytes | None = None, port: int | None = None) -> tuple[int, str]:
         """Returns status and text. The status is 0 if nothing listens."""
         if self.process.poll() is not None:
             with open(self.log) as log:
@@ -126,30 +135,35 @@ class Vivace:
         except OSError as failure:
             return 0, str(failure)
 
-    def wait_until_ready(self):
+    def wait_until_ready(self) -> None:
         wait_for(self.name, lambda: self.call("/ready")[0] == 200)
 
-    def rss(self):
+    def rss(self) -> int:
         with open(f"/proc/{self.process.pid}/status") as status:
-            return int(re.search(r"VmRSS:\s+(\d+)", status.read())[1]) << 10
+            found = re.search(r"VmRSS:\s+(\d+)", status.read())
+        assert found, f"{self.name} has ended"
+        return int(found[1]) << 10
 
-    def send(self, tenant, traces, name="GET /cart", padding=0):
+    def send(self, tenant: str, traces: int, name: str = "GET /cart", padding: int = 0) -> tuple[int, str]:
         """Sends traces of one span, each with `padding` random bytes. Returns the status and one of the IDs."""
         now = time.time_ns()
-        span = lambda: {
-            "traceId": os.urandom(16).hex(),
-            "spanId": os.urandom(8).hex(),
-            "name": name,
-            "startTimeUnixNano": str(now - random.randrange(10**8)),
-            "endTimeUnixNano": str(now),
-            "attributes": [{"key": "padding", "value": {"stringValue": os.urandom(padding).hex()}}],
-        }
+
+        def span() -> dict[str, object]:
+            return {
+                "traceId": os.urandom(16).hex(),
+                "spanId": os.urandom(8).hex(),
+                "name": name,
+                "startTimeUnixNano": str(now - random.randrange(10**8)),
+                "endTimeUnixNano": str(now),
+                "attributes": [{"key": "padding", "value": {"stringValue": os.urandom(padding).hex()}}],
+            }
+
         spans = [span() for _ in range(traces)]
         resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
         body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
-        return self.call("/v1/traces", tenant, body.encode(), self.otlp_port)[0], spans[0]["traceId"]
+        return self.call("/v1/traces", tenant, body.encode(), self.otlp_port)[0], str(spans[0]["traceId"])
 
-    def stop(self):
+    def stop(self) -> None:
         self.process.kill()
         self.process.wait()
 
@@ -157,8 +171,9 @@ class Vivace:
 class Cluster:
     """Processes around one Kafka topic. The first one that is added is the seed of the ring."""
 
-    def __init__(self, binary, bucket, kafka, partitions, config):
-        self.binary, self.bucket, self.members = binary, bucket, {}
+    def __init__(self, binary: str, bucket: Bucket, kafka: str, partitions: int, config: Config) -> None:
+        self.binary, self.bucket = binary, bucket
+        self.members: dict[str, Vivace] = {}
         self.seed, self.grpc_ports = free_port(), {"query-frontend-0": free_port(), "backend-scheduler-0": free_port()}
         frontend, scheduler = (f"127.0.0.1:{port}" for port in self.grpc_ports.values())
         shared = {
@@ -168,11 +183,11 @@ class Cluster:
         }
         self.config = merged(shared, config)
 
-    def add(self, target, replicas=1, config=None):
+    def add(self, target: str, replicas: int = 1, config: Config | None = None) -> None:
         for name in (f"{target}-{number}" for number in range(replicas)):
             port = free_port() if self.members else self.seed
             address = {"bind_addr": ["127.0.0.1"], "bind_port": port, "advertise_addr": "127.0.0.1", "advertise_port": port}
-            own = {
+            own: Config = {
                 "target": target,
                 "memberlist": {**address, "node_name": name, "join_members": [f"127.0.0.1:{self.seed}"]},
                 "live_store": {"ring": {"instance_id": name, "instance_addr": "127.0.0.1"}},

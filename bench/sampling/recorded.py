@@ -22,7 +22,7 @@ FAULTS_IN_CODE = ("return", "exception")
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     ports = [one.getsockname()[1] for one in sockets]
     for one in sockets:
@@ -30,12 +30,12 @@ def free_ports(count):
     return ports
 
 
-def get(port, path, **parameters):
+def get(port: int, path: str, **parameters: object) -> bytes:
     with HTTP.open(f"http://127.0.0.1:{port}{path}?{urllib.parse.urlencode(parameters)}", timeout=60) as response:
-        return response.read()
+        return bytes(response.read())
 
 
-def start(binary, folder, http, grpc, otlp):
+def start(binary: Path, folder: Path, http: int, grpc: int, otlp: int) -> subprocess.Popen[bytes]:
     config = {
         "server": {"http_listen_address": "127.0.0.1", "http_listen_port": http, "grpc_listen_address": "127.0.0.1", "grpc_listen_port": grpc},
         "distributor": {"receivers": {"otlp": {"protocols": {"http": {"endpoint": f"127.0.0.1:{otlp}"}}}}},
@@ -49,7 +49,7 @@ def start(binary, folder, http, grpc, otlp):
         return subprocess.Popen([binary, f"-config.file={folder}/config.yaml"], cwd=folder, stdout=log, stderr=log)
 
 
-def wait_until_ready(server, http, folder):
+def wait_until_ready(server: subprocess.Popen[bytes], http: int, folder: Path) -> bytes:
     deadline = time.monotonic() + 60
     while server.poll() is None and time.monotonic() < deadline:
         try:
@@ -59,7 +59,7 @@ def wait_until_ready(server, http, folder):
     raise SystemExit(f"the server did not become ready:\n{(folder / 'log').read_text()[-2000:]}")
 
 
-def score(binary, data, http, otlp):
+def score(binary: Path, data: Path, http: int, otlp: int) -> None:
     labels, misses = json.loads((data / "labels.json").read_text()), []
     print("| recording | latency faults | first | in the first three |\n|---|---|---|---|")
     for day, (file, baseline_start, baseline_end) in RECORDINGS.items():
@@ -79,7 +79,7 @@ def score(binary, data, http, otlp):
     print("", *misses, sep="\n")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path, help="the vivace binary")
     parser.add_argument("data", type=Path, help="the folder with labels.json and the recordings")
