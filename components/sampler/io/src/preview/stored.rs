@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use foldhash::HashSet;
 use futures_util::{StreamExt as _, stream};
-use vivace_engine::AnswerOptions;
+use vivace_engine::{AnswerOptions, TraceResult};
 use vivace_model::{Partitions, SpanBatchBuilder, TraceId};
 use vivace_policy_store::PolicyApiError;
 use vivace_protocol::internal::{BlockLookup, Caller, Gaps, SearchQuestion};
@@ -116,31 +116,42 @@ impl Run<'_> {
             remembered: Default::default(),
         };
         let jobs = source.search(caller, Rc::new(spec)).await?;
-        let results = stream::iter(jobs.jobs.iter().map(|job| (job.run)()));
-        let (mut results, mut count) = (results.buffered(JOBS_AT_ONCE), 0);
-        let most = self.preview.max_traces().min(STORED_TRACES);
-        while let Some(result) = results.next().await {
-            for trace in result?.0 {
-                let (id, second) = (trace.trace_id, trace.start_unix_nano / NANOS);
-                let spans: f64 = (trace.services.iter())
-                    .map(|one| f64::from(one.spans))
-                    .sum();
-                self.preview.note_traffic(spans, spans * spans);
-                self.first = self.first.into_iter().chain([second]).min();
-                if self.preview.sample().contains(id) {
-                    listed.insert(self.preview.sample().rank(id), (id, second));
+        let (mut stage, mut count) = (jobs.stage, 0);
+        loop {
+            let results = stream::iter(stage.jobs).map(|job| (job.run)());
+            let mut results = results.buffered(JOBS_AT_ONCE);
+            while let Some(result) = results.next().await {
+                for trace in result?.0.into_iter().flatten() {
+                    self.list(&trace, listed);
+                    count += 1;
+                    breathe().await;
                 }
-                if listed.len() > most
-                    && let Some((rank, _)) = listed.pop_last()
-                {
-                    self.end_sample_before(rank);
-                }
-                count += 1;
-                breathe().await;
+            }
+            match stage.next {
+                Some(next) => stage = next.stage.await?,
+                None => break,
             }
         }
         self.missing.add_gaps(&jobs.gaps.get());
         Ok(count)
+    }
+
+    /// Counts a trace as traffic, and lists it if it is in the sample.
+    fn list(&mut self, trace: &TraceResult, listed: &mut Listed) {
+        let (id, second) = (trace.trace_id, trace.start_unix_nano / NANOS);
+        let spans: f64 = (trace.services.iter())
+            .map(|one| f64::from(one.spans))
+            .sum();
+        self.preview.note_traffic(spans, spans * spans);
+        self.first = self.first.into_iter().chain([second]).min();
+        if self.preview.sample().contains(id) {
+            listed.insert(self.preview.sample().rank(id), (id, second));
+        }
+        if listed.len() > self.preview.max_traces().min(STORED_TRACES)
+            && let Some((rank, _)) = listed.pop_last()
+        {
+            self.end_sample_before(rank);
+        }
     }
 }
 
