@@ -27,7 +27,7 @@ function times(rows: Row[]): number[][] {
   trace.path.span.forEach((span, i) => {
     critical[span] = (critical[span] ?? 0) + (trace.path.to[i] ?? 0) - (trace.path.from[i] ?? 0)
   })
-  const found: number[][] = new Array(rows.length)
+  const found: number[][] = rows.map(() => [])
   ordered.forEach(({ name }, i) => (found[Number(name)] = [trace.self[i] ?? NaN, critical[i] ?? NaN]))
   return found
 }
