@@ -122,7 +122,7 @@ impl Run<'_> {
             let mut results = results.buffered(JOBS_AT_ONCE);
             while let Some(result) = results.next().await {
                 for trace in result?.0.into_iter().flatten() {
-                    self.list(&trace, listed);
+                    self.note_stored(&trace, listed);
                     count += 1;
                     breathe().await;
                 }
@@ -137,7 +137,7 @@ impl Run<'_> {
     }
 
     /// Counts a trace as traffic, and lists it if it is in the sample.
-    fn list(&mut self, trace: &TraceResult, listed: &mut Listed) {
+    fn note_stored(&mut self, trace: &TraceResult, listed: &mut Listed) {
         let (id, second) = (trace.trace_id, trace.start_unix_nano / NANOS);
         let spans: f64 = (trace.services.iter())
             .map(|one| f64::from(one.spans))
