@@ -34,7 +34,9 @@ pub use proxy::PushRoute;
 pub use receiver::{Cors, HttpReceiver};
 pub use refusal::Refusal;
 pub use service::DistributorService;
-pub use sink::{KafkaPartitions, PartitionSink, Push, PushError, Pushed, ShardPartitions, Spread};
+pub use sink::{
+    KafkaPartitions, Part, PartitionSink, Push, PushError, Pushed, ShardPartitions, Spread, reroute,
+};
 pub use source::ReceiverLabels;
 pub use split::split;
 pub use tenants::SharedDistributorState;

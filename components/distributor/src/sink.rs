@@ -9,6 +9,7 @@ use std::rc::Rc;
 use vivace_model::{Partitions, SpanBatch};
 
 pub use self::kafka::{KafkaPartitions, Spread};
+pub use self::reroute::{Part, reroute};
 pub use self::shards::ShardPartitions;
 pub use vivace_messages::{PushError, Pushed};
 

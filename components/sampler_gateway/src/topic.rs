@@ -1,17 +1,17 @@
 //! Writes to the adaptive log of a cluster, which is a Kafka topic.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use prometheus::{IntCounter, IntCounterVec};
 use vivace_config::blocks::ingest_log::RecordFormat;
-use vivace_distributor::{KafkaPartitions, PartitionSink, Push, PushError, Pushed, Spread};
+use vivace_distributor::{
+    KafkaPartitions, PartitionSink, Push, PushError, Pushed, Spread, reroute,
+};
 use vivace_kafka::Kafka;
-use vivace_model::{Partitions, SpanBatchBuilder};
-use vivace_sampler_io::{RoutingSchedule, SamplingState};
-use vivace_shards::breathe;
+use vivace_model::Partitions;
+use vivace_sampler_io::SamplingState;
 use vivace_shards::metrics::counter_vec;
 
 use crate::limits::TOPIC_RECORD_BYTES;
@@ -63,37 +63,6 @@ impl TopicSink {
     }
 }
 
-/// Divides the spans of a push among the partitions that the schedule has for them.
-async fn reroute(push: Push, schedule: &RoutingSchedule) -> Result<Vec<Push>, PushError> {
-    let view = push.batch.view();
-    let mut rows_of: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
-    for (trace, rows) in view.trace_runs() {
-        for row in rows {
-            let partitions = schedule.partitions_at(view.span(row).end_unix_nano());
-            let partition = partitions.of_trace(&push.tenant, trace);
-            rows_of.entry(partition).or_default().push(row);
-        }
-        breathe().await;
-    }
-    let (mut parts, mut builder) = (Vec::new(), SpanBatchBuilder::new());
-    for (partition, rows) in rows_of {
-        let batch = if rows.len() == view.span_count() {
-            Some(push.batch.clone())
-        } else {
-            let appended = builder.append_row_ranges(&view, rows.iter().map(|row| *row..row + 1));
-            appended.map_err(|full| PushError::TooLarge(full.to_string()))?;
-            builder.finish()
-        };
-        parts.extend(batch.map(|batch| Push {
-            partition,
-            batch,
-            ..push.clone()
-        }));
-        breathe().await;
-    }
-    Ok(parts)
-}
-
 impl PartitionSink for TopicSink {
     fn partitions(&self, tenant: &str) -> Result<Partitions, PushError> {
         self.topic.partitions(tenant)
@@ -109,8 +78,16 @@ impl PartitionSink for TopicSink {
             if schedule.is_only(self.shared.config().adaptive_traces.partitions) {
                 return self.write(push).await;
             }
-            let parts = reroute(push, &schedule).await?;
-            let written = try_join_all(parts.into_iter().map(|part| self.write(part))).await?;
+            let by_end = |hash, end| schedule.partitions_at(end).of_hash(hash);
+            let parts = reroute(&push.tenant, &push.batch, &by_end).await?;
+            let written = parts.iter().map(|part| {
+                self.write(Push {
+                    partition: part.partition,
+                    batch: part.batch.clone(),
+                    ..push.clone()
+                })
+            });
+            let written = try_join_all(written).await?;
             Ok(Pushed {
                 record_bytes: written.iter().map(|one| one.record_bytes).sum(),
                 ..Pushed::default()

@@ -1,4 +1,4 @@
-//! Splits a batch by the ends of its spans, after a change of the partition ring.
+//! Splits a batch by the ends of its spans, after a change of the partition ring or of the adaptive topic's partitions.
 
 use std::collections::BTreeMap;
 
