@@ -30,15 +30,15 @@ fn forwards(is_http: bool) -> Result {
         &format!("decision: {{wait: 100ms}}\npolicies: [{ERRORS}]"),
     )?;
 
-    // The backend's answer is the client's.
-    let spans: Vec<Span> = (1..=15).map(|trace| Span::child(trace, 1)).collect();
+    // The backend's answer is the client's. Shards admit the parts of a request concurrently, so each part exceeds the limit.
+    let spans: Vec<Span> = (1..=100).map(|trace| Span::child(trace, 1)).collect();
     let partial = post(sampler.otlp_http, "b", &spans)?.json()?;
     let rejected: f64 = partial["partialSuccess"]["rejectedSpans"]
         .as_str()
         .unwrap_or("0")
         .parse()?;
     assert!(rejected > 0.0, "{partial}");
-    assert_eq!(stored(&backend, "b")?, 15.0 - rejected);
+    assert_eq!(stored(&backend, "b")?, 100.0 - rejected);
 
     backend.kill()?;
     assert_eq!(post(sampler.otlp_http, "b", &spans)?.status, 503);
