@@ -26,4 +26,4 @@ pub use error::{Error, Problem, Problems};
 pub use field::{Block, Field, KeyInfo, Reader, Secrets};
 pub use flags::{Command, Invocation};
 pub use load::{EMBEDDED_DEFAULTS, Env, Loaded, Source, View, load};
-pub use overrides::{LimitSource, Resolver, TenantFile, TenantLimits};
+pub use overrides::{LONG_ATTRIBUTES, LimitSource, Resolver, TenantFile, TenantLimits};

@@ -16,3 +16,5 @@ pub const MAX_PROBLEMS: usize = 100;
 pub const MAX_EXPANSION_DEPTH: usize = 32;
 /// Most retention policies of a tenant.
 pub const MAX_RETENTION_POLICIES: usize = 32;
+/// Most key patterns in a tenant's `attribute_limits`.
+pub const MAX_ATTRIBUTE_PATTERNS: usize = 64;

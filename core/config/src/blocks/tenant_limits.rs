@@ -43,6 +43,16 @@ choice! {
 }
 
 block! {
+    /// How long the values of some attributes may be.
+    pub struct AttributeLimit {
+        /// Attribute keys. `*` matches any sequence of characters.
+        keys: Vec<String>;
+        /// String values are truncated to this many bytes. 0 means no limit.
+        max_bytes: u64;
+    }
+}
+
+block! {
     /// Limits of what comes in.
     pub struct IngestionLimits {
         /// `local` applies the rate limit to each distributor; `global` divides it among the healthy distributors. It cannot be
@@ -62,6 +72,14 @@ block! {
         tenant_shard_size: u32;
         /// Attribute keys and values are truncated to this many bytes. 0 means `distributor.max_attribute_bytes`.
         max_attribute_bytes: u64;
+        /// Values of the attributes that hold prompts, completions, stack traces and SQL are truncated to this many bytes, instead
+        /// of `max_attribute_bytes`. 0 gives them no limit of their own.
+        #[effect(own())]
+        max_long_attribute_bytes: u64;
+        /// Limits for the values of attributes by key, at most 64 patterns. The first rule that matches applies, and takes
+        /// precedence over `max_long_attribute_bytes` and `max_attribute_bytes`.
+        #[effect(own())]
+        attribute_limits: Vec<AttributeLimit>;
         /// Minimum latency of ingest requests. Unset means `distributor.artificial_delay`.
         artificial_delay: Option<Duration>;
         /// Send a retry delay with rate limit errors. A per-tenant entry inherits it.
@@ -72,6 +90,13 @@ block! {
 block! {
     /// Limits of queries.
     pub struct ReadLimits {
+        /// Maximum size of the trace in the response to a lookup by ID, in bytes. Unset means `global.max_bytes_per_trace`; 0 means
+        /// no limit.
+        #[effect(own())]
+        max_bytes_per_trace_response: Option<u64>;
+        /// Size budget of `/api/v2/traces/{id}` with `Accept: application/vnd.grafana.llm`, in bytes. 0 means no budget.
+        #[effect(own())]
+        max_bytes_per_llm_response: u64;
         /// Maximum size of a tag values response, in bytes.
         max_bytes_per_tag_values_query: u64 = 1_000_000;
         /// Most local blocks of a query of tag values; 0 = no limit.

@@ -95,6 +95,7 @@ pub fn fatal(config: &Config) -> Vec<Problem> {
     let mut problems = found.0;
     let defaults = &config.overrides.defaults;
     problems.extend(super::retention_policies("overrides.defaults", defaults));
+    problems.extend(super::attribute_limits("overrides.defaults", defaults));
     problems
 }
 

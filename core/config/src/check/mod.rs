@@ -1,6 +1,7 @@
 //! What no single key can tell: contradictions (fatal) and doubtful settings (warnings), configuration.md §1.
 
 mod adaptive_traces;
+mod attribute_limits;
 mod fatal;
 mod gateway;
 mod kafka_receiver;
@@ -10,6 +11,7 @@ mod retention;
 mod unavailable;
 mod warnings;
 
+pub(crate) use attribute_limits::attribute_limits;
 pub use fatal::{TARGETS, fatal, target};
 pub use gateway::is_secure_url;
 pub(crate) use retention::{cut_short, retention_policies};

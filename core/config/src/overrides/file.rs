@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::legacy;
 use crate::blocks::root::Config;
 use crate::blocks::tenant_limits::Limits;
-use crate::check::{Warning, cut_short, retention_policies};
+use crate::check::{Warning, attribute_limits, cut_short, retention_policies};
 use crate::effect;
 use crate::error::{Error, Problem, Problems};
 use crate::field::{Field, Reader, Secrets, read_value};
@@ -109,7 +109,9 @@ impl TenantFile {
             settings: &[],
         };
         for (tenant, limits) in &file.entries {
-            let wrong = retention_policies(&format!("overrides.{tenant}"), limits);
+            let path = format!("overrides.{tenant}");
+            let mut wrong = retention_policies(&path, limits);
+            wrong.extend(attribute_limits(&path, limits));
             problems.extend(wrong.into_iter().map(|problem| Problem {
                 mark: given.mark(&problem.path),
                 ..problem

@@ -5,4 +5,4 @@ pub(crate) mod legacy;
 mod resolve;
 
 pub use file::TenantFile;
-pub use resolve::{LimitSource, Resolver, TenantLimits};
+pub use resolve::{LONG_ATTRIBUTES, LimitSource, Resolver, TenantLimits};

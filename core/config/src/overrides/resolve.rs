@@ -6,8 +6,30 @@ use std::time::Duration;
 
 use super::file::{TenantFile, WILDCARD};
 use crate::blocks::root::Config;
-use crate::blocks::tenant_limits::{Limits, RateStrategy};
+use crate::blocks::tenant_limits::{AttributeLimit, IngestionLimits, Limits, RateStrategy};
 use crate::types::Duration as ConfigDuration;
+
+/// The keys that `max_long_attribute_bytes` applies to: prompts, completions and tool calls, then stack traces, then queries.
+pub const LONG_ATTRIBUTES: &[&str] = &[
+    "gen_ai.*",
+    "llm.*",
+    "ai.*",
+    "input.value",
+    "output.value",
+    "traceloop.entity.*",
+    "retrieval.documents.*",
+    "reranker.*",
+    "embedding.embeddings.*",
+    "tool.*",
+    "langfuse.*",
+    "exception.stacktrace",
+    "exception.message",
+    "code.stacktrace",
+    "error.stack",
+    "db.statement",
+    "db.query.text",
+    "graphql.document",
+];
 
 /// Where a tenant's limits come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +57,16 @@ pub struct TenantLimits {
     pub tenant_shard_size: u32,
     /// Longest attribute key or value in bytes; 0 = no limit.
     pub max_attribute_bytes: u64,
+    /// Limits of values by key, of which the first that matches applies: the tenant's own, then that of [`LONG_ATTRIBUTES`].
+    pub attribute_limits: Arc<[AttributeLimit]>,
     /// Answers take at least this long.
     pub artificial_delay: Option<Duration>,
     /// The pause that a refused client is told; none if it is to be told none.
     pub retry_after: Option<Duration>,
-    /// Most bytes of a trace; 0 = no limit.
+    /// Most bytes of a trace that are stored; 0 = no limit.
     pub max_bytes_per_trace: u64,
+    /// Most bytes of a trace that a lookup returns; 0 = no limit.
+    pub max_bytes_per_trace_response: u64,
     /// All limits, after what falls back to the defaults.
     pub limits: Limits,
 }
@@ -67,6 +93,7 @@ impl TenantLimits {
                 0 => distributor.max_attribute_bytes,
                 own => own,
             },
+            attribute_limits: attribute_limits(ingestion),
             artificial_delay: ingestion
                 .artificial_delay
                 .or(distributor.artificial_delay)
@@ -74,9 +101,21 @@ impl TenantLimits {
             retry_after: positive(distributor.retry_after_on_resource_exhausted)
                 .filter(|_| retry_info),
             max_bytes_per_trace: limits.global.max_bytes_per_trace,
+            max_bytes_per_trace_response: (limits.read.max_bytes_per_trace_response)
+                .unwrap_or(limits.global.max_bytes_per_trace),
             limits,
         }
     }
+}
+
+fn attribute_limits(ingestion: &IngestionLimits) -> Arc<[AttributeLimit]> {
+    let max_bytes = ingestion.max_long_attribute_bytes;
+    let long = (max_bytes > 0).then(|| AttributeLimit {
+        keys: LONG_ATTRIBUTES.iter().map(|key| (*key).into()).collect(),
+        max_bytes,
+    });
+    let own = ingestion.attribute_limits.iter().cloned();
+    own.chain(long).collect()
 }
 
 /// The exceptions to "an entry replaces the defaults as a whole".

@@ -191,3 +191,47 @@ fn entries_can_inherit_the_defaults() {
     );
     assert_eq!(other.limits.forwarders, ["one"]);
 }
+
+#[test]
+fn the_limit_of_responses_follows_that_of_storing_unless_it_is_set() {
+    let config = config(CONFIG);
+    let entry = |read: &str| format!("{{global: {{max_bytes_per_trace: 7}}, read: {{{read}}}}}");
+    let text = format!(
+        "overrides: {{unset: {}, set: {}, zero: {}}}",
+        entry(""),
+        entry("max_bytes_per_trace_response: 3"),
+        entry("max_bytes_per_trace_response: 0")
+    );
+    let resolver = Resolver::new(&config, Some(&tenants(&config, &text)));
+    let limits = ["other", "unset", "set", "zero"]
+        .map(|tenant| resolver.limits(tenant).max_bytes_per_trace_response);
+    assert_eq!(limits, [5_000_000, 7, 3, 0]);
+}
+
+#[test]
+fn own_attribute_limits_go_before_that_of_long_attributes() {
+    let config = config(CONFIG);
+    let text = "overrides: {a: {ingestion: {max_long_attribute_bytes: 9, attribute_limits: [{keys: ['db.*'], max_bytes: 4}]}}}";
+    let resolver = Resolver::new(&config, Some(&tenants(&config, text)));
+    let rules = resolver.limits("a").attribute_limits.iter();
+    let rules: Vec<_> = rules.map(|rule| (&*rule.keys[0], rule.max_bytes)).collect();
+    assert_eq!(rules, [("db.*", 4), ("gen_ai.*", 9)]);
+    assert!(resolver.limits("b").attribute_limits.is_empty());
+
+    let wrong = |rules: &str| {
+        let text = format!("overrides: {{a: {{ingestion: {{attribute_limits: {rules}}}}}}}");
+        let source = Source {
+            name: "o.yaml",
+            text: &text,
+        };
+        let file = TenantFile::parse(source, &config, false, &|_| None);
+        file.unwrap_err().to_string()
+    };
+    let error = wrong("[{keys: [a]}, {max_bytes: 1}]");
+    assert!(
+        error.contains("attribute_limits[1].keys: must be"),
+        "{error}"
+    );
+    let error = wrong(&format!("[{{keys: [{}]}}]", ["a"; 65].join(", ")));
+    assert!(error.contains("65 key patterns exceed"), "{error}");
+}
