@@ -50,8 +50,6 @@ fn block_options(
             BlockVersion::Unset | BlockVersion::VParquet5 => Format::VParquet5,
             BlockVersion::VParquet3 | BlockVersion::VParquet4 => Format::VParquet4,
         },
-        tenant: String::new(),
-        block_id: Uuid::nil(),
         dedicated: dedicated_columns(columns),
         row_group_bytes: block.parquet_row_group_size_bytes,
         // Checked when the configuration was read.
@@ -60,6 +58,7 @@ fn block_options(
         bloom_shard_bytes: block.bloom_filter_shard_size_bytes,
         sidecar: block.write_sidecars,
         build,
+        ..Options::new(Format::VParquet5, "", Uuid::nil())
     }
 }
 
