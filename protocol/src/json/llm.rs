@@ -9,7 +9,7 @@ use super::text::{Object, push_base64, push_double, push_hex, push_list, push_nu
 use crate::pause::STEPS_PER_PAUSE;
 use crate::tempopb::*;
 
-const SERVICE_NAME: &str = "service.name";
+pub(super) const SERVICE_NAME: &str = "service.name";
 
 /// The body of a v2 answer for `Accept: application/vnd.grafana.llm`; `{}` for a trace without spans, unless the answer is partial.
 pub fn to_json_llm(response: &TraceByIdResponse) -> String {
@@ -63,7 +63,7 @@ pub async fn to_json_llm_pausing(response: &TraceByIdResponse, pause: Pause) -> 
     out
 }
 
-async fn push_service(out: &mut String, spans: &ResourceSpans, pause: &mut Pacer) {
+pub(super) async fn push_service(out: &mut String, spans: &ResourceSpans, pause: &mut Pacer) {
     let attributes = spans.resource.as_ref().map_or(&[][..], |r| &r.attributes);
     let mut object = Object::open(out);
     let service = attributes.iter().find_map(|a| match (&*a.key, &a.value) {
@@ -108,7 +108,7 @@ async fn push_service(out: &mut String, spans: &ResourceSpans, pause: &mut Pacer
     object.close();
 }
 
-fn push_span(out: &mut String, span: &Span) {
+pub(super) fn push_span(out: &mut String, span: &Span) {
     let mut object = Object::open(out);
     push_id(object.member("spanId"), &span.span_id);
     if !span.parent_span_id.is_empty() {

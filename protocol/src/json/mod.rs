@@ -5,6 +5,7 @@
 //! includes `<`, `>`, `&` and the two Unicode line separators. Written straight into a `String`.
 
 mod llm;
+mod llm_budget;
 mod query;
 #[cfg(test)]
 mod query_tests;
@@ -14,6 +15,7 @@ mod text;
 mod trace;
 
 pub use llm::{to_json_llm, to_json_llm_pausing};
+pub use llm_budget::{MIN_LLM_BUDGET, to_json_llm_within};
 pub use query::{
     query_instant, query_range, search, search_tag_values, search_tag_values_llm,
     search_tag_values_v2, search_tags, search_tags_v2,
