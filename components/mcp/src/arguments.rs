@@ -10,25 +10,29 @@ use serde_json::{Map, Value, json};
 use vivace_shards::http::Body;
 use vivace_shards::time::unix_nanos;
 
+use crate::limits::VALUE_BYTES;
 use crate::tools::{COMPOSED_DIFF, Tool};
 
 /// The range of a query without `start`.
 const DEFAULT_RANGE_SECONDS: i64 = 3600;
 const CAUSES_RANGE_SECONDS: i64 = 900;
 
-/// Arguments that are strings, and complete.
+/// Arguments that have their types, and are complete.
 pub struct Arguments<'a>(&'a Map<String, Value>);
 
 impl<'a> Arguments<'a> {
     /// Unknown arguments are refused: a model that invents `limit` should not believe that it was applied.
     pub fn checked(tool: &Tool, given: &'a Map<String, Value>) -> Result<Self, String> {
         for (name, value) in given.iter().filter(|(_, value)| !value.is_null()) {
-            if !tool.parameters.iter().any(|known| known.name == name) {
+            let Some(parameter) = tool.parameters.iter().find(|known| known.name == name) else {
                 let known: Vec<_> = tool.parameters.iter().map(|known| known.name).collect();
                 let (tool, known) = (tool.name, known.join(", "));
                 return Err(format!("unknown argument {name:?}; {tool} takes: {known}"));
+            };
+            if parameter.is_number && whole_number(value).is_none() {
+                return Err(format!("argument {name:?} must be a whole number"));
             }
-            if !value.is_string() {
+            if !parameter.is_number && !value.is_string() {
                 return Err(format!("argument {name:?} must be a string"));
             }
         }
@@ -44,6 +48,12 @@ impl<'a> Arguments<'a> {
     pub fn get(&self, name: &str) -> &'a str {
         let text = self.0.get(name).and_then(Value::as_str);
         text.unwrap_or_default().trim()
+    }
+
+    /// Empty if it is not given.
+    fn number(&self, name: &str) -> String {
+        let number = self.0.get(name).and_then(whole_number);
+        number.map(|number| number.to_string()).unwrap_or_default()
     }
 
     /// In Unix seconds.
@@ -122,7 +132,53 @@ impl<'a> Arguments<'a> {
 
     pub fn trace(&self) -> Result<ApiCall, String> {
         let path = format!("/api/v2/traces/{}", self.trace_id("trace_id")?);
-        Ok(ApiCall::get(path, String::new()))
+        let call = ApiCall::get(path, String::new());
+        Ok(call.with("maxBytes", &self.number("max_bytes")))
+    }
+
+    /// A route below that of the trace.
+    fn step(&self, route: &str) -> Result<ApiCall, String> {
+        let path = format!("/api/v2/traces/{}/{route}", self.trace_id("trace_id")?);
+        let mut call = ApiCall::get(path, String::new());
+        for name in ["start", "end"] {
+            if let Some(time) = self.time(name)? {
+                call = call.with(name, &time.to_string());
+            }
+        }
+        let call = call.with("limit", &self.number("limit"));
+        Ok(call.with("cursor", self.get("cursor")))
+    }
+
+    pub fn summary(&self) -> Result<ApiCall, String> {
+        self.step("summary")
+    }
+
+    pub fn children(&self) -> Result<ApiCall, String> {
+        let call = self.step("children")?.with("parent", self.get("parent"));
+        Ok(call.with("group", self.get("group")))
+    }
+
+    pub fn details(&self) -> Result<ApiCall, String> {
+        let mut call = self.step("spans")?.with("filter", self.get("filter"));
+        for (parameter, name) in [("span", "spans"), ("key", "keys")] {
+            for item in self.get(name).split(',') {
+                call = call.with(parameter, item.trim());
+            }
+        }
+        match self.get("view") {
+            "" | "full" => Ok(call.with("maxValueBytes", &VALUE_BYTES.to_string())),
+            "brief" => Ok(call.with("details", "false")),
+            _ => Err(r#"argument "view" must be full or brief"#.to_owned()),
+        }
+    }
+
+    pub fn attribute(&self) -> Result<ApiCall, String> {
+        let call = self.step("spans")?.with("span", self.get("span"));
+        Ok(call
+            .with("attribute", self.get("key"))
+            .with("scope", self.get("scope"))
+            .with("offset", &self.number("offset"))
+            .with("length", &self.number("length")))
     }
 
     pub fn diff(&self) -> Result<ApiCall, String> {
@@ -166,6 +222,11 @@ impl<'a> Arguments<'a> {
     }
 }
 
+/// Some models quote numbers.
+fn whole_number(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
+}
+
 /// A request to the query API.
 pub struct ApiCall {
     method: Method,
@@ -183,6 +244,14 @@ impl ApiCall {
             content_type: "application/x-www-form-urlencoded",
             body: form,
         }
+    }
+
+    /// Adds a parameter to a GET request, unless its value is empty.
+    pub fn with(mut self, name: &str, value: &str) -> Self {
+        if !value.is_empty() {
+            form_urlencoded::Serializer::for_suffix(&mut self.body, 0).append_pair(name, value);
+        }
+        self
     }
 
     /// It keeps the client's `headers` for the query log.

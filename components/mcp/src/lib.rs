@@ -6,6 +6,7 @@ mod manual;
 mod message;
 mod reply;
 mod server;
+mod steps;
 mod tools;
 mod transport;
 

@@ -1,9 +1,10 @@
-//! The tools. Their names and parameters are Tempo's, except those of `find-causes`.
+//! The tools. Their names and parameters are Tempo's, except `find-causes`, the steps through a trace, and `max_bytes`.
 
 use serde_json::{Map, Value, json};
 
 use crate::arguments::{ApiCall, Arguments};
 use crate::manual;
+use crate::steps::Step;
 
 pub const COMPOSED_DIFF: &str = "trace-summary-v0-composed";
 
@@ -19,13 +20,16 @@ pub struct Tool {
 /// Where the text of a result comes from.
 pub enum Source {
     Api(fn(&Arguments<'_>) -> Result<ApiCall, String>),
+    /// A bounded part of a trace.
+    Step(Step, fn(&Arguments<'_>) -> Result<ApiCall, String>),
     Manual(fn(&Arguments<'_>) -> Result<String, String>),
 }
 
-/// All parameters are strings.
 pub struct Parameter {
     pub name: &'static str,
     pub is_required: bool,
+    /// A whole number; otherwise a string.
+    pub is_number: bool,
     description: &'static str,
     /// Empty: any text.
     choices: &'static [&'static str],
@@ -35,6 +39,7 @@ const fn optional(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
         name,
         is_required: false,
+        is_number: false,
         description,
         choices: &[],
     }
@@ -43,6 +48,13 @@ const fn optional(name: &'static str, description: &'static str) -> Parameter {
 const fn required(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
         is_required: true,
+        ..optional(name, description)
+    }
+}
+
+const fn number(name: &'static str, description: &'static str) -> Parameter {
+    Parameter {
+        is_number: true,
         ..optional(name, description)
     }
 }
@@ -64,9 +76,20 @@ const METRICS_QUERY: Parameter = required(
 );
 const EARLIEST: &str = "An RFC 3339 time before that trace. With its end, it speeds up the lookup.";
 const LATEST: &str = "An RFC 3339 time after that trace.";
+const TRACE_ID: Parameter = required("trace_id", "The trace ID in hexadecimal.");
+const TRACE_START: Parameter = optional("start", EARLIEST);
+const TRACE_END: Parameter = optional("end", LATEST);
+const CURSOR: Parameter = optional(
+    "cursor",
+    "The nextCursor of the previous page. Keep the other arguments.",
+);
+const PAGE_LIMIT: Parameter = number(
+    "limit",
+    "The most spans in this page, up to 1000. Default: 100. A page also ends when it is full.",
+);
 
 #[rustfmt::skip]
-pub static TOOLS: [Tool; 10] = [
+pub static TOOLS: [Tool; 14] = [
     Tool {
         name: "traceql-search",
         description: "Find traces with a TraceQL query. Returns some of the matching traces, each with its ID, root span, duration and \
@@ -97,8 +120,13 @@ pub static TOOLS: [Tool; 10] = [
     },
     Tool {
         name: "get-trace",
-        description: "Get all spans of one trace, with their attributes, events and links. The trace is empty if the ID is not found.",
-        parameters: &[required("trace_id", "The trace ID in hexadecimal.")],
+        description: "Get all spans of one trace, with their attributes, events and links. The trace is empty if the ID is not found. \
+            It can be megabytes: if you do not know its size, set max_bytes, or start with get-trace-summary.",
+        parameters: &[
+            TRACE_ID,
+            number("max_bytes", "The most bytes of the result, at least 4096. Long values are shortened to fit, and then spans are \
+                left out; roots, errors and the longest stay. Default: no limit."),
+        ],
         result: ("trace", "2"),
         source: Source::Api(|arguments| arguments.trace()),
     },
@@ -179,6 +207,65 @@ pub static TOOLS: [Tool; 10] = [
         result: ("causes", "1"),
         source: Source::Api(|arguments| arguments.causes()),
     },
+    Tool {
+        name: "get-trace-summary",
+        description: "Summarize a trace of any size in at most 30 KB: its services, errors, critical path, slowest spans, and tokens by \
+            model. Start here to inspect a trace. Each span has a ref for get-span-children and get-span-details.",
+        parameters: &[TRACE_ID, TRACE_START, TRACE_END],
+        result: ("trace-summary", "1"),
+        source: Source::Step(Step::Summary, |arguments| arguments.summary()),
+    },
+    Tool {
+        name: "get-span-children",
+        description: "List the children of a span, or the roots of a trace, in pages of at most 30 KB. Each has the numbers of spans \
+            and errors below it. Siblings that repeat one service and name are folded into groups.",
+        parameters: &[
+            TRACE_ID,
+            optional("parent", "The ref or ID of a span. Default: the top of the trace."),
+            optional("group", "List the spans of this group of the parent's children."),
+            CURSOR,
+            PAGE_LIMIT,
+            TRACE_START,
+            TRACE_END,
+        ],
+        result: ("span-children", "1"),
+        source: Source::Step(Step::Children, |arguments| arguments.children()),
+    },
+    Tool {
+        name: "get-span-details",
+        description: "Get spans of a trace with their attributes, events and links, in order of start, in pages of at most 30 KB. \
+            Values are cut at 1 KB; get-span-attribute reads a whole one.",
+        parameters: &[
+            TRACE_ID,
+            optional("spans", "Up to 100 refs or IDs of spans, separated by commas. Default: all that the filter selects."),
+            optional("filter", "Instead of spans: only the calls of language models, or only errors.").one_of(&["llm", "error"]),
+            optional("keys", "Only these attributes, separated by commas. A final * matches any ending, as in gen_ai.*."),
+            optional("view", "brief leaves out attributes, events and links, so a page has more spans.").one_of(&["full", "brief"]),
+            CURSOR,
+            PAGE_LIMIT,
+            TRACE_START,
+            TRACE_END,
+        ],
+        result: ("span-details", "1"),
+        source: Source::Step(Step::Details, |arguments| arguments.details()),
+    },
+    Tool {
+        name: "get-span-attribute",
+        description: "Read one long attribute of a span, such as a prompt or a stack trace, in parts of at most 30 KB. The newest \
+            messages of a prompt are at its end: use an offset near its size.",
+        parameters: &[
+            TRACE_ID,
+            required("span", "The ref or ID of the span."),
+            required("key", "The attribute's key, without a scope, such as gen_ai.input.messages."),
+            optional("scope", "span, resource, instrumentation, event:N or link:N, where N counts from 0. Default: span."),
+            number("offset", "The first byte. Default: 0."),
+            number("length", "The most bytes. Default: as many as fit."),
+            TRACE_START,
+            TRACE_END,
+        ],
+        result: ("span-attribute", "1"),
+        source: Source::Step(Step::Attribute, |arguments| arguments.attribute()),
+    },
 ];
 
 impl Tool {
@@ -186,7 +273,12 @@ impl Tool {
     pub fn describe(&self) -> Value {
         let mut properties = Map::new();
         for parameter in self.parameters {
-            let mut schema = json!({"type": "string", "description": parameter.description});
+            let kind = if parameter.is_number {
+                "integer"
+            } else {
+                "string"
+            };
+            let mut schema = json!({"type": kind, "description": parameter.description});
             if !parameter.choices.is_empty() {
                 schema["enum"] = parameter.choices.into();
             }
@@ -205,7 +297,7 @@ impl Tool {
     /// The `_meta` of its results.
     pub fn meta(&self) -> Value {
         let encoding = match self.source {
-            Source::Api(_) => "json",
+            Source::Api(_) | Source::Step(..) => "json",
             Source::Manual(_) => "markdown",
         };
         json!({"type": self.result.0, "encoding": encoding, "version": self.result.1})
