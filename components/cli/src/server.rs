@@ -140,6 +140,7 @@ impl Server {
         let hint = match status.as_u16() {
             _ if message.contains("no org id") => "; name a tenant with --tenant",
             401 if !self.has_token => "; use --token-file or set VIVACE_TOKEN",
+            404 if names_what_is_missing(message) => "",
             200 | 300..=399 | 404 | 405 | 415 => {
                 "; check the port and the path of the URL: by default queries go to 3200, OTLP/HTTP to 4318 and OTLP/gRPC to 4317"
             }
@@ -154,6 +155,12 @@ impl Server {
             shorten(&message, MESSAGE_COLUMNS)
         )
     }
+}
+
+/// As opposed to the 404 of a wrong path.
+fn names_what_is_missing(message: &str) -> bool {
+    let subject = message.split_once(" not found").unwrap_or_default().0;
+    matches!(subject, "trace" | "span" | "attribute")
 }
 
 pub fn is_html(headers: &HeaderMap) -> bool {

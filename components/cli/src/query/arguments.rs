@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use reqwest::Url;
 use vivace_api_client::Credentials;
 
@@ -81,7 +81,7 @@ pub struct RangeOptions {
 pub enum Command {
     /// Lists the traces that match a TraceQL query.
     Search(Search),
-    /// Shows a trace as a waterfall.
+    /// Shows a trace as a waterfall, or a large one in steps.
     Trace(Trace),
     /// Lists attribute names, or the values of one attribute.
     Tags(Tags),
@@ -156,8 +156,77 @@ pub struct Trace {
     #[arg(long)]
     pub details: bool,
     /// Leave out spans more than N levels below the root.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with = "step")]
     pub depth: Option<usize>,
+    #[command(flatten)]
+    pub steps: Box<Steps>,
+}
+
+// What is shown of a trace instead of its waterfall.
+#[derive(Debug, Default, Args)]
+#[command(group(ArgGroup::new("step").args(["summary", "children", "span", "filter"])))]
+pub struct Steps {
+    /// Show the services, errors, critical path, slowest spans and tokens of a trace of any size.
+    #[arg(long, conflicts_with_all = ["details", "cursor", "key"])]
+    pub summary: bool,
+    /// List the children of a span; without one, the roots.
+    #[arg(long, value_name = "SPAN", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["details", "key"])]
+    pub children: Option<String>,
+    /// List the spans of this group of the children.
+    #[arg(long, requires = "children", conflicts_with_all = ["summary", "span", "filter"])]
+    pub group: Option<String>,
+    /// Show these spans, separated by commas, with their attributes, events and links.
+    #[arg(long, value_name = "SPAN")]
+    pub span: Option<String>,
+    /// List the calls of language models, or the errors; with --details, as --span does.
+    #[arg(long, value_parser = ["llm", "error"])]
+    pub filter: Option<String>,
+    /// Show only this attribute; a final * matches any ending. Can be repeated.
+    #[arg(long, requires = "step")]
+    pub key: Vec<String>,
+    /// Print the whole value of this attribute of --span.
+    #[arg(long, value_name = "KEY", requires = "span", conflicts_with_all = ["summary", "children", "filter", "key", "limit", "cursor"])]
+    pub attribute: Option<String>,
+    /// Where --attribute is: span, resource, instrumentation, event:N or link:N (default: span).
+    #[arg(long, requires = "attribute")]
+    pub scope: Option<String>,
+    /// The number of spans in a page (default: 100), or of entries in each list of the summary (default: 10).
+    #[arg(long, value_name = "N", requires = "step")]
+    pub limit: Option<u32>,
+    /// Continue where the previous page has ended.
+    #[arg(long, requires = "step", allow_hyphen_values = true)]
+    pub cursor: Option<String>,
+}
+
+impl Steps {
+    /// The route below that of the trace. None: the waterfall.
+    pub fn route(&self) -> Option<&'static str> {
+        let has_spans = self.span.is_some() || self.filter.is_some();
+        let routes = [
+            (self.summary, "summary"),
+            (self.children.is_some(), "children"),
+            (has_spans, "spans"),
+        ];
+        routes.into_iter().find(|(is, _)| *is).map(|(_, name)| name)
+    }
+
+    pub fn parameters(&self) -> Vec<(&'static str, String)> {
+        let single = [
+            ("parent", self.children.clone()),
+            ("group", self.group.clone()),
+            ("span", self.span.clone()),
+            ("filter", self.filter.clone()),
+            ("attribute", self.attribute.clone()),
+            ("scope", self.scope.clone()),
+            ("limit", self.limit.map(|limit| limit.to_string())),
+            ("cursor", self.cursor.clone()),
+        ];
+        let given = (single.into_iter())
+            .filter_map(|(name, value)| Some((name, value.filter(|text| !text.is_empty())?)));
+        given
+            .chain(self.key.iter().map(|key| ("key", key.clone())))
+            .collect()
+    }
 }
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@ mod causes;
 mod chart;
 mod metrics;
 mod search;
+mod steps;
 mod tags;
 mod tree;
 mod values;
@@ -122,6 +123,14 @@ impl Query {
         } else {
             Vec::new()
         };
+        if let Some(route) = options.steps.route() {
+            parameters.extend(options.steps.parameters());
+            let path = ["api", "v2", "traces", &options.id, route];
+            return match options.steps.attribute {
+                Some(_) => self.attribute(&path, parameters).await,
+                None => self.step(options, &path, parameters).await,
+            };
+        }
         parameters.push(("span_pruning", "false".to_owned()));
         let body = self
             .get(&["api", "v2", "traces", &options.id], &parameters)
@@ -144,6 +153,9 @@ impl Query {
                 exit_code(response.status, &response.message),
             )
         };
+        if is_found && code == PARTIAL {
+            tell("note: --summary, --children and --span read a trace of any size");
+        }
         if !is_found {
             let range = if has_range {
                 format!(" {}", self.range)
@@ -157,6 +169,67 @@ impl Query {
         } else {
             FAILURE
         })
+    }
+
+    async fn step(
+        &self,
+        options: &Trace,
+        path: &[&str],
+        mut parameters: Vec<(&str, String)>,
+    ) -> Result<u8, Error> {
+        let wanted = &options.steps;
+        let has_details = options.details || wanted.span.is_some() || !wanted.key.is_empty();
+        if wanted.filter.is_some() && !has_details {
+            parameters.push(("details", "false".to_owned()));
+        }
+        let body = self.server.get(path, &parameters, JSON).await?;
+        let answer: steps::Answer = body.json()?;
+        print(|out| match (self.is_json, wanted.summary, has_details) {
+            (true, ..) => write_json(&String::from_utf8_lossy(&body.0), out),
+            (_, true, _) => steps::write_summary(&answer, self.screen, out),
+            (.., true) => steps::write_details(&answer, out),
+            _ => steps::write_list(&answer, self.screen, out),
+        })?;
+        if answer.is_empty() && !wanted.summary {
+            tell("no spans were found");
+        }
+        for span in &answer.not_found {
+            tell(&format!("warning: span {span} was not found"));
+        }
+        if answer.has_groups() {
+            tell("note: --group GROUP lists the spans of a group");
+        }
+        if answer.changed {
+            tell("note: the trace has changed since the first page");
+        }
+        if let Some(cursor) = &answer.next_cursor {
+            tell(&format!("note: more spans follow; add --cursor {cursor}"));
+        }
+        let is_partial = answer.status == PartialStatus::Partial.name();
+        Ok(warn_if_partial(is_partial, &answer.message))
+    }
+
+    /// Prints one value, a byte range at a time.
+    async fn attribute(&self, path: &[&str], parameters: Vec<(&str, String)>) -> Result<u8, Error> {
+        let mut offset = 0;
+        loop {
+            let mut range = parameters.clone();
+            range.push(("offset", offset.to_string()));
+            let body = self.server.get(path, &range, JSON).await?;
+            let answer: steps::Answer = body.json()?;
+            let mut is_read = false;
+            print(|out| {
+                match self.is_json {
+                    true => write_json(&String::from_utf8_lossy(&body.0), out)?,
+                    false => steps::write_value(&answer, out)?,
+                }
+                out.flush().map(|()| is_read = true)
+            })?;
+            match answer.next_offset {
+                Some(next) if is_read && next > offset => offset = next,
+                _ => return Ok(SUCCESS),
+            }
+        }
     }
 
     async fn tags(&self, options: &Tags) -> Result<u8, Error> {

@@ -295,6 +295,7 @@ mod tests {
             id: "1".to_owned(),
             details: false,
             depth: None,
+            steps: Box::default(),
         };
         let (mut out, screen) = (
             Vec::new(),
@@ -341,6 +342,7 @@ mod tests {
             id: "1".to_owned(),
             details: true,
             depth: None,
+            steps: Box::default(),
         };
         let screen = Screen {
             columns: None,
