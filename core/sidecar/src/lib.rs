@@ -5,6 +5,7 @@ mod data;
 mod directory;
 pub mod limits;
 mod pages;
+mod rice;
 pub mod rollup;
 mod section;
 pub mod tags;

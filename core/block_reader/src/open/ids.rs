@@ -2,10 +2,21 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use vivace_boxed::boxed;
 use vivace_model::TraceId;
+use vivace_pause::Pause;
 
 use super::{OpenBlock, RowGroup};
-use crate::row::Places;
+use crate::error::{Malformed, ReadError};
+use crate::fetch::Fetched;
+use crate::limits::{MAX_PAGE_BYTES, RESERVED_SLOTS};
+use crate::page::Wanted;
+use crate::ranges::Ranges;
+use crate::row::{Places, padded};
+use crate::values::{Budget, Values};
+
+/// `TraceID` is the first leaf in every format.
+const TRACE_ID: usize = 0;
 
 impl RowGroup {
     /// The rows of each page of trace ids, and bounds of their ids. Where a page has none, they are those of the row group or of all ids.
@@ -44,6 +55,44 @@ impl RowGroup {
 }
 
 impl OpenBlock {
+    /// The ID of each of some rows of a row group.
+    #[boxed]
+    pub async fn trace_ids(
+        &self,
+        group: &RowGroup,
+        rows: Range<u32>,
+        ranges: &dyn Ranges,
+        pause: Pause,
+    ) -> Result<Vec<TraceId>, ReadError> {
+        let corrupt = |corrupt| ReadError::Corrupt {
+            file: self.file.clone(),
+            corrupt,
+        };
+        let incomplete = || {
+            let reason = Malformed::new("trace ID count does not match the row count");
+            corrupt(reason.in_column("TraceID", group.range().start))
+        };
+        let (mut fetched, mut budget) = (Fetched::default(), Budget::new(MAX_PAGE_BYTES));
+        self.fetch(group, &[TRACE_ID], rows.clone(), ranges, &mut fetched)
+            .await?;
+        let column = self.column(group, TRACE_ID, &fetched);
+        let (column, count) = (column.ok_or_else(incomplete)?, rows.len());
+        let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, pause);
+        let values = match page.await.map_err(corrupt)?.values {
+            Values::Codes(codes) => {
+                let dictionary = column.dictionary_of(&codes).map_err(corrupt)?;
+                dictionary.and_then(|dictionary| dictionary.resolve(&codes))
+            }
+            values => Some(values),
+        };
+        let id = |bytes: &[u8]| TraceId(bytes.try_into().unwrap_or_else(|_| padded(bytes)));
+        let mut ids = Vec::with_capacity(count.min(RESERVED_SLOTS));
+        if let Some(Values::Bytes(values)) = values {
+            ids.extend(values.iter().map(id));
+        }
+        (ids.len() == count).then_some(ids).ok_or_else(incomplete)
+    }
+
     /// The same block with `TraceID` as its only leaf, which can be read in the row groups that are `wanted`. It is small enough to
     /// keep one for each of many blocks.
     pub fn only_ids(&self, wanted: &dyn Fn(usize) -> bool) -> Self {

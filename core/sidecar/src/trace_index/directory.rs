@@ -238,7 +238,7 @@ impl Directory {
         let here = cursor.wanted.start..cursor.wanted.end.min(page.range.end);
         if !here.is_empty() {
             let blocks = self.blocks.len() as u64;
-            let entries = page.skip_while(|entry| *entry < here.start);
+            let entries = page.entries.skip_while(|entry| *entry < here.start);
             for entry in entries.take_while(|entry| *entry < here.end) {
                 found(entry / blocks, (entry % blocks) as usize);
             }

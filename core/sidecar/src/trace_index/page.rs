@@ -1,7 +1,4 @@
-//! A page: the range of entries that it answers for, their Rice-coded gaps, and a checksum.
-//!
-//! Bits are packed from the least significant one: a gap's quotient in unary (zeros, then a one), then its remainder. The zeros that
-//! fill the page end the sequence.
+//! A page: the range of entries that it answers for, their Rice-coded gaps, zeros that fill it, and a checksum.
 
 use std::ops::Range;
 
@@ -9,6 +6,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::PAGE_BYTES;
 use crate::Damaged;
+use crate::rice::{Decoder, Encoder};
 
 const BYTES: usize = PAGE_BYTES as usize;
 const HEADER_BYTES: usize = 16;
@@ -27,69 +25,57 @@ pub(super) fn word(bytes: &[u8], offset: usize) -> u64 {
 
 /// A page that is being filled.
 pub(super) struct PageWriter {
-    bytes: Box<[u8; BYTES]>,
-    /// Of the payload, in bits.
-    position: u64,
     start: u64,
-    /// The least entry that may follow.
-    next: u64,
-    remainder_bits: u32,
+    payload: Vec<u8>,
+    /// Of the payload, in bits.
+    length: u64,
+    encoder: Encoder,
 }
 
 impl PageWriter {
     pub fn new(remainder_bits: u32) -> Self {
         Self {
-            bytes: Box::new([0; BYTES]),
-            position: 0,
             start: 0,
-            next: 0,
-            remainder_bits,
+            payload: Vec::with_capacity(BYTES),
+            length: 0,
+            encoder: Encoder::new(0, remainder_bits),
         }
     }
 
     /// False: the page is full. An entry that is equal to the last one is left out.
     #[inline]
     pub fn push(&mut self, entry: u64) -> bool {
-        let Some(gap) = entry.checked_sub(self.next) else {
-            assert_eq!(entry + 1, self.next, "entries must ascend");
+        let Some(length) = self.encoder.length_of(entry) else {
+            assert_eq!(entry + 1, self.encoder.next, "entries must ascend");
             return true;
         };
-        let bits = self.remainder_bits;
-        let at = self.position + (gap >> bits);
-        let end = at + 1 + u64::from(bits);
-        if end > PAYLOAD_BITS {
-            return false;
+        let fits = self.length + length <= PAYLOAD_BITS;
+        if fits {
+            self.encoder.push(entry, &mut self.payload);
+            self.length += length;
         }
-        let code = (gap & ((1 << bits) - 1)) << 1 | 1;
-        // The checksum's place is behind the payload, so a word always fits.
-        let offset = HEADER_BYTES + (at / 8) as usize;
-        let joined = word(&self.bytes[..], offset) | code << (at % 8);
-        self.bytes[offset..offset + 8].copy_from_slice(&joined.to_le_bytes());
-        (self.position, self.next) = (end, entry + 1);
-        true
+        fits
     }
 
     /// Appends the page, which has all entries below `end`, and begins the next one there.
     pub fn close(&mut self, end: u64, seed: u64, out: &mut Vec<u8>) {
-        self.bytes[..8].copy_from_slice(&self.start.to_le_bytes());
-        self.bytes[8..HEADER_BYTES].copy_from_slice(&end.to_le_bytes());
-        let body = &self.bytes[..CHECKSUM_AT];
-        out.extend_from_slice(body);
-        out.extend_from_slice(&xxh64(body, seed).to_le_bytes());
-        self.bytes.fill(0);
-        (self.position, self.start, self.next) = (0, end, end);
+        let at = out.len();
+        out.extend(self.start.to_le_bytes());
+        out.extend(end.to_le_bytes());
+        self.encoder.finish(end, &mut self.payload);
+        out.append(&mut self.payload);
+        out.resize(at + CHECKSUM_AT, 0);
+        let checksum = xxh64(&out[at..], seed);
+        out.extend(checksum.to_le_bytes());
+        (self.start, self.length) = (end, 0);
     }
 }
 
-/// A verified page, and its ascending entries.
+/// A verified page.
 pub(super) struct Page<'a> {
     /// It has all entries of the index that are in this range.
     pub range: Range<u64>,
-    payload: &'a [u8],
-    /// In bits.
-    position: usize,
-    next: u64,
-    remainder_bits: u32,
+    pub entries: Decoder<'a>,
 }
 
 impl<'a> Page<'a> {
@@ -100,42 +86,11 @@ impl<'a> Page<'a> {
         if xxh64(&bytes[..CHECKSUM_AT], seed) != word(bytes, CHECKSUM_AT) {
             return Err(Damaged("page checksum mismatch"));
         }
-        Ok(Self {
-            range: word(bytes, 0)..word(bytes, 8),
-            payload: &bytes[HEADER_BYTES..CHECKSUM_AT],
-            position: 0,
-            next: word(bytes, 0),
-            remainder_bits,
-        })
-    }
-
-    /// At least 57 bits from the position on.
-    #[inline]
-    fn window(&self) -> u64 {
-        word(self.payload, self.position / 8) >> (self.position % 8)
-    }
-}
-
-impl Iterator for Page<'_> {
-    type Item = u64;
-
-    #[inline]
-    fn next(&mut self) -> Option<u64> {
-        let from = self.position;
-        let mut window = self.window();
-        while window == 0 {
-            self.position += 56;
-            if self.position >= PAYLOAD_BITS as usize {
-                return None;
-            }
-            window = self.window();
-        }
-        self.position += window.trailing_zeros() as usize + 1;
-        let (quotient, bits) = ((self.position - 1 - from) as u64, self.remainder_bits);
-        let remainder = self.window() & ((1 << bits) - 1);
-        self.position += bits as usize;
-        let entry = self.next.checked_add(quotient << bits | remainder)?;
-        self.next = entry.checked_add(1)?;
-        Some(entry)
+        let (range, payload) = (
+            word(bytes, 0)..word(bytes, 8),
+            &bytes[HEADER_BYTES..CHECKSUM_AT],
+        );
+        let entries = Decoder::new(payload, range.start, remainder_bits);
+        Ok(Self { range, entries })
     }
 }

@@ -245,7 +245,10 @@ fn format_1() {
     let name = "00000000000000000000000000000007_-62135596800_-62135596800_3.traceindex";
     let bytes = include_bytes!("../../tests/data/trace-index-1");
     let object = TraceIndexObject::parse(name, bytes.len() as u64, ZERO_TIME).unwrap();
-    check(&stored_blocks(), &object, bytes);
+    let blocks = stored_blocks();
+    check(&blocks, &object, bytes);
+    let blocks = Vec::from_iter(blocks.iter().map(|(meta, ids)| (meta, &ids[..])));
+    assert!(encode(object.id, &blocks).1[..] == bytes[..]);
 }
 
 #[test]

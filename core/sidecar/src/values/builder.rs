@@ -14,8 +14,8 @@ use super::limits::{
     SEGMENT_BYTES,
 };
 use super::term::{CLASSES, Term};
-use super::{INDEX, pages_of, rice};
-use crate::{ChunkAt, Failure, SectionBuilder, SectionId, Sections};
+use super::{INDEX, pages_of};
+use crate::{ChunkAt, Failure, SectionBuilder, SectionId, Sections, rice};
 
 /// Builds the value index of a block. Its memory does not depend on the size of the block.
 #[derive(Default)]

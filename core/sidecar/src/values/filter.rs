@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::limits::{GOOD_BITS, MAX_BITS, MIN_BITS};
-use super::rice::{self, Decoder};
 use super::term::{CLASSES, Class, Term};
+use crate::rice::{self, Decoder};
 
 /// The range of a filter is so many buckets of equal width, so a hash has the same bucket in all filters. Part of the format.
 pub(super) const BUCKETS: u64 = 512;

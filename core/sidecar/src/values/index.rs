@@ -5,8 +5,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::filter::{BUCKETS, Coding, page_of};
+use super::limits::MAX_REMAINDER_BITS;
 use super::pages_of;
-use super::rice::MAX_REMAINDER_BITS;
 use super::term::{CLASSES, Term};
 use crate::limits::SECTIONS;
 use crate::{Damaged, Decode, SectionId};

@@ -15,6 +15,9 @@ pub const MIN_BITS: u32 = 4;
 /// Long strings and fractions are only included while this many bits remain.
 pub const GOOD_BITS: u32 = 9;
 
+/// The most bits that the remainder of a stored filter may have.
+pub const MAX_REMAINDER_BITS: u32 = 20;
+
 /// A segment ends once its filters take this much. The builder holds one segment, and for a moment two copies of it.
 pub const SEGMENT_BYTES: usize = 4 << 20;
 

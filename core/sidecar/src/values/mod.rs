@@ -10,7 +10,6 @@ mod filter;
 mod index;
 mod limits;
 mod lookup;
-mod rice;
 mod term;
 #[cfg(test)]
 mod tests;

@@ -1,43 +1,78 @@
 //! Ascending integers as Rice-coded gaps. Bits are packed from the least significant one: a gap's quotient in unary (zeros, then a
 //! one), then its remainder. The zeros that pad the last byte end the sequence.
 
-/// Zeros of a quotient that are handled at once. With a remainder they fit the 57 bits of a window.
-const RUN: u32 = 32;
+/// Zeros of a quotient that are handled at once. With a remainder of up to 40 bits they fit the 57 bits of a window.
+const RUN: u32 = 16;
 
-/// The most bits that a remainder may have.
-pub(super) const MAX_REMAINDER_BITS: u32 = 20;
+/// Encodes strictly ascending values one by one.
+pub(crate) struct Encoder {
+    /// The least value that may follow.
+    pub next: u64,
+    bits: u32,
+    /// Bits that do not fill a byte yet, and their number.
+    window: u64,
+    used: u32,
+}
 
-/// Appends strictly ascending values, none below `start`.
-pub(super) fn encode(values: impl Iterator<Item = u64>, start: u64, bits: u32, out: &mut Vec<u8>) {
-    let (mut next, mut window, mut used) = (start, 0_u64, 0);
-    let mut put = |code: u64, length: u32| {
-        window |= code << used;
-        used += length;
-        let bytes = used / 8;
-        let end = out.len() + bytes as usize;
-        out.extend_from_slice(&window.to_le_bytes());
-        out.truncate(end);
-        window >>= bytes * 8;
-        used %= 8;
-    };
-    for value in values {
-        let gap = value - next;
-        next = value + 1;
-        let quotient = gap >> bits;
+impl Encoder {
+    pub fn new(start: u64, bits: u32) -> Self {
+        Self {
+            next: start,
+            bits,
+            window: 0,
+            used: 0,
+        }
+    }
+
+    /// The bits that a value would take. None: it is too low to follow.
+    #[inline]
+    pub fn length_of(&self, value: u64) -> Option<u64> {
+        Some((value.checked_sub(self.next)? >> self.bits) + 1 + u64::from(self.bits))
+    }
+
+    #[inline]
+    pub fn push(&mut self, value: u64, out: &mut Vec<u8>) {
+        let gap = value - self.next;
+        self.next = value + 1;
+        let quotient = gap >> self.bits;
         for _ in 0..quotient / u64::from(RUN) {
-            put(0, RUN);
+            self.put(0, RUN, out);
         }
         let zeros = (quotient % u64::from(RUN)) as u32;
-        let remainder = gap & ((1 << bits) - 1);
-        put((remainder << 1 | 1) << zeros, zeros + 1 + bits);
+        let remainder = gap & ((1 << self.bits) - 1);
+        self.put((remainder << 1 | 1) << zeros, zeros + 1 + self.bits, out);
     }
-    if used > 0 {
-        out.push(window as u8);
+
+    #[inline]
+    fn put(&mut self, code: u64, length: u32, out: &mut Vec<u8>) {
+        self.window |= code << self.used;
+        self.used += length;
+        let bytes = self.used / 8;
+        let end = out.len() + bytes as usize;
+        out.extend_from_slice(&self.window.to_le_bytes());
+        out.truncate(end);
+        self.window >>= bytes * 8;
+        self.used %= 8;
+    }
+
+    /// Ends the sequence, and begins one with no value below `start`.
+    pub fn finish(&mut self, start: u64, out: &mut Vec<u8>) {
+        if self.used > 0 {
+            out.push(self.window as u8);
+        }
+        *self = Self::new(start, self.bits);
     }
 }
 
+/// Appends strictly ascending values, none below `start`.
+pub(crate) fn encode(values: impl Iterator<Item = u64>, start: u64, bits: u32, out: &mut Vec<u8>) {
+    let mut encoder = Encoder::new(start, bits);
+    values.for_each(|value| encoder.push(value, out));
+    encoder.finish(start, out);
+}
+
 /// Decodes any bytes to an ascending sequence.
-pub(super) struct Decoder<'a> {
+pub(crate) struct Decoder<'a> {
     bytes: &'a [u8],
     /// In bits.
     position: usize,
@@ -98,8 +133,8 @@ mod tests {
     fn sequences_round_trip() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..2000 {
-            let (bits, start) = (random.u32(0..=MAX_REMAINDER_BITS), random.u64(..1 << 40));
-            let (mut next, widest) = (start, 1 << (bits + random.u32(..8)));
+            let (bits, start) = (random.u32(0..=40), random.u64(..1 << 40));
+            let (mut next, widest) = (start, 1_u64 << (bits + random.u32(..8)));
             let values: Vec<u64> = (0..random.usize(..40))
                 .map(|_| {
                     next += random.u64(..widest) + 1;
