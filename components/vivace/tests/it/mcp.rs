@@ -83,6 +83,22 @@ fn the_official_sdk_uses_every_tool_and_resource() -> Result {
             "http_listen_port",
         ),
         ("find-causes", json!({}), "insufficient_data"),
+        ("get-trace-summary", json!({"trace_id": SLOW}), "GET /cart"),
+        (
+            "get-span-children",
+            json!({"trace_id": SLOW, "limit": 5}),
+            "GET /cart",
+        ),
+        (
+            "get-span-details",
+            json!({"trace_id": FAST, "spans": &FAST[..16]}),
+            "a/b c",
+        ),
+        (
+            "get-span-attribute",
+            json!({"trace_id": FAST, "span": &FAST[..16], "key": "a/b c", "offset": 1}),
+            r#""dd""#,
+        ),
     ];
     let sent: Vec<_> = calls
         .iter()
@@ -211,6 +227,21 @@ fn tools_take_time_ranges_and_explain_their_failures() -> Result {
             "get-trace",
             json!({"trace_id": SLOW}),
             "max_result_bytes (50000)",
+        ),
+        (
+            "get-span-children",
+            json!({"trace_id": SLOW, "limit": -1}),
+            "whole number",
+        ),
+        (
+            "get-span-children",
+            json!({"trace_id": SLOW, "cursor": "nope"}),
+            "status code 400",
+        ),
+        (
+            "get-trace-summary",
+            json!({"trace_id": "c3"}),
+            "trace not found",
         ),
         (
             "trace-diff",

@@ -1,6 +1,7 @@
 //! `vivace query`, `import` and `vulture` against real servers.
 
 mod import;
+mod large_traces;
 mod query;
 mod vulture;
 

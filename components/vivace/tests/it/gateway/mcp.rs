@@ -23,6 +23,12 @@ fn a_restricted_reader_sees_only_its_spans_through_every_tool() -> Result {
         ("traceql-metrics-range", json!({"query": by_name})),
         ("get-trace", json!({"trace_id": trace_id(1)})),
         (
+            "get-trace",
+            json!({"trace_id": trace_id(1), "max_bytes": 4096}),
+        ),
+        ("get-trace-summary", json!({"trace_id": trace_id(1)})),
+        ("get-span-details", json!({"trace_id": trace_id(1)})),
+        (
             "trace-diff",
             json!({"base_trace_id": trace_id(2), "compare_trace_id": trace_id(1)}),
         ),
