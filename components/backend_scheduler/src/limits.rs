@@ -18,6 +18,10 @@ pub const NARROW_BLOCKS: usize = 4;
 /// One row group of each input of a wide merge, together: the worker holds their dictionaries. [`NARROW_BLOCKS`] inputs may have more.
 pub const WIDE_ROW_GROUP_BYTES: u64 = 256 << 20;
 
+/// Row groups of a job's inputs, counting blocks whose row groups end by their texts. Such a block can be small and have many, and a
+/// footer has room for about 3,000.
+pub const TEXT_ROW_GROUPS: u64 = 2048;
+
 /// New blocks are merged when the oldest ended so long ago, or the newest so long ago: ingest has paused then.
 pub const NEW_BLOCKS_WAIT: Duration = Duration::from_secs(10 * 60);
 pub const NEW_BLOCKS_IDLE: Duration = Duration::from_secs(45);

@@ -33,8 +33,11 @@ impl MergeSlots {
     }
 }
 
+/// A small block of repeated texts counts as much as one of its row groups takes in memory.
 pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
-    let sizes = metas.iter().map(|meta| meta.size);
+    let sizes = metas
+        .iter()
+        .map(|meta| meta.size.max(meta.decoded.row_group_bytes));
     sizes.fold(0, u64::saturating_add)
 }
 

@@ -121,6 +121,10 @@ impl Worker {
         let all: Vec<&BlockMeta> = metas.iter().collect();
         (options.format, options.dedicated) = output_options(&all, &options.dedicated);
         (options.tenant, options.block_id) = (tenant.to_owned(), block);
+        if metas.len() == 1 {
+            // A redaction has to succeed, and makes no row larger.
+            options.bounds = options.bounds.for_any_row();
+        }
         let key = |object| block_object(tenant, block, object);
         let upload = storage.upload(&key(BlockObject::Data));
         let mut sink = Data(upload.map_err(Error::store("create the output block"))?);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
-use vivace_block_writer::{Built, Options, Sink, WriteError, write_block};
+use vivace_block_writer::{Built, EncodeError, Options, Sink, WriteError, write_block};
 use vivace_model::SpanBatch;
 use vivace_shards::disk::{self, File, OpenOptions};
 
@@ -84,6 +84,9 @@ pub(crate) async fn build(
                     path,
                     source,
                 },
+                WriteError::Encode(EncodeError::TraceTooLarge { trace, .. }) => {
+                    Error::TraceTooLarge(trace)
+                }
                 other => Error::Build {
                     tenant: tenant.to_owned(),
                     block,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 use uuid::Uuid;
+use vivace_model::TraceId;
 use vivace_shards::BoxError;
 
 #[derive(Debug, Error)]
@@ -28,6 +29,9 @@ pub enum Error {
         block: Uuid,
         why: String,
     },
+    /// The spans have to be split into several blocks.
+    #[error("trace {0} does not fit into one block")]
+    TraceTooLarge(TraceId),
     /// The store refuses.
     #[error("cannot upload block {block} of tenant {tenant}: {source}")]
     Upload {

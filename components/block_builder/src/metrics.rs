@@ -48,6 +48,7 @@ pub(crate) struct Metrics {
     pub sidecars: IntCounter,
     pub sidecar_bytes: IntCounter,
     pub sidecar_failures: IntCounter,
+    pub splits: IntCounter,
 }
 
 impl Metrics {
@@ -154,6 +155,10 @@ impl Metrics {
             sidecar_failures: counter(
                 "vivace_block_builder_sidecar_failures_total",
                 "New blocks stored without a sidecar because building it failed.",
+            ),
+            splits: counter(
+                "vivace_block_builder_trace_splits_total",
+                "Times that the spans of a section were split because a trace did not fit into one block.",
             ),
             undecodable: counter(
                 "vivace_block_builder_undecodable_records_total",

@@ -15,7 +15,7 @@ use vivace_model::SpanBatch;
 use vivace_shards::disk;
 use vivace_shards::event::Event;
 use vivace_shards::time::{Instant, sleep, timeout};
-use vivace_storage::{Blocklist, Error as StorageError, Storage};
+use vivace_storage::{Blocklist, Error as StorageError, Storage, Update};
 
 use crate::error::Error;
 use crate::limits::{BLOCKS_AT_ONCE, RECORDS_PER_BREATH, RETRY_FIRST, RETRY_MOST};
@@ -209,7 +209,7 @@ impl Inner {
         // All of them get their chance before a failure is told: what is done is found by the next attempt.
         while let Some(done) = blocks.next().await {
             match done {
-                Ok(meta) => metas.push(meta),
+                Ok(of_tenant) => metas.extend(of_tenant),
                 Err(error) => outcome = outcome.and(Err(error)),
             }
         }
@@ -273,14 +273,14 @@ impl Inner {
         Ok(tenants)
     }
 
-    /// One block of a section: there already, or built and uploaded.
+    /// The block of a tenant in a section, with its parts if it was split: there already, or built and uploaded.
     async fn block(
         &self,
         tenant: Box<str>,
         origin: Origin,
         batches: Vec<SpanBatch>,
         again: bool,
-    ) -> Result<BlockMeta, Error> {
+    ) -> Result<Vec<BlockMeta>, Error> {
         let (partition, first) = (u64::from(origin.partition), origin.first_offset);
         let block = id::deterministic(&tenant, partition, first, origin.log);
         let failed = |source: StorageError| Error::Upload {
@@ -292,11 +292,14 @@ impl Inner {
             // The section is the same as then, so a block with a meta is whole.
             let existing = self.existing(&tenant, block).await;
             if let Some(meta) = existing.map_err(failed)? {
-                return Ok(meta);
+                let mut metas = self.parts(&tenant, block).await.map_err(failed)?;
+                metas.push(meta);
+                return Ok(metas);
             }
             // This attempt may leave out traces that have been redacted since, and write fewer objects.
             let deleted = self.deps.storage.delete_sidecar(&tenant, block).await;
             deleted.map_err(failed)?;
+            self.delete_parts(&tenant, block).await.map_err(failed)?;
         }
         let new = NewBlock {
             tenant: &tenant,
@@ -304,7 +307,37 @@ impl Inner {
             origin,
             meta_by: MetaBy::Writer,
         };
-        Ok(self.writer.write(new, batches).await?.meta)
+        Ok(self.writer.write(new, batches).await?.metas)
+    }
+
+    /// The complete blocks that were split off a block.
+    async fn parts(&self, tenant: &str, block: Uuid) -> Result<Vec<BlockMeta>, StorageError> {
+        let mut parts = Vec::new();
+        loop {
+            let next = id::part(block, parts.len() as u32 + 1);
+            match self.existing(tenant, next).await? {
+                Some(meta) => parts.push(meta),
+                None => return Ok(parts),
+            }
+        }
+    }
+
+    /// Removes the parts of an attempt that did not finish: with other settings or redactions, this one may split elsewhere. The last
+    /// goes first, so that the others are still found after a crash.
+    async fn delete_parts(&self, tenant: &str, block: Uuid) -> Result<(), StorageError> {
+        let (storage, parts) = (&self.deps.storage, self.parts(tenant, block).await?);
+        let unfinished = id::part(block, parts.len() as u32 + 1);
+        storage.delete_sidecar(tenant, unfinished).await?;
+        for meta in parts.iter().rev() {
+            storage.delete_sidecar(tenant, meta.block_id).await?;
+            storage.delete_block(tenant, meta.block_id).await?;
+            let update = Update {
+                removed: vec![meta.block_id],
+                ..Update::default()
+            };
+            self.deps.blocklist.update(tenant, update);
+        }
+        Ok(())
     }
 
     /// The meta of a block that is in the bucket, whatever has become of it since.
@@ -348,3 +381,7 @@ impl Drop for Inner {
         self.tell((0, 0));
     }
 }
+
+#[cfg(test)]
+#[path = "service_tests.rs"]
+mod tests;

@@ -1,4 +1,4 @@
-//! Makes one tenant's batches a block in the bucket.
+//! Makes one tenant's batches a block in the bucket, or several if a trace is too large for one.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -6,15 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
-use vivace_block::{BlockMeta, Origin};
-use vivace_block_writer::Options;
+use vivace_block::limits::ROW_BYTES;
+use vivace_block::{BlockMeta, Origin, id};
+use vivace_block_writer::{Options, split};
 use vivace_boxed::boxed;
 use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
-use vivace_shards::BoxError;
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
+use vivace_shards::{BoxError, breathe};
 use vivace_storage::Storage;
 
 use crate::aside::Aside;
@@ -60,9 +61,10 @@ pub struct NewBlock<'t> {
     pub meta_by: MetaBy,
 }
 
-/// A block whose objects are in the bucket.
+/// Blocks whose objects are in the bucket.
+#[derive(Default)]
 pub struct Written {
-    pub meta: BlockMeta,
+    pub metas: Vec<BlockMeta>,
     /// Spans that were left out because their trace had them already.
     pub duplicates: u64,
 }
@@ -150,14 +152,21 @@ impl ShardBlockWriter {
     }
 
     /// Builds a block and uploads it. A failed upload is retried until it succeeds.
+    ///
+    /// Where a trace is too large, the spans are split. Further blocks have the ids `id::part`, in order, and the one with `new.id`
+    /// comes last: once it has its meta, all have.
     #[boxed]
     pub async fn write(
         &self,
         new: NewBlock<'_>,
         batches: Vec<SpanBatch>,
     ) -> Result<Written, Error> {
-        let (started, tenant, block) = (Instant::now(), new.tenant, new.id);
+        let tenant = new.tenant;
         let mut options = (self.options)(tenant);
+        // Only a single span can exceed the bound of rows. It was acknowledged, so it is stored.
+        let row_bytes = options.bounds.row_bytes.min(ROW_BYTES);
+        options.bounds = options.bounds.for_any_row();
+        options.bounds.row_bytes = row_bytes;
         let (mut size, window) = (
             spans_and_end(&batches).await,
             (self.compaction_window)(tenant),
@@ -169,12 +178,54 @@ impl ShardBlockWriter {
         if self.short_lived.borrow_mut().observe(tenant, size, window) {
             (options.sidecar, options.zstd_level) = (false, SHORT_LIVED_ZSTD_LEVEL);
         }
-        let (metrics, has_sidecar) = (&self.metrics, options.sidecar);
-        let built = build(&self.config.folder, tenant, block, &batches, options);
-        let mut local = metrics.write.polls(built).await?;
+        let (mut waiting, mut written) = (vec![batches], Written::default());
+        while let Some(batches) = waiting.pop() {
+            let block = match waiting.is_empty() {
+                true => new.id,
+                false => id::part(new.id, written.metas.len() as u32 + 1),
+            };
+            let started = Instant::now();
+            let built = build(
+                &self.config.folder,
+                tenant,
+                block,
+                &batches,
+                options.clone(),
+            );
+            let built = self.metrics.write.polls(built).await;
+            let local = match built {
+                Err(Error::TraceTooLarge(trace)) => {
+                    self.metrics.splits.inc();
+                    tracing::info!(msg = "splitting a large trace across blocks", tenant, %trace);
+                    let sides = split(batches, trace, breathe).await;
+                    waiting.extend(sides.map_err(|error| Error::Build {
+                        tenant: tenant.to_owned(),
+                        block,
+                        why: error.to_string(),
+                    })?);
+                    continue;
+                }
+                built => built?,
+            };
+            drop(batches);
+            written.duplicates += local.built.duplicates;
+            let completed = self.complete(local, &new, options.sidecar, started);
+            written.metas.push(completed.await);
+        }
+        Ok(written)
+    }
+
+    /// Adds the sidecar to a block, and uploads it.
+    async fn complete(
+        &self,
+        mut local: LocalBlock,
+        new: &NewBlock<'_>,
+        has_sidecar: bool,
+        started: Instant,
+    ) -> BlockMeta {
+        let (metrics, tenant, block) = (&self.metrics, new.tenant, local.built.meta.block_id);
         local.built.meta.origin = Some(new.origin);
         date_if_untimed(&mut local.built.meta);
-        drop(batches);
         if has_sidecar && !local.built.meta.is_small() {
             let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
             local.sidecar = sidecar;
@@ -198,7 +249,7 @@ impl ShardBlockWriter {
             bytes = meta.size,
             seconds = started.elapsed().as_secs_f64(),
         );
-        Ok(Written { meta, duplicates })
+        meta
     }
 
     /// Uploads until it succeeds: the block is built, and giving it up would only mean building it again.

@@ -12,6 +12,11 @@ pub fn deterministic(tenant: &str, partition: u64, start_offset: u64, sequence: 
     Uuid::new_v5(&NAMESPACE, &name)
 }
 
+/// The id of a further block, counted from 1, for spans that do not fit into `block`.
+pub fn part(block: Uuid, number: u32) -> Uuid {
+    Uuid::new_v5(&block, &number.to_le_bytes())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,7 +22,7 @@ mod well_known;
 
 pub use commits::{Commits, Countable, Generation, LogIds, Origin};
 pub use format::{Format, UnknownFormat};
-pub use meta::{BlockMeta, MetaError};
+pub use meta::{BlockMeta, DecodedSizes, MetaError};
 pub use replaces::Replaces;
 pub use time::ZERO_TIME;
 pub use trace_index::TraceIndexObject;

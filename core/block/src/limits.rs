@@ -6,6 +6,13 @@ pub const MAX_META_BYTES: usize = 1 << 20;
 /// Bytes of the largest `data.parquet` that gets no sidecar. The first read of such a file returns all of it.
 pub const SMALL_BLOCK_BYTES: u64 = 64 << 10;
 
+/// Decoded bytes of one trace in one block, beyond which block builders split it and the scheduler does not merge it. A merge takes
+/// three times as much memory, and a search holds the trace's dictionary whole.
+pub const ROW_BYTES: u64 = 48 << 20;
+
+/// Part of the error of a block that would exceed a limit of its readers. The scheduler gets only the text, and does not retry.
+pub const TOO_LARGE: &str = "too large for one block";
+
 /// Entries of `dedicatedColumns`. The slots of version 5 hold 75, but more may stand there.
 pub const MAX_DEDICATED_COLUMNS: usize = 1_000;
 

@@ -66,6 +66,17 @@ pub struct BlockMeta {
     pub replaces: Option<Arc<Replaces>>,
     /// When all of its spans had been received. Only set if `end_time` is later, because a client's clock was ahead.
     pub received_by: Option<DateTime<Utc>>,
+    pub decoded: DecodedSizes,
+}
+
+/// Estimates of what parts of a block take in memory, where its size does not tell: repeated text compresses a hundredfold.
+/// 0: nothing unusual, or not known, as of the blocks of Tempo and of earlier releases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DecodedSizes {
+    /// The largest trace.
+    pub row_bytes: u64,
+    /// The texts of the row group that has most.
+    pub row_group_bytes: u64,
 }
 
 impl BlockMeta {
@@ -95,9 +106,11 @@ impl BlockMeta {
         }
     }
 
-    /// An estimate of the bytes of a full row group. The last one does not count, since it may be nearly empty.
+    /// An estimate of the bytes of a full row group, or of its texts if these take more. The last one does not count, since it may be
+    /// nearly empty.
     pub fn row_group_bytes(&self) -> u64 {
-        self.size / u64::from(self.total_records.saturating_sub(1).max(1))
+        let stored = self.size / u64::from(self.total_records.saturating_sub(1).max(1));
+        stored.max(self.decoded.row_group_bytes)
     }
 
     /// The time from which retention counts: the block's end, but not a time in the future of when its spans were received.
@@ -323,6 +336,7 @@ pub(crate) mod tests {
                 origin: None,
                 replaces: None,
                 received_by: None,
+                decoded: Default::default(),
             }
         })
     }

@@ -64,7 +64,8 @@ fn print_entries<M: SerializeMap>(meta: &BlockMeta, map: &mut M) -> Result<(), M
     if meta.replication_factor != 0 {
         map.serialize_entry("replicationFactor", &meta.replication_factor)?;
     }
-    if meta.origin.is_some() || meta.replaces.is_some() || meta.received_by.is_some() {
+    let is_made = meta.origin.is_some() || meta.replaces.is_some();
+    if is_made || meta.received_by.is_some() || meta.decoded != Default::default() {
         map.serialize_entry("vivace", &Own::of(meta))?;
     }
     Ok(())
@@ -115,6 +116,7 @@ impl<'de> Visitor<'de> for ParsedVisitor {
             origin: None,
             replaces: None,
             received_by: None,
+            decoded: Default::default(),
         };
         while let Some(Key(key)) = map.next_key()? {
             match &*key {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 
-use crate::{BlockMeta, Origin, time};
+use crate::{BlockMeta, DecodedSizes, Origin, time};
 
 /// The blocks that one took the place of. Whoever has it in a list leaves them out, marked or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +31,14 @@ pub(crate) struct Own {
     kept: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     received_by: Option<String>,
+    #[serde(skip_serializing_if = "is_zero")]
+    row_bytes: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    row_group_bytes: u64,
+}
+
+fn is_zero(bytes: &u64) -> bool {
+    *bytes == 0
 }
 
 impl Own {
@@ -43,6 +51,8 @@ impl Own {
             replaces: replaces.map(|replaces| replaces.blocks.clone()),
             kept: replaces.is_some_and(|replaces| replaces.kept),
             received_by: meta.received_by.map(time::print),
+            row_bytes: meta.decoded.row_bytes,
+            row_group_bytes: meta.decoded.row_group_bytes,
         }
     }
 
@@ -55,6 +65,10 @@ impl Own {
         let kept = self.kept;
         meta.replaces = (self.replaces).map(|blocks| Arc::new(Replaces { blocks, kept }));
         meta.received_by = self.received_by.as_deref().and_then(time::parse);
+        meta.decoded = DecodedSizes {
+            row_bytes: self.row_bytes,
+            row_group_bytes: self.row_group_bytes,
+        };
     }
 }
 
@@ -82,6 +96,16 @@ impl<'de> Deserialize<'de> for Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn metas_keep_their_decoded_sizes() {
+        let own = r#""vivace":{"rowBytes":5,"rowGroupBytes":7}"#;
+        let id = Uuid::nil();
+        let json = format!(r#"{{"format":"vParquet5","blockID":"{id}","tenantID":"t",{own}}}"#);
+        let meta = BlockMeta::from_json(json.as_bytes()).unwrap();
+        assert_eq!((meta.decoded.row_bytes, meta.row_group_bytes()), (5, 7));
+        assert!(meta.to_json().ends_with(format!("{own}}}").as_bytes()));
+    }
 
     #[test]
     fn metas_name_what_they_replace() {

@@ -5,17 +5,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use vivace_block::schema::Physical;
 use vivace_boxed::boxed;
 use vivace_pause::Pause;
 
 use crate::error::{Corrupt, Malformed};
 use crate::fetch::Fetched;
 use crate::kept::Content;
-use crate::limits::RESERVED_SLOTS;
+use crate::limits::{RESERVED_SLOTS, WHOLE_DICTIONARY_BYTES};
 use crate::open::{Chunk, Leaf, PageAt, RowGroup};
 use crate::page::{
     Beside, Codec, ColumnPage, Header, MarkedPage, PageKind, RawPage, RowRange, Wanted, dictionary,
-    dictionary_with_pauses,
+    dictionary_with_pauses, picked_entries,
 };
 use crate::thrift::Decoded;
 use crate::values::{Budget, Dictionary};
@@ -190,21 +191,20 @@ impl<'a> ColumnReader<'a> {
     /// The dictionary for some codes: the beginning of a large one is enough, as codes are mostly given in the order in
     /// which values come.
     pub(crate) fn dictionary_of(&self, codes: &[u32]) -> Result<Option<Arc<Dictionary>>, Corrupt> {
-        let most = codes.iter().max().map_or(0, |&code| code as usize + 1);
         match (
             self.dictionary.get(),
             dictionary_range(self.group, self.chunk),
         ) {
             (None, Some(range)) => self
-                .first_entries(range, most)
+                .entries(range, Some(codes))
                 .map(Some)
                 .map_err(|error| error.in_column(&self.leaf.path, self.chunk.start)),
             _ => self.dictionary(),
         }
     }
 
-    /// The dictionary, of a large one at least so many entries.
-    fn first_entries(&self, range: Range<u64>, most: usize) -> Decoded<Arc<Dictionary>> {
+    /// The dictionary, of a large one at least the entries of `codes`. None: all.
+    fn entries(&self, range: Range<u64>, codes: Option<&[u32]>) -> Decoded<Arc<Dictionary>> {
         let kept = self.fetched.kept.as_ref();
         if let Some(Content::Dictionary(dictionary)) = kept.and_then(|kept| kept.get(range.start)) {
             return Ok(Arc::clone(dictionary));
@@ -212,7 +212,16 @@ impl<'a> ColumnReader<'a> {
         let start = range.start;
         let (header, mut bytes) = self.page(range)?;
         let Some(kept) = kept.filter(|kept| header.uncompressed <= kept.most_bytes) else {
-            return Ok(Arc::new(self.parse_dictionary(header, &bytes, most)?));
+            let is_large = header.uncompressed > WHOLE_DICTIONARY_BYTES
+                && (self.chunk.codec, self.leaf.physical) == (Codec::Zstd, Physical::ByteArray);
+            return Ok(Arc::new(match codes {
+                Some(codes) if is_large => picked_entries(header, &bytes, codes)?,
+                Some(codes) => {
+                    let most = codes.iter().max().map_or(0, |&code| code as usize + 1);
+                    self.parse_dictionary(header, &bytes, most)?
+                }
+                None => self.parse_dictionary(header, &bytes, usize::MAX)?,
+            }));
         };
         if self.chunk.codec == Codec::None {
             // Else all that was read with it would stay.
@@ -252,7 +261,7 @@ impl<'a> ColumnReader<'a> {
         }
         let range = dictionary_range(self.group, self.chunk)
             .ok_or_else(|| Malformed::new("dictionary-encoded page without a dictionary"))?;
-        let dictionary = self.first_entries(range, usize::MAX)?;
+        let dictionary = self.entries(range, None)?;
         Ok(self.dictionary.get_or_init(|| dictionary).clone())
     }
 

@@ -40,8 +40,14 @@ pub const MAX_PAGE_INDEX_BYTES: u64 = 128 << 20;
 /// A page header; Tempo's hold bounds of values, each cut to 16 bytes or as long as the value.
 pub const MAX_PAGE_HEADER_BYTES: usize = 8 << 20;
 
-/// A page, decompressed. Dictionaries have no other limit than the row group, which is some 100 MB.
-pub const MAX_PAGE_BYTES: usize = 256 << 20;
+/// A page, decompressed: all that the format allows. Tempo and earlier releases put no bound on dictionaries.
+pub const MAX_PAGE_BYTES: usize = i32::MAX as usize;
+
+/// What a page's header is believed before the bytes are there. Earlier releases read no larger page, so none is written.
+pub const TRUSTED_PAGE_BYTES: usize = 256 << 20;
+
+/// Of a larger dictionary, a lookup keeps only the values of its row.
+pub const WHOLE_DICTIONARY_BYTES: usize = 32 << 20;
 
 /// Level slots of one page: eight bytes can claim two thousand million of them.
 pub const MAX_PAGE_LEVELS: usize = 1 << 26;
@@ -83,7 +89,7 @@ pub const MAX_WINDOW_BYTES: usize = 128 << 20;
 /// together. Half as many save a merge 9 MiB.
 pub const STRETCH_SLOTS: u64 = 384 << 10;
 
-/// The same: all leaves have about as many bytes in them, as compressed.
+/// The same: all leaves have about as many bytes in them, as compressed; and so has the largest leaf, decompressed.
 pub const STRETCH_BYTES: u64 = 8 << 20;
 
 /// The same: bytes that are fetched ahead, besides dictionaries and the rest of pages that were begun.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use thiserror::Error;
+use vivace_block::limits::TOO_LARGE;
 use vivace_block_reader::{Corrupt, Stretch};
 use vivace_model::TraceId;
 
@@ -22,9 +23,16 @@ pub enum EncodeError {
     Order { last: TraceId, next: TraceId },
     #[error("zstd: {0}")]
     Zstd(std::io::Error),
-    /// A trace so large that one leaf of it takes more than a page may have.
-    #[error("page of {0} bytes exceeds the limit of 2 GiB")]
-    PageTooLarge(usize),
+    /// The batches fit into several blocks; see [`crate::split()`].
+    #[error("trace {trace} is {TOO_LARGE}: it exceeds the limit of {limit} bytes")]
+    TraceTooLarge { trace: TraceId, limit: u64 },
+    /// Readers would refuse the block.
+    #[error("the spans are {TOO_LARGE}: {size} {what} exceed the limit of {limit}")]
+    TooLarge {
+        what: &'static str,
+        size: u64,
+        limit: u64,
+    },
     #[error("footer: {0}")]
     Footer(#[from] parquet::errors::ParquetError),
 }
@@ -65,6 +73,13 @@ impl From<EncodeError> for CopyError {
 }
 
 impl EncodeError {
+    pub(crate) fn check(what: &'static str, size: u64, limit: u64) -> Result<(), Self> {
+        match size <= limit {
+            true => Ok(()),
+            false => Err(Self::TooLarge { what, size, limit }),
+        }
+    }
+
     /// The same spans fail again.
     pub fn is_retryable(&self) -> bool {
         false

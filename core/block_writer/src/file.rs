@@ -5,7 +5,8 @@ use chrono::{DateTime, Utc};
 use vivace_block::bloom::BloomBuilder;
 use vivace_block::dedicated::{Assigned, DedicatedColumn};
 use vivace_block::schema::Schema;
-use vivace_block::{BlockMeta, Format, dedicated, index};
+use vivace_block::{BlockMeta, DecodedSizes, Format, dedicated, index};
+use vivace_block_reader::limits::{MAX_CHUNKS, MAX_FOOTER_BYTES, MAX_PAGE_INDEX_BYTES, MAX_PAGES};
 use vivace_model::TraceId;
 use vivace_pause::Pacer;
 
@@ -33,6 +34,8 @@ pub(crate) struct DataFile<'w> {
     /// Those of the row group under construction among them.
     rows: u64,
     rows_of_group: u64,
+    chunks: u64,
+    pages: u64,
 }
 
 /// What was written so far.
@@ -40,6 +43,7 @@ pub(crate) struct DataFile<'w> {
 pub(crate) struct Sums {
     pub(crate) spans: u64,
     pub(crate) duplicates: u64,
+    decoded: DecodedSizes,
     /// Of the first span; 0: none has a time.
     start: u64,
     end: u64,
@@ -76,12 +80,14 @@ impl<'w> DataFile<'w> {
             sink,
             offset: 0,
             waiting: Vec::new(),
-            press: Press::new(options.zstd_level)?,
+            press: Press::new(options.zstd_level, options.bounds.page_bytes)?,
             footer: Footer::new(&schema, options.build)?,
             bloom,
             last_ids: Vec::new(),
             rows: 0,
             rows_of_group: 0,
+            chunks: 0,
+            pages: 0,
         };
         Ok((file, Leaves { schema, assigned }))
     }
@@ -128,6 +134,11 @@ impl<'w> DataFile<'w> {
         if self.offset == 0 {
             self.append(Bytes::from_static(MAGIC)).await?;
         }
+        let pages = chunks.iter().map(|chunk| chunk.pages.len() as u64);
+        self.pages += pages.sum::<u64>();
+        self.chunks += chunks.len() as u64;
+        EncodeError::check("pages", self.pages, MAX_PAGES as u64)?;
+        EncodeError::check("column chunks", self.chunks, MAX_CHUNKS as u64)?;
         let rows = std::mem::take(&mut self.rows_of_group);
         let mut row_group = self.footer.begin(rows, self.offset);
         for chunk in chunks {
@@ -154,11 +165,16 @@ impl<'w> DataFile<'w> {
         }
         let footer = self.footer.finish(self.offset);
         let (footer, footer_size) = footer.map_err(EncodeError::Footer)?;
+        let indexes = footer.len() as u64 - u64::from(footer_size);
+        EncodeError::check("bytes of the footer", footer_size.into(), MAX_FOOTER_BYTES)?;
+        EncodeError::check("bytes of page indexes", indexes, MAX_PAGE_INDEX_BYTES)?;
         let size = self.offset + footer.len() as u64;
         let written = self.sink.append(footer.into()).await;
         written.map_err(WriteError::Sink)?;
         let (options, blooms) = (self.options, self.bloom.finish());
-        let meta = BlockMeta {
+        let notable = options.bounds.notable_bytes();
+        let above = |bytes: u64, least: u64| if bytes > least { bytes } else { 0 };
+        let mut meta = BlockMeta {
             format: options.format.as_str().to_owned(),
             block_id: options.block_id,
             tenant_id: options.tenant.clone(),
@@ -176,6 +192,12 @@ impl<'w> DataFile<'w> {
             origin: None,
             replaces: None,
             received_by: None,
+            decoded: DecodedSizes::default(),
+        };
+        let expected = meta.row_group_bytes().max(notable);
+        meta.decoded = DecodedSizes {
+            row_bytes: above(sums.decoded.row_bytes, notable),
+            row_group_bytes: above(sums.decoded.row_group_bytes, expected),
         };
         Ok(Built {
             meta,
@@ -188,6 +210,13 @@ impl<'w> DataFile<'w> {
 }
 
 impl Sums {
+    /// Notes the estimate of a row, and the texts that its row group has so far.
+    pub(crate) fn weigh(&mut self, row_bytes: u64, text_bytes: u64) {
+        let most = &mut self.decoded;
+        most.row_bytes = most.row_bytes.max(row_bytes);
+        most.row_group_bytes = most.row_group_bytes.max(text_bytes);
+    }
+
     /// Adds a trace.
     pub(crate) fn add(&mut self, spans: usize, start: u64, end: u64) {
         self.spans += spans as u64;

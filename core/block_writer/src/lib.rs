@@ -10,6 +10,7 @@ mod footer;
 pub mod limits;
 mod options;
 mod pool;
+mod split;
 mod table;
 mod trace;
 mod types;
@@ -17,5 +18,6 @@ mod write;
 
 pub use copy::{BlockCopier, CopiedRow};
 pub use error::{CopyError, EncodeError, WriteError};
-pub use options::{Built, Options, Sink};
+pub use options::{Bounds, Built, Options, Sink};
+pub use split::split;
 pub use write::write_block;

@@ -67,3 +67,22 @@ pub const GATHERED_PIECE_SLOTS: usize = 16;
 
 /// Spans of a copied row from which it ends its row group: smaller ones take less memory than a row group of many.
 pub const LARGE_ROW_SPANS: usize = 128 << 10;
+
+/// Bytes of texts after which a row group ends. A dictionary is one page: a search for one value holds all of them.
+pub const DICTIONARY_BYTES: u64 = 16 << 20;
+
+/// The estimate of a row that a lookup can still decode. Only merges of blocks that do not state their largest row come near it.
+pub const MAX_ROW_BYTES: u64 = 384 << 20;
+
+/// What a span and a value add to the estimate of a row, besides their texts.
+pub const SPAN_BYTES: u64 = 64;
+pub const VALUE_BYTES: u64 = 4;
+
+/// A page is compressed with a long window if texts of at least so many bytes make up one in `LONG_SHARE` of its bytes.
+pub const LONG_TEXT_BYTES: usize = 1024;
+pub const LONG_SHARE: usize = 4;
+
+/// That window holds so many of the longest text, within these powers of two. RFC 8878 asks every decoder to support 8 MiB.
+pub const WINDOW_TEXTS: usize = 8;
+pub const LEAST_WINDOW_LOG: u32 = 20;
+pub const MOST_WINDOW_LOG: u32 = 23;

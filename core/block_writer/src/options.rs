@@ -7,6 +7,9 @@ use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, Format};
+use vivace_block_reader::limits::{MAX_PAGE_BYTES, TRUSTED_PAGE_BYTES};
+
+use crate::limits::{DICTIONARY_BYTES, MAX_ROW_BYTES};
 
 /// What block to write.
 #[derive(Clone, Debug)]
@@ -19,6 +22,7 @@ pub struct Options {
     pub dedicated: Vec<DedicatedColumn>,
     /// Estimated bytes (block-format.md §3.1) above which a row group ends.
     pub row_group_bytes: u64,
+    pub bounds: Bounds,
     /// 1 to 22.
     pub zstd_level: i32,
     /// Share of ids that a bloom filter may find by mistake, above 0 and below 1.
@@ -31,6 +35,49 @@ pub struct Options {
     pub build: &'static str,
 }
 
+/// How large the parts of a block get before compression, so that readers and merges can hold them.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// Bytes of texts after which a row group ends.
+    pub dictionary_bytes: u64,
+    /// A trace of several spans that is estimated to take more fails the block.
+    pub row_bytes: u64,
+    /// A larger page fails the block.
+    pub page_bytes: usize,
+}
+
+impl Default for Bounds {
+    fn default() -> Self {
+        Self {
+            dictionary_bytes: DICTIONARY_BYTES,
+            row_bytes: MAX_ROW_BYTES,
+            page_bytes: TRUSTED_PAGE_BYTES,
+        }
+    }
+}
+
+impl Bounds {
+    /// For rows that are stored already: writing one again must not fail, whatever its size.
+    #[must_use]
+    pub fn for_any_row(self) -> Self {
+        Self {
+            row_bytes: u64::MAX,
+            page_bytes: MAX_PAGE_BYTES,
+            ..self
+        }
+    }
+
+    /// Smaller rows and row groups are not mentioned in the meta.
+    pub(crate) fn notable_bytes(self) -> u64 {
+        self.dictionary_bytes / 16
+    }
+
+    /// A merge weighs the rows of a leaf if it copies so many bytes of it at once, which ordinary spans don't reach.
+    pub(crate) fn weighed_bytes(self) -> u64 {
+        self.dictionary_bytes / 4
+    }
+}
+
 impl Options {
     /// With Tempo's defaults.
     pub fn new(format: Format, tenant: &str, block_id: Uuid) -> Self {
@@ -40,6 +87,7 @@ impl Options {
             block_id,
             dedicated: vivace_block::dedicated::default_columns(),
             row_group_bytes: 100_000_000,
+            bounds: Bounds::default(),
             zstd_level: 3,
             bloom_false_positive: 0.01,
             bloom_shard_bytes: 102_400,

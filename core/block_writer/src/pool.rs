@@ -1,5 +1,6 @@
 //! The texts of all batches, each once, by number.
 
+use std::cell::Cell;
 use std::hash::BuildHasher;
 
 use foldhash::fast::RandomState;
@@ -30,6 +31,7 @@ pub(crate) struct Pool<'b> {
     texts: Vec<&'b str>,
     slots: HashTable<Slot>,
     state: RandomState,
+    stored: Cell<u64>,
 }
 
 impl<'b> Pool<'b> {
@@ -38,6 +40,7 @@ impl<'b> Pool<'b> {
             texts: Vec::new(),
             slots: HashTable::new(),
             state: RandomState::default(),
+            stored: Cell::new(0),
         };
         pool.number("");
         pool
@@ -71,6 +74,18 @@ impl<'b> Pool<'b> {
         let same = |slot: &Slot| slot.hash == hash && self.texts[slot.text as usize] == text;
         let found = self.slots.find(spread(hash), same);
         found.map_or(Text::EMPTY, |slot| Text(slot.text))
+    }
+
+    /// Counts bytes that a leaf has to hold: a text that is new in its dictionary, a text without one, or elements of an array.
+    #[inline]
+    pub(crate) fn store(&self, bytes: usize) {
+        self.stored.set(self.stored.get() + bytes as u64);
+    }
+
+    /// All bytes that were counted.
+    #[inline]
+    pub(crate) fn stored(&self) -> u64 {
+        self.stored.get()
     }
 
     #[inline]

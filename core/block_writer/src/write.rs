@@ -19,6 +19,9 @@ use crate::{Built, EncodeError, Options, Sink, WriteError};
 /// `data.parquet` goes to the sink, chunk by chunk; the other objects are returned. Besides the batches, memory is needed for one encoded
 /// row group, one page of each leaf, the place of each distinct text, and the footer. `pause` is awaited after every page and every few
 /// spans.
+///
+/// # Errors
+/// [`EncodeError::TraceTooLarge`] if the batches have to be split.
 #[boxed]
 pub async fn write_block(
     batches: &[SpanBatch],
@@ -56,6 +59,8 @@ pub async fn write_block(
     let mut sums = Sums::default();
     let mut estimate = 0;
     let mut last = None;
+    // What was stored before the row group.
+    let mut earlier = 0;
     while let Some(id) = traces.next(&mut fragments) {
         sums.duplicates += gathered.collect(&sources, &fragments);
         groups.form(&gathered.spans, &contexts);
@@ -81,14 +86,24 @@ pub async fn write_block(
             nested,
             pool: &pool,
         };
-        let (cost, facts) = writer.tables.push(row, &mut pause).await;
+        let limit = match gathered.spans.len() {
+            // It can't be split.
+            1 => u64::MAX,
+            _ => options.bounds.row_bytes,
+        };
+        let before = pool.stored();
+        let Some((cost, facts)) = writer.tables.push(row, limit, &mut pause).await else {
+            return Err(EncodeError::TraceTooLarge { trace: id, limit }.into());
+        };
+        let texts = pool.stored() - earlier;
+        sums.weigh(cost + pool.stored() - before, texts);
         writer.add_row(id, &mut pause).await?;
         sums.add(gathered.spans.len(), facts.start, facts.end);
         estimate += cost;
         last = Some(id);
-        if estimate > options.row_group_bytes {
+        if estimate > options.row_group_bytes || texts > options.bounds.dictionary_bytes {
             writer.end_row_group(id, &mut pause).await?;
-            (estimate, last) = (0, None);
+            (estimate, last, earlier) = (0, None, pool.stored());
         }
     }
     if let Some(last) = last {

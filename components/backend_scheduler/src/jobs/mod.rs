@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_block::keys::DATA;
+use vivace_block::limits::TOO_LARGE;
 use vivace_limits::Backoff;
 use vivace_protocol::backend_work::{Assigned, Redaction, Work};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
@@ -154,8 +155,12 @@ impl Job {
     }
 
     /// It is done again after a pause that grows; a compaction at most [`MOST_FAILURES`] times, a retention never.
+    /// Nor is a merge whose output would be too large: it would fail in the same way.
     pub(crate) fn fail(&mut self, why: String, now: i64) {
         self.failures = self.failures.saturating_add(1);
+        if self.blocks().len() > 1 && why.contains(TOO_LARGE) {
+            self.failures = self.failures.max(MOST_FAILURES);
+        }
         self.ended = now;
         self.why = why;
         let pause = Backoff::new(PAUSE_FIRST, PAUSE_MOST).delay_after(self.failures);

@@ -115,3 +115,22 @@ fn what_is_written_is_read() {
         assert_eq!(back, jobs.values().cloned().collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn a_merge_whose_output_is_too_large_is_not_retried() {
+    let task = Task::Compaction {
+        inputs: vec![Uuid::from_u128(1), Uuid::from_u128(2)],
+        outputs: Vec::new(),
+        is_mixed: false,
+    };
+    let mut job = Job::new("1".to_owned(), Arc::from("t"), task, 0);
+    job.fail("the store is down".to_owned(), 1);
+    assert!(!job.is_dead());
+    let error = vivace_block_writer::EncodeError::TooLarge {
+        what: "bytes of a page",
+        size: 2,
+        limit: 1,
+    };
+    job.fail(error.to_string(), 2);
+    assert!(job.is_dead());
+}

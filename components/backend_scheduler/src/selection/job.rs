@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use vivace_block::limits::ROW_BYTES;
+
 use super::member::{Member, Place};
 use super::{BlockSelection, CompactionCandidate, CompactionRules, wide};
-use crate::limits::{LARGEST_SHARE, NARROW_BLOCKS, WIDE_ROW_GROUP_BYTES};
+use crate::limits::{LARGEST_SHARE, NARROW_BLOCKS, TEXT_ROW_GROUPS, WIDE_ROW_GROUP_BYTES};
 use crate::status::Backlog;
 
 /// The jobs found so far.
@@ -26,6 +28,9 @@ struct Run<'a> {
     objects: u64,
     bytes: u64,
     row_group_bytes: u64,
+    /// The largest rows of all together: they may be parts of one trace.
+    row_bytes: u64,
+    text_row_groups: u64,
 }
 
 impl<'r> Jobs<'r> {
@@ -191,6 +196,8 @@ impl<'a> Run<'a> {
         self.members.is_empty()
             || (self.members.len() < rules.blocks.1
                 && (!is_bounded || row_groups <= WIDE_ROW_GROUP_BYTES)
+                && self.row_bytes + member.meta.decoded.row_bytes <= ROW_BYTES
+                && self.text_row_groups + member.text_row_groups() <= TEXT_ROW_GROUPS
                 && objects <= rules.max_objects
                 && bytes <= rules.max_bytes)
     }
@@ -199,6 +206,8 @@ impl<'a> Run<'a> {
         self.objects = self.objects.saturating_add(member.meta.total_objects);
         self.bytes = self.bytes.saturating_add(member.meta.size);
         self.row_group_bytes = (self.row_group_bytes).saturating_add(member.row_group_bytes());
+        self.row_bytes += member.meta.decoded.row_bytes;
+        self.text_row_groups += member.text_row_groups();
         self.members.push(member);
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use vivace_block::BlockMeta;
 use vivace_block::dedicated::DedicatedColumn;
+use vivace_block::limits::ROW_BYTES;
 
 use super::CompactionRules;
 
@@ -22,7 +23,9 @@ impl Place {
     /// None: the block is never merged.
     pub(super) fn of(meta: &BlockMeta, rules: &CompactionRules) -> Option<Self> {
         let is_final = rules.max_level > 0 && meta.compaction_level >= rules.max_level;
-        if is_final || meta.known_format().is_err() {
+        // Any two others fit into a job, even if their largest rows are parts of one trace.
+        let has_full_row = meta.decoded.row_bytes > ROW_BYTES / 2;
+        if is_final || has_full_row || meta.known_format().is_err() {
             return None;
         }
         let seconds = i64::try_from(rules.window.as_secs()).unwrap_or(i64::MAX);
@@ -77,6 +80,14 @@ pub(super) struct Member<'a> {
 impl<'a> Member<'a> {
     pub(super) fn row_group_bytes(&self) -> u64 {
         self.meta.row_group_bytes()
+    }
+
+    /// Its row groups, if their texts may have ended them.
+    pub(super) fn text_row_groups(&self) -> u64 {
+        match self.meta.decoded.row_group_bytes {
+            0 => 0,
+            _ => self.meta.total_records.into(),
+        }
     }
 
     pub(super) fn new(meta: &'a BlockMeta, class: u32) -> Self {

@@ -72,6 +72,34 @@ fn blocks_that_end_in_the_future_are_merged_by_when_they_were_written() {
 }
 
 #[test]
+fn the_largest_rows_of_a_job_fit_into_one() {
+    use vivace_block::limits::ROW_BYTES;
+    let of = |(id, sixths): (u128, u64)| {
+        let row_bytes = ROW_BYTES / 6 * sixths;
+        with(id, id as i64, |meta| meta.decoded.row_bytes = row_bytes)
+    };
+    let blocks = (0..).zip([3, 0, 3, 4, 2, 2, 2, 1]).map(of).collect();
+    assert_eq!(jobs(blocks, &wide(600)), [[0, 1, 2], [4, 5, 6]]);
+    // Full rows do not keep leftovers from being merged.
+    let blocks = (0..).zip([6, 6, 4, 3, 3]).map(of).collect();
+    assert_eq!(jobs(blocks, &rules(8000)), [[3, 4]]);
+}
+
+#[test]
+fn small_blocks_of_repeated_texts_count_by_their_decoded_row_groups() {
+    let widths = |row_group_bytes: u64, row_groups: u32| -> Vec<usize> {
+        let texts = |meta: &mut BlockMeta| {
+            (meta.decoded.row_group_bytes, meta.total_records) = (row_group_bytes, row_groups);
+        };
+        let blocks = (0..32).map(|id| with(id, id as i64, texts)).collect();
+        jobs(blocks, &wide(600)).iter().map(Vec::len).collect()
+    };
+    assert_eq!(widths(0, 256), [32]);
+    assert_eq!(widths(WIDE_ROW_GROUP_BYTES / 16, 1), [16, 16]);
+    assert_eq!(widths(1, 256), [8; 4]);
+}
+
+#[test]
 fn levels_and_windows_have_their_turn() {
     const HOUR: i64 = 3600;
     // Four blocks, of which the first has this number.

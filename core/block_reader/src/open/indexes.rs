@@ -37,6 +37,7 @@ pub(super) fn build(
                 codec: chunk.codec,
                 start: chunk.start,
                 bytes: chunk.bytes,
+                uncompressed: chunk.uncompressed,
                 slots: chunk.slots,
                 nulls: chunk.nulls,
                 pages: first as u32..pages.len() as u32,

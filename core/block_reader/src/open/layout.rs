@@ -23,6 +23,8 @@ pub struct Chunk {
     /// Where its pages begin, the dictionary first.
     pub start: u64,
     pub bytes: u64,
+    /// Bytes of its pages before compression, as the footer says; at most 4 GiB.
+    pub uncompressed: u32,
     /// Level slots.
     pub slots: u64,
     /// Those of them without a value, by the statistics of the footer.

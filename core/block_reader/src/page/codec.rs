@@ -7,7 +7,7 @@ use vivace_pause::Pause;
 use zstd::stream::raw::{Decoder, InBuffer, Operation as _, OutBuffer};
 
 use crate::error::Malformed;
-use crate::limits::MAX_PAGE_BYTES;
+use crate::limits::{MAX_PAGE_BYTES, TRUSTED_PAGE_BYTES};
 use crate::thrift::Decoded;
 
 /// How the pages of a chunk are compressed.
@@ -45,6 +45,9 @@ impl Codec {
                     .decompress(bytes, &mut out)
                     .map_err(|error| Malformed::new(format!("corrupt SNAPPY page: {error}")))?;
                 out.into()
+            }
+            Self::Zstd if len > TRUSTED_PAGE_BYTES => {
+                return self.decompress_until(bytes, len, |_| false);
             }
             Self::Zstd => {
                 let mut out = Vec::with_capacity(len);
@@ -94,7 +97,7 @@ impl Codec {
             return self.decompress(bytes, len);
         }
         let mut unpacking = Unpacking::new(bytes, len)?;
-        unpacking.out.reserve_exact(len);
+        unpacking.out.reserve_exact(len.min(TRUSTED_PAGE_BYTES));
         while unpacking.step()? {
             pause().await;
         }
@@ -113,7 +116,7 @@ struct Unpacking<'b> {
     len: usize,
 }
 
-fn broken(error: std::io::Error) -> Malformed {
+pub(super) fn broken(error: std::io::Error) -> Malformed {
     Malformed::new(format!("corrupt ZSTD page: {error}"))
 }
 
@@ -217,6 +220,17 @@ mod tests {
                     .is_err()
             );
         }
+    }
+
+    #[test]
+    fn pages_beyond_the_trusted_size_are_read_if_their_bytes_are_there() {
+        let frame = zstd::bulk::compress(&vec![7; 1 << 20], 1).unwrap();
+        let len = TRUSTED_PAGE_BYTES + (1 << 20);
+        let page = Codec::Zstd.decompress(&frame.repeat(len >> 20).into(), len);
+        let page = page.unwrap();
+        assert_eq!((page.len(), page.last()), (len, Some(&7)));
+        let claimed = Codec::Zstd.decompress(&frame.into(), MAX_PAGE_BYTES);
+        assert!(claimed.is_err());
     }
 
     /// Several frames are one page.

@@ -5,6 +5,7 @@ mod codec;
 mod column;
 mod header;
 mod marked;
+mod picked;
 mod raw;
 mod slots;
 
@@ -14,5 +15,6 @@ pub(crate) use column::Shape;
 pub use column::{ColumnPage, DefLevels, RepLevels, Wanted};
 pub(crate) use header::{Header, PageKind};
 pub(crate) use marked::MarkedPage;
+pub(crate) use picked::picked_entries;
 pub(crate) use raw::{RawPage, dictionary, dictionary_with_pauses};
 pub(crate) use slots::RowRange;

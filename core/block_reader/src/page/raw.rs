@@ -250,7 +250,7 @@ pub(crate) async fn dictionary_with_pauses(
     entries.finish(page, header.values).map(Dictionary::Bytes)
 }
 
-fn dictionary_body(bytes: &Bytes, header: &Header) -> Decoded<Bytes> {
+pub(super) fn dictionary_body(bytes: &Bytes, header: &Header) -> Decoded<Bytes> {
     if header.kind != PageKind::Dictionary {
         return Err(Malformed::new(
             "expected a dictionary page, found a data page",

@@ -25,6 +25,8 @@ pub struct Stretches<'a> {
     ranges: &'a dyn Ranges,
     /// Its part of the limits, which all blocks that are read side by side share.
     share: f64,
+    /// Decompressed bytes of the largest leaf in the stretches of all these blocks.
+    leaf_bytes: u64,
     group: usize,
     /// The next row.
     row: u32,
@@ -45,6 +47,7 @@ impl OpenBlock {
             block: self,
             ranges,
             share: MOST_SHARE,
+            leaf_bytes: STRETCH_BYTES,
             group: 0,
             row: 0,
             ids: Vec::new(),
@@ -63,6 +66,13 @@ impl Stretches<'_> {
     #[must_use]
     pub fn sharing(mut self, own: u64, all: u64) -> Self {
         self.share = (own as f64 / all.max(1) as f64).min(MOST_SHARE);
+        self
+    }
+
+    /// For stretches whose largest leaf has fewer bytes than usual, decompressed.
+    #[must_use]
+    pub fn with_leaf_bytes(mut self, bytes: u64) -> Self {
+        self.leaf_bytes = bytes.min(STRETCH_BYTES);
         self
     }
 
@@ -98,6 +108,8 @@ impl Stretches<'_> {
         let part = |limit, all: u64| u64::from(group.rows) * self.share_of(limit) / all.max(1);
         let rows = part(STRETCH_SLOTS, slots.unwrap_or(0));
         let rows = rows.min(part(STRETCH_BYTES, range.end - range.start));
+        let leaf = group.chunks.iter().map(|chunk| chunk.uncompressed).max();
+        let rows = rows.min(part(self.leaf_bytes, leaf.unwrap_or(0).into()));
         u32::try_from(rows).unwrap_or(u32::MAX).max(1)
     }
 

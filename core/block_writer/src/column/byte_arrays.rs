@@ -3,6 +3,7 @@
 use parquet::basic::Encoding;
 
 use super::bounds::{Bound, Order};
+use super::compressor::long_window;
 use super::values::{Values, empty};
 use crate::encode;
 use crate::pool::Pool;
@@ -100,6 +101,13 @@ impl Values for ByteArrays {
 
     fn is_noise(&self) -> bool {
         self.are_ids
+    }
+
+    fn long_window(&self) -> Option<u32> {
+        if self.are_ids || self.share_prefixes {
+            return None;
+        }
+        long_window(self.lengths.iter().map(|length| *length as usize))
     }
 
     fn bounds(&mut self, _: &Pool<'_>) -> Option<(Bound, Bound)> {

@@ -9,7 +9,10 @@ use zstd::zstd_safe::{
 };
 
 use crate::EncodeError;
-use crate::limits::COMPRESSED_AT_ONCE;
+use crate::limits::{
+    COMPRESSED_AT_ONCE, LEAST_WINDOW_LOG, LONG_SHARE, LONG_TEXT_BYTES, MOST_WINDOW_LOG,
+    WINDOW_TEXTS,
+};
 
 /// Room that zstd always has for what it writes.
 const ROOM: usize = 1 << 10;
@@ -58,6 +61,19 @@ impl What {
     }
 }
 
+/// The window for texts of these lengths, as a power of two. None: too few of them are long.
+pub(crate) fn long_window(lengths: impl Iterator<Item = usize>) -> Option<u32> {
+    let (mut all, mut long, mut longest) = (0, 0, 0);
+    for length in lengths {
+        all += length;
+        if length >= LONG_TEXT_BYTES {
+            (long, longest) = (long + length, length.max(longest));
+        }
+    }
+    let log = (longest * WINDOW_TEXTS).next_power_of_two().ilog2();
+    (long > all / LONG_SHARE).then(|| log.clamp(LEAST_WINDOW_LOG, MOST_WINDOW_LOG))
+}
+
 /// Makes frames, with memory that is used again and again.
 pub(crate) struct Compressor {
     context: CCtx<'static>,
@@ -75,6 +91,19 @@ impl Compressor {
             }
         }
         Ok(Self { context })
+    }
+
+    /// For long texts that repeat each other, as prompts do. zstd's usual tables forget a text before the next one begins; those of its
+    /// long distance matching grow with the window.
+    pub(crate) fn of_long_texts(level: i32, window_log: u32) -> Result<Self, EncodeError> {
+        let mut compressor = Self::new(level, What::Values)?;
+        for parameter in [
+            CParameter::WindowLog(window_log),
+            CParameter::EnableLongDistanceMatching(true),
+        ] {
+            compressor.context.set_parameter(parameter).map_err(error)?;
+        }
+        Ok(compressor)
     }
 
     /// Appends the bytes as one frame. With streams of `stream` bytes each, which the bytes end with, blocks end with

@@ -241,6 +241,7 @@ impl Values for CopiedTexts {
         pause: &mut Pacer,
     ) -> Option<u32> {
         let count = self.by_code.len() as u32;
+        out.reserve(self.entries.bytes() + self.by_code.len() * size_of::<u32>());
         for entries in self.by_code.chunks(STORED_AT_ONCE) {
             for entry in entries {
                 encode::dictionary_entry(self.entries.get(*entry), out);

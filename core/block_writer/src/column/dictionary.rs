@@ -1,5 +1,5 @@
-//! Leaves with a dictionary. A chunk keeps to its dictionary however large it gets: readers decide from it alone
-//! whether a chunk can match.
+//! Leaves with a dictionary. A chunk keeps to its dictionary, since readers decide from it alone whether the chunk can match:
+//! when it gets large, the row group ends.
 
 use hashbrown::HashMap;
 use parquet::basic::Encoding;
@@ -62,13 +62,13 @@ impl Texts {
     }
 
     #[inline]
-    pub(crate) fn push(&mut self, text: Text) {
-        self.push_of(text, Text::EMPTY);
+    pub(crate) fn push(&mut self, text: Text, pool: &Pool<'_>) {
+        self.push_of(text, Text::EMPTY, pool);
     }
 
     /// The same for texts of several kinds: those of one class are alike.
     #[inline]
-    pub(crate) fn push_of(&mut self, text: Text, class: Text) {
+    pub(crate) fn push_of(&mut self, text: Text, class: Text, pool: &Pool<'_>) {
         let (page, place) = place_of(text);
         if let Some(Some(known)) = self.table.get_mut(page)
             && known[place].next != 0
@@ -81,12 +81,14 @@ impl Texts {
                 self.candidates.push(code);
             }
         } else {
-            self.add(text, class, page, place);
+            self.add(text, class, pool);
         }
     }
 
     #[cold]
-    fn add(&mut self, text: Text, class: Text, page: usize, place: usize) {
+    fn add(&mut self, text: Text, class: Text, pool: &Pool<'_>) {
+        pool.store(pool.text(text).len());
+        let (page, place) = place_of(text);
         if self.table.len() <= page {
             self.table.resize_with(page + 1, || None);
         }

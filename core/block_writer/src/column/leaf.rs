@@ -3,7 +3,9 @@
 use parquet::basic::Encoding;
 use vivace_pause::Pacer;
 
+use super::bounds::Order;
 use super::chunk::{Chunk, Finished, PageFacts};
+use super::compressor::long_window;
 use super::levels::{Below, Levels, Shape};
 use super::press::{Kind, Press};
 use super::values::{Values, empty};
@@ -148,6 +150,7 @@ impl<V: Values> Leaf<V> {
             stream: self.values.stream(),
             is_noise: self.values.is_noise(),
         };
+        end.press.long_window = self.values.long_window();
         self.values.clear();
         self.chunk
             .add(facts, kind, encoding, end.press, end.pause)
@@ -162,6 +165,19 @@ impl<V: Values> Leaf<V> {
         let body = &mut end.press.body;
         let entries = (self.values).take_dictionary(end.pool, body, end.pause);
         let entries = entries.await;
+        if entries.is_some() && V::ORDER == Order::Bytes {
+            end.press.long_window = long_window(lengths(&end.press.body));
+        }
         self.chunk.take(entries, end.press, end.pause).await
     }
+}
+
+/// Of the texts of a dictionary page.
+fn lengths(mut page: &[u8]) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        let (length, rest) = page.split_first_chunk::<4>()?;
+        let length = u32::from_le_bytes(*length) as usize;
+        page = rest.get(length..)?;
+        Some(length)
+    })
 }

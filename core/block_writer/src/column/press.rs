@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use parquet::basic::Encoding;
+use vivace_block_reader::limits::{MAX_PAGE_BYTES, MAX_PAGE_LEVELS};
 use vivace_pause::Pacer;
 
 use super::compressor::{Compressor, What};
@@ -66,21 +67,28 @@ pub(crate) struct Press {
     noise: Compressor,
     repetition: Compressor,
     dictionaries: Compressor,
+    level: i32,
+    page_bytes: u64,
     /// What the frames of the page under construction hold, before and after compression.
     framed: usize,
     compressed: Vec<u8>,
     /// The body of the page under construction, behind the frames.
     pub(crate) body: Vec<u8>,
+    /// The window that this body needs if it has long texts, as a power of two.
+    pub(crate) long_window: Option<u32>,
     header: Vec<u8>,
 }
 
 impl Press {
-    pub(crate) fn new(level: i32) -> Result<Self, EncodeError> {
+    pub(crate) fn new(level: i32, page_bytes: usize) -> Result<Self, EncodeError> {
         Ok(Self {
             values: Compressor::new(level, What::Values)?,
             noise: Compressor::new(level, What::Noise)?,
             repetition: Compressor::new(level, What::Repetition)?,
             dictionaries: Compressor::new(level, What::Dictionary)?,
+            level,
+            page_bytes: page_bytes.min(MAX_PAGE_BYTES) as u64,
+            long_window: None,
             framed: 0,
             compressed: Vec::new(),
             body: Vec::new(),
@@ -119,9 +127,12 @@ impl Press {
         pause: &mut Pacer,
     ) -> Result<Page, EncodeError> {
         let len = self.framed + self.body.len();
-        if i32::try_from(len).is_err() {
-            return Err(EncodeError::PageTooLarge(len));
-        }
+        let (Kind::Data { slots: values, .. } | Kind::Dictionary { entries: values }) = kind;
+        EncodeError::check("values of a page", values.into(), MAX_PAGE_LEVELS as u64)?;
+        EncodeError::check("bytes of a page", len as u64, self.page_bytes)?;
+        let long = self.long_window.take();
+        let long = long.map(|window| Compressor::of_long_texts(self.level, window));
+        let mut long = long.transpose()?;
         if self.framed == 0 || !self.body.is_empty() {
             let (compressor, stream) = match kind {
                 Kind::Data {
@@ -133,8 +144,11 @@ impl Press {
                 Kind::Dictionary { .. } => (&mut self.dictionaries, 0),
             };
             let (body, out) = (&self.body, &mut self.compressed);
+            let compressor = long.as_mut().unwrap_or(compressor);
             compressor.frame(body, stream, out, pause).await?;
         }
+        let compressed = self.compressed.len() as u64;
+        EncodeError::check("bytes of a page", compressed, self.page_bytes)?;
         self.header.clear();
         let crc = crc32fast::hash(&self.compressed).cast_signed();
         let lengths = [len as i32, self.compressed.len() as i32];

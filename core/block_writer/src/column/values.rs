@@ -36,6 +36,11 @@ pub(crate) trait Values {
         false
     }
 
+    /// The window that the values of the page need, if they are long texts.
+    fn long_window(&self) -> Option<u32> {
+        None
+    }
+
     /// Least and greatest value. None: no values.
     fn bounds(&mut self, pool: &Pool<'_>) -> Option<(Bound, Bound)>;
 

@@ -6,7 +6,7 @@ use vivace_model::SpanBatch;
 use vivace_pause::Pause;
 
 use crate::compactor::error::Error;
-use crate::{Options, write_block};
+use crate::{Bounds, Options, write_block};
 
 /// It is read once, and soon.
 const ZSTD_LEVEL: i32 = 1;
@@ -31,6 +31,10 @@ impl Combined {
         let options = Options {
             zstd_level: ZSTD_LEVEL,
             row_group_bytes: u64::MAX,
+            bounds: Bounds {
+                dictionary_bytes: u64::MAX,
+                ..options.bounds.for_any_row()
+            },
             ..options.clone()
         };
         let mut data = BytesMut::new();

@@ -21,7 +21,9 @@ impl<'a> Source<'a> {
         let format = input.block.format();
         let columns = |dedicated| assign(format, dedicated);
         Self {
-            rows: (input.block.stretches(input.ranges)).sharing(input.meta.size, bytes),
+            rows: (input.block.stretches(input.ranges))
+                .sharing(input.meta.size, bytes)
+                .with_leaf_bytes(options.bounds.dictionary_bytes / 2),
             is_alike: format == options.format
                 && columns(&input.meta.dedicated_columns) == columns(&options.dedicated),
             known: 0,

@@ -8,11 +8,12 @@ use vivace_pause::{Pacer, Pause};
 use super::Layout;
 use super::group::{CopiedGroup, Early, slots_of};
 use super::shared::{Row, Shared};
+use super::weight::RowWeight;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
 use crate::file::{DataFile, Sums};
 use crate::limits::SPANS_PER_PAUSE;
-use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS};
+use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS, SPAN_BYTES};
 use crate::pool::Pool;
 use crate::table::Estimate;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
@@ -103,7 +104,11 @@ impl<'w> BlockCopier<'w> {
         let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
         let (mut shared, rows) = Shared::read(sources, rows, &self.layout, &mut pause).await?;
         self.sums.duplicates += shared.duplicates;
-        let is_large = has_large_row(sources, &rows, &shared, &mut pause).await?;
+        let most_spans = most_spans(sources, &rows, &shared, &mut pause).await?;
+        // Such a row ends its row group: then one leaf after the other can be ended, and no more than one dictionary is in memory.
+        let is_large = most_spans >= LARGE_ROW_SPANS;
+        let bounds = self.options.bounds;
+        let mut weight = RowWeight::new(bounds.weighed_bytes());
         let mut end = PageEnd {
             press: &mut self.file.press,
             pool: &self.pool,
@@ -116,7 +121,7 @@ impl<'w> BlockCopier<'w> {
                 schema: &self.layout.schema,
                 chunks: &mut self.chunks,
             });
-            let copied = group.copy(sources, &rows, &mut shared, early, &mut end);
+            let copied = group.copy(sources, &rows, &mut shared, early, &mut weight, &mut end);
             let owners = copied.await?;
             self.bytes += self.estimate.of_group(group.group, owners);
             if group.group == Group::Spans {
@@ -124,11 +129,17 @@ impl<'w> BlockCopier<'w> {
             }
             kept += group.kept_bytes();
         }
+        let row_bytes = weight.bytes + most_spans as u64 * SPAN_BYTES;
+        EncodeError::check("bytes of a trace", row_bytes, bounds.row_bytes)?;
+        let texts = self.groups.iter().flat_map(CopiedGroup::texts);
+        let (texts, of_leaf) = texts.fold((0, 0), |(all, most), one| (all + one, one.max(most)));
+        self.sums.weigh(row_bytes, texts);
         self.sums.spans += added;
         self.spans += added;
         // The next rows are likely as many as these: end where that is nearest to the target.
         let is_full = self.spans + added / 2 >= ROW_GROUP_SPANS
             || self.bytes > self.options.row_group_bytes
+            || of_leaf > bounds.dictionary_bytes
             || kept > COPIED_BYTES;
         if is_large || is_full {
             self.end_row_group(&mut pause).await?;
@@ -141,6 +152,9 @@ impl<'w> BlockCopier<'w> {
             return Ok(());
         };
         (self.bytes, self.spans) = (0, 0);
+        self.groups
+            .iter_mut()
+            .for_each(CopiedGroup::begin_row_group);
         let mut end = PageEnd {
             press: &mut self.file.press,
             pool: &self.pool,
@@ -175,20 +189,17 @@ impl<'w> BlockCopier<'w> {
     }
 }
 
-/// Whether a row is so large that it ends its row group: then one leaf after the other can be ended, and no more than one dictionary is
-/// in memory.
-async fn has_large_row(
+/// The spans of the row that has most.
+async fn most_spans(
     sources: &mut [Stretch<'_>],
     rows: &[Row],
     shared: &Shared,
     pause: &mut Pacer,
-) -> Result<bool, CopyError> {
+) -> Result<usize, CopyError> {
     let slots = slots_of(sources, Group::Spans, pause).await?;
-    Ok(rows.iter().any(|row| {
-        let spans = match *row {
-            Row::Copied { source, row } => slots[source as usize].of_row(row).1.len(),
-            Row::Shared(trace) => shared.units(Group::Spans, trace).map_or(0, <[_]>::len),
-        };
-        spans >= LARGE_ROW_SPANS
-    }))
+    let spans = rows.iter().map(|row| match *row {
+        Row::Copied { source, row } => slots[source as usize].of_row(row).1.len(),
+        Row::Shared(trace) => shared.units(Group::Spans, trace).map_or(0, <[_]>::len),
+    });
+    Ok(spans.max().unwrap_or(0))
 }

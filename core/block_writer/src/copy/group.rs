@@ -10,6 +10,7 @@ use super::gather::Gather;
 use super::leaf::CopiedLeaf;
 use super::pages::{self, Input, Page, Weights};
 use super::shared::{Row, Shared, unit_level};
+use super::weight::RowWeight;
 use crate::EncodeError;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
@@ -36,6 +37,8 @@ struct Member {
     position: usize,
     meaning: Meaning,
     leaf: CopiedLeaf,
+    /// Bytes of its texts in the row group, each of a dictionary once.
+    texts: u64,
 }
 
 impl CopiedGroup {
@@ -50,6 +53,7 @@ impl CopiedGroup {
                     position,
                     meaning: leaf.column,
                     leaf: CopiedLeaf::new(position, leaf, level),
+                    texts: 0,
                 })
                 .collect(),
             page: Page::new(level),
@@ -64,6 +68,7 @@ impl CopiedGroup {
         rows: &[Row],
         shared: &mut Shared,
         mut early: Option<Early<'_>>,
+        weight: &mut RowWeight,
         end: &mut PageEnd<'_, '_>,
     ) -> Result<u64, CopyError> {
         let mut slots = slots_of(sources, self.group, end.pause).await?;
@@ -111,7 +116,16 @@ impl CopiedGroup {
                 Some(made) => columns.push(made.column(shared, member.meaning)),
                 None => shared.complete(member.meaning, &mut columns, &starts),
             }
+            let before = member.leaf.dictionary_bytes();
             (member.leaf.copy(&mut pages, gather.as_ref(), &columns, end)).await?;
+            let texts = if member.leaf.is_heavy() {
+                let all = columns.iter().flatten();
+                all.map(|one| one.bytes(0..one.values.len())).sum()
+            } else {
+                member.leaf.dictionary_bytes() - before
+            };
+            member.texts += texts;
+            weight.add((&columns, &slots), (rows, shared), texts);
             drop(columns);
             if let Some(Early { schema, chunks }) = &mut early {
                 if let Some(page) = pages.last_mut().filter(|page| !page.is_full) {
@@ -178,6 +192,15 @@ impl CopiedGroup {
             out.push(member.leaf.take(end).await?);
         }
         Ok(())
+    }
+
+    /// Bytes of the texts that each leaf has in the row group.
+    pub(super) fn texts(&self) -> impl Iterator<Item = u64> {
+        self.leaves.iter().map(|member| member.texts)
+    }
+
+    pub(super) fn begin_row_group(&mut self) {
+        self.leaves.iter_mut().for_each(|member| member.texts = 0);
     }
 
     pub(super) fn kept_bytes(&self) -> usize {

@@ -12,7 +12,7 @@ use super::values::Copies;
 use crate::EncodeError;
 use crate::column::{
     Booleans, ByteArrays, CopiedTexts, Doubles, Finished, Integers, Layout, Leaf, Numbered,
-    Numbers, PageEnd, Presence,
+    Numbers, PageEnd, Presence, Values as _,
 };
 
 use crate::limits::UNITS_AT_ONCE;
@@ -152,6 +152,13 @@ impl CopiedLeaf {
         end: &mut PageEnd<'_, '_>,
     ) -> Result<Finished, EncodeError> {
         each!(self, filled => filled.leaf.take(end).await)
+    }
+
+    pub(super) fn dictionary_bytes(&self) -> u64 {
+        match self {
+            Self::Texts(filled) => filled.leaf.values.kept_bytes() as u64,
+            _ => 0,
+        }
     }
 
     pub(super) fn kept_bytes(&self) -> usize {

@@ -9,6 +9,7 @@ mod pages;
 mod places;
 mod shared;
 mod values;
+mod weight;
 
 use layout::Layout;
 

@@ -9,7 +9,7 @@ use crate::column::{
     Booleans, ByteArrays, Doubles, Finished, Integers, Leaf, Levels, PageEnd, Presence, Shape,
     Texts, Values as _,
 };
-use crate::limits::{PAGE_BYTES, PAGE_SLOTS};
+use crate::limits::{PAGE_BYTES, PAGE_SLOTS, VALUE_BYTES};
 use crate::pool::{Pool, Text};
 use crate::trace::{Scalar, push_value};
 
@@ -99,10 +99,10 @@ impl Attributes {
         };
         self.count += 1;
         self.levels.push(rep, self.levels.max_def);
-        self.key.values.push(key);
+        self.key.values.push(key, pool);
         let shape = match scalar {
             Scalar::Text(text) => {
-                self.text.values.push_of(text, key);
+                self.text.values.push_of(text, key, pool);
                 TEXT
             }
             Scalar::Int(value) => {
@@ -135,6 +135,7 @@ impl Attributes {
         if shape == UNSUPPORTED {
             self.json.clear();
             push_value(&mut self.json, value.clone());
+            pool.store(self.json.len());
             self.unsupported.values.push(self.json.as_bytes());
             return ATTRIBUTE;
         }
@@ -144,10 +145,11 @@ impl Attributes {
         let more = list.len().saturating_sub(1);
         if more > 0 {
             self.presence.more(more);
+            pool.store(more * VALUE_BYTES as usize);
         }
         for element in list.clone() {
             match element {
-                ValueView::String(text) => self.text.values.push_of(pool.find(text), key),
+                ValueView::String(text) => self.text.values.push_of(pool.find(text), key, pool),
                 ValueView::Int(value) => self.int.values.push(value),
                 ValueView::Double(value) => self.double.values.push(value),
                 ValueView::Bool(value) => self.bool.values.push(value),

@@ -68,7 +68,9 @@ impl<'b> Events<'b> {
             self.levels.push(rep, max_def);
             let since_start = event.time_unix_nano().wrapping_sub(start);
             self.time_since_start.values.push(since_start);
-            self.name.values.push(source.numbers.get(event.name_id().0));
+            self.name
+                .values
+                .push(source.numbers.get(event.name_id().0), pool);
             let dropped = event.dropped_attributes_count().cast_signed();
             self.dropped_attributes.values.push(dropped);
             self.attributes.begin(rep, max_def);

@@ -65,7 +65,7 @@ impl Links {
             self.trace_id.values.push(link.trace_id());
             self.span_id.values.push(link.span_id());
             let state = source.numbers.get(link.trace_state_id().0);
-            self.trace_state.values.push(state);
+            self.trace_state.values.push(state, pool);
             let dropped = link.dropped_attributes_count().cast_signed();
             self.dropped_attributes.values.push(dropped);
             self.attributes.begin(rep, max_def);

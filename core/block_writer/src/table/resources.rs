@@ -63,7 +63,7 @@ impl<'b> Resources<'b> {
         }
         self.attributes.end();
         self.slots.end_owner(pool);
-        self.service_name.values.push(service_name);
+        self.service_name.values.push(service_name, pool);
         (self.estimate.resource(cost), service_name)
     }
 

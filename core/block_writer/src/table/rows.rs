@@ -6,7 +6,7 @@ use vivace_model::TraceId;
 use crate::EncodeError;
 use crate::column::{ByteArrays, Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
 use crate::limits::{PAGE_OWNERS, PAGE_ROWS};
-use crate::pool::Text;
+use crate::pool::{Pool, Text};
 
 /// What a trace has once.
 #[derive(Clone, Debug, Default)]
@@ -81,7 +81,13 @@ impl Rows {
         })
     }
 
-    pub(crate) fn push(&mut self, id: TraceId, facts: &RowFacts, stats: &[ServiceStats]) {
+    pub(crate) fn push(
+        &mut self,
+        id: TraceId,
+        facts: &RowFacts,
+        stats: &[ServiceStats],
+        pool: &Pool<'_>,
+    ) {
         self.levels.push(0, 0);
         self.trace_id.values.push(&id.0);
         self.trace_id_text.values.push(Digits::new(id).as_ref());
@@ -93,12 +99,12 @@ impl Rows {
         let (service, name) = (facts.root).map_or((Text::EMPTY, Text::EMPTY), |root| {
             (root.service_name, root.name)
         });
-        self.root_service_name.values.push(service);
-        self.root_span_name.values.push(name);
+        self.root_service_name.values.push(service, pool);
+        self.root_span_name.values.push(name, pool);
         let mut rep = 0;
         for one in stats {
             self.stats.levels.push(rep, self.stats.levels.max_def);
-            self.stats.service_name.values.push(one.service_name);
+            self.stats.service_name.values.push(one.service_name, pool);
             self.stats.spans.values.push(one.spans);
             self.stats.errors.values.push(one.errors);
             rep = self.stats.levels.max_rep;

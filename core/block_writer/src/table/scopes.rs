@@ -51,8 +51,8 @@ impl Scopes {
     ) -> u64 {
         let max_def = self.levels.max_def;
         self.levels.push(rep, max_def);
-        self.name.values.push(scope.name);
-        self.version.values.push(scope.version);
+        self.name.values.push(scope.name, pool);
+        self.version.values.push(scope.version, pool);
         let dropped = scope.dropped_attributes.cast_signed();
         self.dropped_attributes.values.push(dropped);
         if let Some(span_count) = &mut self.span_count {

@@ -10,6 +10,7 @@ use crate::EncodeError;
 use crate::column::{
     ByteArrays, Finished, Integers, Leaf, Levels, PageEnd, Presence, Texts, Values as _,
 };
+use crate::limits::VALUE_BYTES;
 use crate::pool::{Pool, Text};
 use crate::trace::Scalar;
 
@@ -264,6 +265,7 @@ impl<'b> Slot<'b> {
                 self.presence.push(THERE);
                 if list.len() > 1 {
                     self.presence.more(list.len() - 1);
+                    pool.store((list.len() - 1) * VALUE_BYTES as usize);
                 }
                 for element in list {
                     match element {
@@ -278,8 +280,12 @@ impl<'b> Slot<'b> {
 
     fn push_text(&mut self, text: Text, pool: &Pool<'_>) {
         match &mut self.leaf {
-            SlotLeaf::Text(leaf) => leaf.values.push(text),
-            SlotLeaf::Blob(leaf) => leaf.values.push(pool.text(text).as_bytes()),
+            SlotLeaf::Text(leaf) => leaf.values.push(text, pool),
+            SlotLeaf::Blob(leaf) => {
+                let text = pool.text(text);
+                pool.store(text.len());
+                leaf.values.push(text.as_bytes());
+            }
             SlotLeaf::Int(_) => {}
         }
     }

@@ -121,11 +121,11 @@ impl<'b> Spans<'b> {
             children.values.push(nested.children);
         }
         let text = |id| source.numbers.get(id);
-        self.name.values.push(text(view.names().get(row)));
+        self.name.values.push(text(view.names().get(row)), pool);
         self.kind.values.push(placed.kind.into());
         self.trace_state
             .values
-            .push(text(view.trace_states().get(row)));
+            .push(text(view.trace_states().get(row)), pool);
         self.start.values.push(placed.start);
         self.duration.values.push(view.duration_nanos().get(row));
         self.status_code
@@ -133,7 +133,7 @@ impl<'b> Spans<'b> {
             .push(view.status_codes().get(row).into());
         self.status_message
             .values
-            .push(text(view.status_messages().get(row)));
+            .push(text(view.status_messages().get(row)), pool);
         let mut attributes = 0;
         self.attributes.begin(rep, max_def);
         let mut all = source.span(row);

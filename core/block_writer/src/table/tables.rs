@@ -103,8 +103,15 @@ impl<'b> Tables<'b> {
         })
     }
 
-    /// Adds a row. Returns its estimated bytes and its facts.
-    pub(crate) async fn push(&mut self, row: Row<'_, 'b>, pause: &mut Pacer) -> (u64, RowFacts) {
+    /// Adds a row. Returns its estimated bytes and its facts. None: with what it stores it exceeds `limit`, and the tables are of no
+    /// more use.
+    pub(crate) async fn push(
+        &mut self,
+        row: Row<'_, 'b>,
+        limit: u64,
+        pause: &mut Pacer,
+    ) -> Option<(u64, RowFacts)> {
+        let limit = limit.saturating_add(row.pool.stored());
         let mut cost = self.estimate.row();
         let mut facts = RowFacts::default();
         self.stats.clear();
@@ -129,6 +136,9 @@ impl<'b> Tables<'b> {
                     let source = &row.sources[placed.batch as usize];
                     let nested = row.nested[place as usize];
                     cost += self.spans.push(source, placed, nested, rep, row.pool);
+                    if cost + row.pool.stored() > limit {
+                        return None;
+                    }
                     self.note(&row, source, place, resource.service_name, &mut facts);
                     let status = source.view.status_codes().get(placed.row as usize);
                     stats.errors += u32::from(status == ERROR);
@@ -143,8 +153,8 @@ impl<'b> Tables<'b> {
             rep = self.resources.max_rep();
         }
         self.sum_up_stats(row.pool);
-        self.rows.push(row.id, &facts, &self.stats);
-        (cost, facts)
+        self.rows.push(row.id, &facts, &self.stats, row.pool);
+        Some((cost, facts))
     }
 
     /// Notes what the row says of the span.

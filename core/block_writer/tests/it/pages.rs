@@ -252,7 +252,7 @@ fn check_bounds(
     }
 }
 
-fn plain_span(number: u64) -> Span {
+pub fn plain_span(number: u64) -> Span {
     let resource = crate::support::Resource {
         attributes: vec![("service.name".into(), Any::String("shop".into()))],
         dropped: 0,

@@ -117,7 +117,7 @@ impl<'s> Blocks<'s> {
         batches: Vec<SpanBatch>,
         origin: Origin,
         is_planned: bool,
-    ) -> Result<Option<BlockMeta>, BoxError> {
+    ) -> Result<Vec<BlockMeta>, BoxError> {
         let deps = &self.shard.deps;
         if is_planned {
             let (partition, first) = (u64::from(origin.partition), origin.first_offset);
@@ -127,11 +127,11 @@ impl<'s> Blocks<'s> {
                     deps.storage.find_any_meta(&tenant, earlier).await
                 });
             if let Some(meta) = found.await {
-                return Ok(Some(meta));
+                return Ok(vec![meta]);
             }
         }
         if batches.is_empty() {
-            return Ok(None);
+            return Ok(Vec::new());
         }
         // An id has one writer, so no upload can overwrite another.
         let mut random = [0; 16];
@@ -144,7 +144,7 @@ impl<'s> Blocks<'s> {
         };
         let written = deps.writer.write(new, batches).await?;
         self.count_duplicates(&tenant, written.duplicates);
-        Ok(Some(written.meta))
+        Ok(written.metas)
     }
 
     /// Leaves out the spans that earlier records or blocks have.

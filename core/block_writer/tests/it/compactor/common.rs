@@ -6,8 +6,8 @@ use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::OpenBlock;
-use vivace_block_writer::Options;
 use vivace_block_writer::compactor::{Error, Input, Merged, merge, output_options};
+use vivace_block_writer::{Bounds, Options};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::{block_on, never};
 
@@ -32,6 +32,14 @@ pub fn try_merge(
     blocks: &[Block],
     without: &HashSet<TraceId>,
 ) -> Result<Option<(Block, u64)>, Error> {
+    merge_within(blocks, without, Bounds::default())
+}
+
+pub fn merge_within(
+    blocks: &[Block],
+    without: &HashSet<TraceId>,
+    bounds: Bounds,
+) -> Result<Option<(Block, u64)>, Error> {
     let files: Vec<_> = blocks
         .iter()
         .map(|(_, data)| Memory::new(data.clone()))
@@ -50,7 +58,7 @@ pub fn try_merge(
     let metas: Vec<&BlockMeta> = blocks.iter().map(|(meta, _)| meta).collect();
     let (format, dedicated) = output_options(&metas, &vivace_block::dedicated::default_columns());
     let mut options = Options::new(format, "tenant", Uuid::nil());
-    options.dedicated = dedicated;
+    (options.dedicated, options.bounds) = (dedicated, bounds);
     let mut sink = BytesMut::new();
     let merged = block_on(merge(&inputs, &options, without, &mut sink, never))?;
     let Merged { built, duplicates } = merged;
