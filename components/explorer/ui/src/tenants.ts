@@ -1,15 +1,15 @@
 import { computed, signal } from '@preact/signals'
 import { ApiError, fetchJson, tenant } from './api/client'
 import { pageUrl } from './server'
+import type { Limits } from './trace/panel/truncation'
 
 /** One entry of `ui/tenants.json`: how to read the answers for a tenant that is queried. */
-interface Tenant {
+interface Tenant extends Limits {
   name: string
   /** The reader has a label policy in it. */
   restricted: boolean
   /** It has or had sampling policies, so its metrics are weighted by default. */
   sampled: boolean
-  max_attribute_bytes: number
 }
 
 const TIMEOUT = 30_000
@@ -23,7 +23,7 @@ export const sampled = computed(() => tenants.value.some((one) => one.sampled))
 /** Why a span that another one names is not there. */
 export const absence = (): string => (restricted.value ? 'hidden or missing' : 'missing')
 /** The sizes at which attribute values are truncated. */
-export const attributeLimits = computed(() => tenants.value.map((one) => one.max_attribute_bytes))
+export const attributeLimits = computed((): Limits[] => tenants.value)
 
 /** Never fails: what refuses this refuses the queries too, and the views show it. */
 export async function loadTenants(): Promise<void> {

@@ -59,20 +59,38 @@ function errorText(response: Response, body: string): string {
     : status
 }
 
-/** Fetches a whole response. Every failure but a cancellation is an `ApiError`. */
+/** A response has more bytes than the caller wants. The rest is not downloaded. */
+export class TooLarge extends Error {}
+
+function limited(response: Response, maxBytes: number): Response {
+  if (!response.ok || !response.body || maxBytes === Infinity) return response
+  let left = maxBytes
+  const counter = new TransformStream<Uint8Array, Uint8Array>({
+    transform(chunk, out) {
+      left -= chunk.length
+      out.enqueue(chunk)
+      if (left < 0) out.terminate()
+    },
+  })
+  return new Response(response.body.pipeThrough(counter))
+}
+
+/** Fetches a whole response. Every failure but a cancellation or `TooLarge` is an `ApiError`. */
 export async function fetchBytes(
   url: string,
   init: RequestInit,
+  maxBytes = Infinity,
 ): Promise<{ bytes: Uint8Array<ArrayBuffer>; type: string }> {
   let response: Response
   let bytes: Uint8Array<ArrayBuffer>
   try {
     response = await fetch(url, init)
-    bytes = new Uint8Array(await response.arrayBuffer())
+    bytes = new Uint8Array(await limited(response, maxBytes).arrayBuffer())
   } catch (error) {
     const timedOut = error instanceof DOMException && error.name === 'TimeoutError'
     throw init.signal?.aborted && !timedOut ? error : noAnswer(url)
   }
+  if (bytes.length > maxBytes) throw new TooLarge()
   if (response.ok) return { bytes, type: response.headers.get('content-type') ?? '' }
   const body = new TextDecoder().decode(bytes).trim()
   const json = jsonError(body)

@@ -1,8 +1,6 @@
 import type { FoundSpan, FoundTrace } from '../api/search'
 import { link } from '../route'
-
-/** Above this number of spans only a part of a trace is loaded first. */
-const LARGE = 100_000
+import { LARGE_SPANS } from '../trace/open'
 
 /** The matched span that says most: a failure goes up from span to span, so the shortest failed one is next to its cause. */
 export function mainSpan({ spans }: FoundTrace): FoundSpan | undefined {
@@ -18,7 +16,7 @@ export function traceLink(trace: FoundTrace, span?: string): string {
     {
       at: String(Math.floor(trace.startMs / 1000)),
       span: span ?? (main?.error ? undefined : main?.id),
-      part: trace.spanCount > LARGE ? '1' : undefined,
+      load: trace.spanCount > LARGE_SPANS ? 'outline' : undefined,
     },
     trace.id,
   )

@@ -74,6 +74,11 @@ export function extent(
   row: number,
 ): { from: number; to: number; total: number; count: number } {
   const index = rowSpan(row)
+  const note = trace.notes?.[index]
+  if (note?.total !== undefined) {
+    const from = trace.start[index] ?? 0
+    return { from, to: from + (trace.length[index] ?? 0), total: note.total, count: note.count }
+  }
   const count = isRun(row) ? (trace.run[index] ?? 1) : 1
   let [from, to, total] = [Infinity, 0, 0]
   for (let i = index; i < index + count; i++) {
@@ -95,7 +100,8 @@ export function Bar({ trace, row, window }: { trace: TraceData; row: number; win
   const left = percent(from)
   const right = percent(to)
   const hidden = to < window.from || from > window.to
-  const label = count > 1 ? `×${count}, ${duration(total)}` : duration(trace.length[index] ?? 0)
+  const label =
+    count > 1 ? `×${count.toLocaleString('en')}, ${duration(total)}` : duration(trace.length[index] ?? 0)
   const colours = `${serviceClass(trace.services[trace.service[index] ?? 0] ?? '')} ${has(trace, index, FLAG.error) ? 'failed' : ''}`
   return (
     <div class={`lane ${colours}`}>
@@ -105,7 +111,7 @@ export function Bar({ trace, row, window }: { trace: TraceData; row: number; win
           style={{ left: `${left}%`, width: `${right - left}%` }}
         />
       )}
-      {pathPieces(trace, index, index + count, window)
+      {pathPieces(trace, index, index + (isRun(row) ? count : 1), window)
         .filter(([a, b]) => b > window.from && a < window.to && b - a > size / 500)
         .map(([a, b]) => (
           <div class="path" style={{ left: `${percent(a)}%`, width: `${percent(b) - percent(a)}%` }} />

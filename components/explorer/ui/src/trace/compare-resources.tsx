@@ -5,8 +5,9 @@ import { count } from '../format'
 import { Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { TraceClient } from './client'
+import { traceUrls } from './open'
 import { identifiesInstance, resourceDifferences, type ResourceDifference } from './resources'
-import { traceUrls, type TraceState } from './state'
+import type { TraceState } from './state'
 
 /** The server's diff has no resource attributes, so the other trace is loaded in a worker of its own. */
 async function load(state: TraceState, id: string, signal: AbortSignal): Promise<ResourceDifference[]> {

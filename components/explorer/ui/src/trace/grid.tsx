@@ -1,10 +1,11 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import { duration } from '../format'
+import { count, duration } from '../format'
 import { serviceClass } from '../parts/common'
 import { Elided } from '../parts/elided'
 import { Icon } from '../parts/icon'
+import { absence } from '../tenants'
 import { Bar } from './bar'
 import { focusDetails, useFocus } from './focus'
 import { FLAG, has, type TraceData } from './model'
@@ -18,16 +19,30 @@ const SPARE = 6
 /** Deeper levels are not indented further; a number tells the level. */
 const LEVELS = 14
 
+const isExpandable = (state: TraceState, trace: TraceData, row: number): boolean =>
+  isRun(row) || (trace.end[row] ?? 0) > row + 1 || state.folds.value.folded.has(row)
+
+/** A row of an outline that stands for spans that have not been loaded. */
+const isGap = (trace: TraceData, row: number): boolean =>
+  /^(more|loading)$/.test(trace.notes?.[row]?.kind ?? '')
+
 function Name({ trace, row, state }: { trace: TraceData; row: number; state: TraceState }): VNode {
   const index = rowSpan(row)
   const depth = trace.depth[index] ?? 0
   const service = trace.services[trace.service[index] ?? 0] ?? ''
   const name = trace.strings[trace.name[index] ?? 0] ?? ''
-  const parent = (trace.end[index] ?? 0) > index + 1
+  const note = trace.notes?.[index]
   const folded = isRun(row) || state.folds.value.folded.has(index)
   const openRun = !isRun(row) && (trace.run[index] ?? 0) > 0 && state.folds.value.openRuns.has(index)
   const typical = state.typical.value?.get(operationKey(service, name))
   const slow = typical && (trace.length[index] ?? 0) > typical.high
+  if (note && isGap(trace, row))
+    return (
+      <div class="name gap" role="gridcell" style={{ '--level': Math.min(depth, LEVELS) }}>
+        <span class="fold" />
+        {note.kind === 'loading' ? 'Loading…' : `Show more (${note.count.toLocaleString('en')} not loaded)`}
+      </div>
+    )
   return (
     <div
       class={`name ${serviceClass(service)}`}
@@ -35,7 +50,7 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
       style={{ '--level': Math.min(depth, LEVELS) }}
     >
       {depth > LEVELS && <span class="level muted">{depth}</span>}
-      {isRun(row) || parent || openRun ? (
+      {isExpandable(state, trace, row) || openRun ? (
         <span
           class="fold"
           onClick={(event) => {
@@ -52,9 +67,19 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
       <span class="dot" />
       {has(trace, index, FLAG.error) && <Icon name="alert" label="failed" />}
       {isRun(row) && <b class="times">×{trace.run[index]}</b>}
+      {note?.kind === 'group' && <b class="times">×{note.count.toLocaleString('en')}</b>}
       <span class="label" title={`${service}: ${name}`}>
-        <Elided text={name || 'unnamed'} /> <span class="muted">{service}</span>
+        <Elided text={note?.kind === 'missing' ? `${absence()} parent` : name || 'unnamed'} />{' '}
+        <span class="muted">{service}</span>
       </span>
+      {note && folded && note.errors > 0 && (
+        <span class="below error-text">{count(note.errors, 'error')}</span>
+      )}
+      {note && folded && note.below > 0 && (
+        <span class="below muted" title={`${count(note.below, 'span')} below`}>
+          +{note.below.toLocaleString('en')}
+        </span>
+      )}
       {has(trace, index, FLAG.linked) && <Icon name="link" label="has span links" />}
       {has(trace, index, FLAG.skew) && (
         <span class="badge" title={`Clock skew of at least ${duration(Math.abs(skewOf(trace, index)))}`}>
@@ -74,7 +99,8 @@ function Row({ state, trace, place }: { state: TraceState; trace: TraceData; pla
   const row = state.rows.value[place]
   if (row === undefined) return null
   const index = rowSpan(row)
-  const expandable = isRun(row) || (trace.end[index] ?? 0) > index + 1
+  const expandable = isExpandable(state, trace, row)
+  const gap = isGap(trace, row)
   const matched = state.matches.value?.includes(index)
   return (
     <div
@@ -86,12 +112,15 @@ function Row({ state, trace, place }: { state: TraceState; trace: TraceData; pla
       aria-level={(trace.depth[index] ?? 0) + 1}
       aria-selected={state.active.value === row}
       {...(expandable ? { 'aria-expanded': !isRun(row) && !state.folds.value.folded.has(index) } : {})}
-      onClick={() => state.select(row)}
+      onClick={() => {
+        state.select(row)
+        if (gap) state.toggle(row)
+      }}
       onDblClick={() => expandable && state.toggle(row)}
     >
       <Name trace={trace} row={row} state={state} />
       <div role="gridcell" class="time">
-        <Bar trace={trace} row={row} window={state.window.value} />
+        {!gap && <Bar trace={trace} row={row} window={state.window.value} />}
       </div>
     </div>
   )
@@ -116,7 +145,8 @@ function onKey(state: TraceState, page: number, event: KeyboardEvent): boolean {
   const place = rows.indexOf(state.active.value)
   const row = rows[place] ?? 0
   const index = rowSpan(row)
-  const expandable = isRun(row) || (trace.end[index] ?? 0) > index + 1
+  const gap = isGap(trace, row)
+  const expandable = isExpandable(state, trace, row)
   const open = expandable && !isRun(row) && !state.folds.value.folded.has(index)
   const move = (to: number) => {
     state.select(rows[Math.max(0, Math.min(rows.length - 1, to))] ?? 0)
@@ -129,14 +159,14 @@ function onKey(state: TraceState, page: number, event: KeyboardEvent): boolean {
     PageUp: () => move(place - page),
     Home: () => move(0),
     End: () => move(rows.length - 1),
-    ArrowRight: () => (expandable && !open ? state.toggle(row) : move(place + 1)),
+    ArrowRight: () => (gap || (expandable && !open) ? state.toggle(row) : move(place + 1)),
     ArrowLeft: () => {
       const first = isRun(row) ? -1 : runOf(trace, index)
       if (open) state.toggle(row)
       else if (first >= 0) state.closeRun(first)
       else if ((trace.parent[index] ?? -1) >= 0) move(rows.indexOf(trace.parent[index] ?? 0))
     },
-    Enter: focusDetails,
+    Enter: () => (gap ? state.toggle(row) : focusDetails()),
     n: () => state.nextMatch(1),
     p: () => state.nextMatch(-1),
     e: () => state.nextError(),
@@ -165,7 +195,7 @@ export function Grid({ state }: { state: TraceState }): VNode {
     return () => observer.disconnect()
   }, [])
 
-  useFocus(scroller, trace)
+  useFocus(scroller, state.outline.value ?? trace)
 
   const shown = state.shown.value
   useEffect(() => {

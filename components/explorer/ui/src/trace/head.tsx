@@ -73,10 +73,18 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
   const file = state.file.value
   const absent = file ? 'missing' : absence()
   const failure = useSignal<unknown>(undefined)
-  const { from, to, worst } = useMemo(() => skewSummary(trace), [trace])
-  const orphans = useMemo(() => trace.flags.filter((flags) => flags & FLAG.orphan).length, [trace])
+  const summary = state.outline.value?.summary
+  const { from, to, worst } = useMemo(
+    () => (summary ? { from: 0, to: trace.duration, worst: -1 } : skewSummary(trace)),
+    [trace],
+  )
+  const orphans = useMemo(
+    () => summary?.orphanCount ?? trace.flags.filter((flags) => flags & FLAG.orphan).length,
+    [trace],
+  )
   const startMs = trace.startMs + from / 1e6
-  const service = trace.services[trace.service[0] ?? 0] ?? ''
+  const spans = summary?.spanCount ?? trace.count
+  const service = summary?.rootService ?? trace.services[trace.service[0] ?? 0] ?? ''
   const root = trace.length[0] ?? 0
   const save = async (): Promise<void> => {
     try {
@@ -89,7 +97,7 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
   return (
     <header class={`trace-head ${serviceClass(service)}`}>
       <h1>
-        <span class="dot" /> {trace.strings[trace.name[0] ?? 0] || 'unnamed'}{' '}
+        <span class="dot" /> {(summary?.rootSpanName ?? trace.strings[trace.name[0] ?? 0]) || 'unnamed'}{' '}
         <span class="muted">{service}</span>
       </h1>
       <p class="numbers">
@@ -109,8 +117,8 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
         <span>
           {timestamp(startMs)} ({ago(startMs)})
         </span>
-        <span>{count(trace.count, 'span')}</span>
-        <span>{count(trace.services.length, 'service')}</span>
+        <span>{count(spans, 'span')}</span>
+        <span>{count(summary?.serviceCount ?? trace.services.length, 'service')}</span>
         {errors > 0 && (
           <span class="error-text">
             <Icon name="alert" /> {count(errors, 'error')}
@@ -119,7 +127,9 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
         {trace.roots > 1 && <span>{trace.roots} roots</span>}
         {orphans > 0 && (
           <span class="badge">
-            {orphans === trace.roots ? `root ${absent}` : `${count(orphans, 'span')} with a ${absent} parent`}
+            {!summary && orphans === trace.roots
+              ? `root ${absent}`
+              : `${count(orphans, 'span')} with a ${absent} parent`}
           </span>
         )}
         {state.outlined.value.length > 0 && (
@@ -143,14 +153,16 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
           )}
           <CopyButton text={() => trace.id} label="Copy trace ID" />
           {!file && <CopyButton text={() => state.permalink()} label="Copy link" withText="Copy link" />}
-          <button type="button" onClick={save}>
-            <Icon name="download" /> JSON
-          </button>
+          {!summary && (
+            <button type="button" onClick={save}>
+              <Icon name="download" /> JSON
+            </button>
+          )}
         </span>
       </p>
-      <Waited trace={trace} state={state} />
+      {!summary && <Waited trace={trace} state={state} />}
       {sampled.value && !file && (
-        <DecisionLine key={`${tenant.value} ${trace.id}`} id={trace.id} spans={trace.count} />
+        <DecisionLine key={`${tenant.value} ${trace.id}`} id={trace.id} spans={spans} />
       )}
       <PartialNotice trace={trace} />
       {file && <FileWarnings file={file} />}
@@ -159,6 +171,13 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
           This trace is very large. Only failed spans, those above 50 ms and their parents are shown.{' '}
           <button type="button" class="link" onClick={() => change({ part: undefined })}>
             Load all spans
+          </button>
+        </p>
+      )}
+      {trace.partial && route.value.params['load'] === 'all' && (
+        <p>
+          <button type="button" class="link" onClick={() => change({ load: 'outline' })}>
+            Load spans on demand
           </button>
         </p>
       )}

@@ -56,6 +56,19 @@ export interface TraceData {
   partial: boolean
   /** What the server says of an incomplete answer. */
   message: string
+  /** In an outline, what each row stands for. Its other columns have only the rows that are unfolded. */
+  notes?: Note[]
+}
+
+export interface Note {
+  /** A span, equal siblings, a parent that is not in the trace, or siblings that have not been loaded. */
+  kind: 'span' | 'group' | 'missing' | 'more' | 'loading'
+  count: number
+  /** The durations of a group together. */
+  total?: number
+  /** Spans below it, and those that have failed. */
+  below: number
+  errors: number
 }
 
 export interface Operation {
@@ -75,6 +88,8 @@ export interface Attribute {
   key: string
   value: string
   type: 'string' | 'int' | 'double' | 'bool' | 'array' | 'bytes' | 'map'
+  /** If `value` is only the beginning: the bytes of the whole, and where in its span the server finds it. */
+  rest?: { size: number; scope: string }
 }
 
 export interface SpanDetails {
@@ -94,6 +109,8 @@ export interface SpanDetails {
   scope: Attribute[]
   events: { name: string; at: number; attributes: Attribute[] }[]
   links: { traceId: string; spanId: string; attributes: Attribute[] }[]
+  /** Attributes, events and links that did not fit the server's answer. */
+  omitted?: number
 }
 
 const half = (value: number | undefined): string => (value ?? 0).toString(16).padStart(8, '0')

@@ -14,6 +14,9 @@ export interface OtlpValue {
 export interface OtlpAttribute {
   key?: string
   value?: OtlpValue
+  /** In the details of a span: the bytes of a value that the answer has cut, and `json` if it is no string. */
+  size?: number
+  encoding?: string
 }
 export interface OtlpSpan {
   traceId?: string
@@ -107,9 +110,14 @@ const typeOf = (value: OtlpValue | undefined): Attribute['type'] => {
 export const valueText = (value: OtlpValue | undefined): string =>
   value?.arrayValue || value?.kvlistValue ? jsonText(value) : scalarText(value)
 
-const attributes = (list: OtlpAttribute[] | undefined): Attribute[] =>
+const attributes = (list: OtlpAttribute[] | undefined, scope: string): Attribute[] =>
   (list ?? [])
-    .map((a) => ({ key: a.key ?? '', value: valueText(a.value), type: typeOf(a.value) }))
+    .map(({ key = '', value, size, encoding }): Attribute => ({
+      key,
+      value: valueText(value),
+      type: encoding ? 'map' : typeOf(value),
+      ...(size ? { rest: { size, scope } } : {}),
+    }))
     .sort((a, b) => (a.key < b.key ? -1 : 1))
 
 /** Nanoseconds from one time to another. The difference fits a double, the times do not. */
@@ -131,22 +139,25 @@ export function details(index: number, flat: FlatSpan): SpanDetails {
     statusMessage: span.status?.message ?? '',
     startNanos: String(flat.start),
     traceState: span.traceState ?? '',
-    attributes: attributes(span.attributes),
-    resource: attributes(resource.read()),
-    scope: attributes([
-      { key: 'name', value: { stringValue: scope.name } },
-      { key: 'version', value: { stringValue: scope.version } },
-      ...scope.attributes,
-    ]).filter((a) => a.value !== ''),
-    events: (span.events ?? []).map((event) => ({
+    attributes: attributes(span.attributes, 'span'),
+    resource: attributes(resource.read(), 'resource'),
+    scope: attributes(
+      [
+        { key: 'name', value: { stringValue: scope.name } },
+        { key: 'version', value: { stringValue: scope.version } },
+        ...scope.attributes,
+      ],
+      'instrumentation',
+    ).filter((a) => a.value !== ''),
+    events: (span.events ?? []).map((event, i) => ({
       name: event.name ?? '',
       at: after(flat.start, event.timeUnixNano),
-      attributes: attributes(event.attributes),
+      attributes: attributes(event.attributes, `event:${i}`),
     })),
-    links: (span.links ?? []).map((link) => ({
+    links: (span.links ?? []).map((link, i) => ({
       traceId: hexId(link.traceId, 16),
       spanId: hexId(link.spanId, 8),
-      attributes: attributes(link.attributes),
+      attributes: attributes(link.attributes, `link:${i}`),
     })),
   }
 }

@@ -5,7 +5,14 @@ import type { Resources } from './resources'
 
 /** What the page asks the worker for. Each request has a number, its answer the same. */
 export type Request =
-  | { type: 'load'; urls: string[]; headers: Record<string, string>; id: string }
+  /** With `maxBytes`, a larger trace is not read, nor one that the server has cut at its own limit. */
+  | {
+      type: 'load'
+      urls: string[]
+      headers: Record<string, string>
+      id: string
+      maxBytes?: number | undefined
+    }
   | { type: 'open'; file: File }
   /** One trace of the file that was opened. */
   | { type: 'pick'; id: string }
@@ -13,11 +20,13 @@ export type Request =
   | { type: 'find'; text: string; terms: Term[] }
   /** The spans with `access.redacted`. */
   | { type: 'outlined' }
+  /** The calls to language models. */
+  | { type: 'calls' }
   | { type: 'resources' }
   | { type: 'json' }
 
 export type Answer =
-  | { type: 'trace'; trace: TraceData | null }
+  | { type: 'trace'; trace: TraceData | null; large?: true }
   | { type: 'file'; traces: TraceSummary[]; warnings: string[] }
   | { type: 'details'; details: SpanDetails }
   | { type: 'found'; spans: Uint32Array }

@@ -1,5 +1,4 @@
 import { batch, computed, effect, signal } from '@preact/signals'
-import { apiUrl, accessHeaders } from '../api/client'
 import { parseConditions } from '../condition'
 import { change, go, link, parseRoute, route, type Params, type Route } from '../route'
 import { restricted } from '../tenants'
@@ -7,7 +6,9 @@ import { TraceClient } from './client'
 import type { TraceSummary } from './files/read'
 import { unsupported } from './filter'
 import { errorOrigin, FLAG, has, spanId, spanIndex, type SpanDetails, type TraceData } from './model'
+import { openTrace } from './open'
 import { calleeOf } from './operations'
+import type { Outline } from './outline/outline'
 import { isRun, keepFlagged, NO_FOLDS, reveal, rowSpan, visibleRows, type Folds } from './rows'
 import type { Typical } from './typical'
 
@@ -18,7 +19,7 @@ export type Loading =
   | { state: 'failed'; error: unknown; ofFile?: true }
 
 /** What stands beside the details of a span. */
-const PANELS = ['waterfall', 'flame', 'operations', 'comparison'] as const
+const PANELS = ['waterfall', 'flame', 'operations', 'comparison', 'conversation'] as const
 export type Panel = (typeof PANELS)[number]
 
 export interface OpenFile {
@@ -27,7 +28,6 @@ export interface OpenFile {
   warnings: string[]
 }
 
-const HOUR = 3600
 const ONLY: [name: string, flag: number][] = [
   ['errors', FLAG.error],
   ['critical', FLAG.critical],
@@ -37,25 +37,15 @@ const ADDRESS_DELAY = 200
 
 /** The part of an address that says which spans are loaded. */
 export const sourceOf = ({ view, id, params }: Route): string =>
-  JSON.stringify([view, id, params['part'], params['file'], params['pick'], params['tenant']])
-
-/** With a time the server reads fewer blocks. The address without it is the second try. */
-export function traceUrls(id: string, { at, part }: Params): string[] {
-  const path = `v2/traces/${encodeURIComponent(id)}`
-  const reduced = part ? { q: '{ status = error || duration > 50ms }', keep_hierarchy: 'true' } : {}
-  const time = Number(at)
-  const near =
-    time > HOUR
-      ? [apiUrl(path, { ...reduced, start: Math.floor(time - HOUR), end: Math.ceil(time + HOUR) })]
-      : []
-  return [...near, apiUrl(path, reduced)]
-}
+  JSON.stringify([view, id, params['part'], params['load'], params['file'], params['pick'], params['tenant']])
 
 /** Everything that the trace view shows and changes. */
 export class TraceState {
   /** Has the trace that is shown, or the one that is on its way. */
   client = new TraceClient()
   private busy = false
+  /** Ends the requests for the trace that is shown. */
+  private requests = new AbortController()
   /** The `sourceOf` the trace that is shown. */
   source = ''
   /** The file whose traces the worker has. */
@@ -66,6 +56,15 @@ export class TraceState {
   readonly findError = signal('')
   readonly loading = signal<Loading>({ state: 'loading' })
   readonly trace = signal<TraceData | null>(null)
+  /** Of a trace that is not loaded whole. It decides which rows `trace` has. */
+  readonly outline = signal<Outline | null>(null)
+  /** The find text that the server was asked for, in an outline. */
+  readonly searched = signal('')
+  /** The address asks for the longest match of that search. */
+  wantsLongest = false
+  /** The calls to language models, in a trace that is loaded whole. */
+  readonly calls = signal<Uint32Array | null>(null)
+  readonly callCount = computed(() => this.outline.value?.summary.llmSpanCount ?? this.calls.value?.length)
   readonly folds = signal<Folds>(NO_FOLDS)
   readonly rows = computed(() =>
     this.trace.value ? visibleRows(this.trace.value, this.folds.value) : new Int32Array(),
@@ -101,6 +100,8 @@ export class TraceState {
       this.client = new TraceClient()
     }
     this.busy = true
+    this.requests.abort()
+    this.requests = new AbortController()
     this.file.value = null
     this.loading.value = { state: 'loading' }
   }
@@ -115,10 +116,17 @@ export class TraceState {
     try {
       let trace: TraceData | null = null
       let outlined: Uint32Array = new Uint32Array()
+      let outline: Outline | null = null
       if (id) {
         this.begin()
-        const urls = traceUrls(id, params)
-        ;({ trace } = await this.client.ask({ type: 'load', id, urls, headers: accessHeaders() }, 'trace'))
+        const { client, requests } = this
+        const opened = await openTrace(client, id, params, requests.signal)
+        if (opened.summary) {
+          client.close()
+          outline = new (await import('./outline/lists')).Outline(this, opened.summary, requests.signal)
+          await outline.open()
+        } else trace = opened.trace
+        if (requests.signal.aborted) return
         if (trace && restricted.peek())
           outlined = (await this.client.ask({ type: 'outlined' }, 'found')).spans
       } else if (pick) {
@@ -126,10 +134,12 @@ export class TraceState {
         ;({ trace } = await this.client.ask({ type: 'pick', id: pick }, 'trace'))
       }
       if (sourceOf(route.peek()) !== sourceOf(address)) return
-      this.accept(trace, outlined)
+      this.accept(trace, outlined, outline)
       performance.measure('trace', 'trace-load')
     } catch (error) {
-      if (sourceOf(route.peek()) === sourceOf(address)) this.loading.value = { state: 'failed', error }
+      const replaced = error instanceof DOMException && error.name === 'AbortError'
+      if (!replaced && sourceOf(route.peek()) === sourceOf(address))
+        this.loading.value = { state: 'failed', error }
     }
   }
 
@@ -149,16 +159,24 @@ export class TraceState {
     }
   }
 
-  private accept(trace: TraceData | null, outlined: Uint32Array): void {
+  private accept(trace: TraceData | null, outlined: Uint32Array, outline: Outline | null): void {
+    if (!outline) this.requests.abort()
     batch(() => {
       this.source = sourceOf(route.peek())
       this.trace.value = trace
+      this.outline.value = outline
+      this.calls.value = null
       this.outlined.value = outlined
       this.folds.value = NO_FOLDS
       this.details.value = null
       this.typical.value = null
-      this.loading.value = trace ? { state: 'ready' } : { state: 'missing', source: this.source }
+      this.loading.value = trace || outline ? { state: 'ready' } : { state: 'missing', source: this.source }
+      outline?.publish(0)
       this.restore()
+    })
+    if (!trace) return
+    void this.client.ask({ type: 'calls' }, 'found').then(({ spans }) => {
+      if (trace === this.trace.peek()) this.calls.value = spans
     })
   }
 
@@ -168,12 +186,13 @@ export class TraceState {
     const { from, to } = this.window.value
     // An address that names a second trace and no panel shows the comparison.
     const implied = this.panel.value === 'waterfall' && !route.peek().params['with']
+    const index = rowSpan(this.active.value)
     return {
-      span: trace ? spanId(trace, rowSpan(this.active.value)) : undefined,
+      span: trace && (trace.notes?.[index]?.kind ?? 'span') === 'span' ? spanId(trace, index) : undefined,
       callee: undefined,
       panel: implied ? undefined : this.panel.value,
       zoom: to - from < (trace?.duration ?? 0) ? `${Math.floor(from)}-${Math.ceil(to)}` : undefined,
-      find: this.findText.value.trim(),
+      find: this.outline.value ? this.searched.value : this.findText.value.trim(),
       only: ONLY.find(([, flag]) => flag === this.only.value)?.[0],
     }
   }
@@ -198,17 +217,29 @@ export class TraceState {
     const flagged = trace.flags.findIndex((flags) => (flags & flag) !== 0)
     const asked = spanIndex(trace, span)
     const origin = errorOrigin(trace)
+    const outline = this.outline.peek()
     batch(() => {
       this.panel.value = PANELS.find((name) => name === panel) ?? (other ? 'comparison' : 'waterfall')
       this.window.value = from < Math.min(to, all) ? { from, to: Math.min(to, all) } : { from: 0, to: all }
-      this.only.value = flagged < 0 ? null : flag
-      this.folds.value = { ...this.folds.value, keep: flagged < 0 ? null : keepFlagged(trace, flag) }
       this.findText.value = find
       this.matches.value = null
+      if (outline) return this.restoreOutline(outline, span)
+      this.only.value = flagged < 0 ? null : flag
+      this.folds.value = { ...this.folds.value, keep: flagged < 0 ? null : keepFlagged(trace, flag) }
       this.go(asked >= 0 ? asked : Math.max(0, flag === FLAG.critical ? flagged : origin))
     })
+    if (outline) return
     if (span === 'longest') void this.find(false).then(() => this.goToLongestMatch(trace, callee))
     else void this.find(asked < 0)
+  }
+
+  private restoreOutline(outline: Outline, span: string): void {
+    if (this.panel.peek() !== 'conversation') this.panel.value = 'waterfall'
+    this.only.value = null
+    this.findError.value = ''
+    this.searched.value = this.findText.peek().trim()
+    this.wantsLongest = span === 'longest'
+    if (/^[0-9a-f]{1,16}$/i.test(span)) void outline.reveal(span.padStart(16, '0'))
   }
 
   /** Goes to the match with the most self time, among those that call `callee` if there are any. */
@@ -234,6 +265,8 @@ export class TraceState {
 
   /** Makes a row the active one and shows its span beside the tree. */
   select(row: number): void {
+    const outline = this.outline.peek()
+    if (outline) return outline.select(row)
     this.active.value = row
     // While another trace is on its way, the worker no longer has this one.
     if (this.loading.peek().state !== 'ready') return
@@ -243,6 +276,8 @@ export class TraceState {
   }
 
   toggle(row: number): void {
+    const outline = this.outline.peek()
+    if (outline) return outline.toggle(row)
     const index = rowSpan(row)
     const folds = this.folds.value
     if (isRun(row)) {
@@ -293,10 +328,14 @@ export class TraceState {
   }
 
   nextMatch(direction: 1 | -1): void {
+    const outline = this.outline.peek()
+    if (outline) return outline.nextMatch(direction)
     this.goNext(Array.from(this.matches.value ?? []), direction)
   }
 
   nextError(): void {
+    const outline = this.outline.peek()
+    if (outline) return outline.nextError()
     const trace = this.trace.value
     if (trace)
       this.goNext(
@@ -329,6 +368,7 @@ export class TraceState {
 
   close(): void {
     this.stopWriting()
+    this.requests.abort()
     this.client.close()
   }
 }

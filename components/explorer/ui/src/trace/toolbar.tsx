@@ -14,22 +14,28 @@ function Find({ state }: { state: TraceState }): VNode {
   useEffect(() => () => clearTimeout(timer.current), [])
   const matches = state.matches.value
   const place = matches?.indexOf(rowSpan(state.active.value)) ?? -1
+  // In an outline it takes a search, which waits for Enter.
+  const remote = state.outline.value !== null
   return (
     <div class="find">
       <Icon name="search" />
       <input
         type="search"
-        placeholder="Find in this trace"
+        placeholder={remote ? 'Find, then press Enter' : 'Find in this trace'}
         aria-label="Find in this trace"
         title="Text, or conditions such as duration > 2s or key=value"
         value={state.findText.value}
         onInput={(event) => {
           state.findText.value = event.currentTarget.value
           clearTimeout(timer.current)
-          timer.current = window.setTimeout(() => void state.find(), 120)
+          if (!remote) timer.current = window.setTimeout(() => void state.find(), 120)
+          else if (state.findText.value === '') state.searched.value = ''
         }}
         onKeyDown={(event) => {
-          if (event.key === 'Enter') state.nextMatch(event.shiftKey ? -1 : 1)
+          if (event.key !== 'Enter') return
+          const text = state.findText.value.trim()
+          if (remote && text !== state.searched.value) state.searched.value = text
+          else state.nextMatch(event.shiftKey ? -1 : 1)
         }}
       />
       {matches && (
@@ -60,11 +66,21 @@ const PANELS: [panel: Panel, title: string, hint: string][] = [
   ['flame', 'Flame graph', 'Time by call path'],
   ['operations', 'Operations', 'Counts and times by operation'],
   ['comparison', 'Compare', 'What differs from a typical trace, or from any other'],
+  ['conversation', 'Conversation', 'The calls to language models, with each message once'],
 ]
 
 /** What can be done with the tree. */
 export function Toolbar({ state }: { state: TraceState }): VNode {
   const isTree = state.panel.value === 'waterfall'
+  const whole = state.outline.value === null
+  const offered: Record<Panel, boolean> = {
+    waterfall: true,
+    flame: whole,
+    operations: whole,
+    // The server compares traces, and does not have that of a file.
+    comparison: whole && !state.file.value,
+    conversation: Boolean(state.callCount.value),
+  }
   const failure = useSignal('')
   const trace = state.trace.value
   const errors = trace?.errors ?? 0
@@ -81,22 +97,19 @@ export function Toolbar({ state }: { state: TraceState }): VNode {
   return (
     <div class="toolbar" role="toolbar" aria-label="Trace">
       <div class="segments">
-        {/* The server compares traces, and does not have that of a file. */}
-        {PANELS.filter(([panel]) => panel !== 'comparison' || !state.file.value).map(
-          ([panel, title, hint]) => (
-            <Toggle
-              key={panel}
-              on={state.panel.value === panel}
-              onChange={(on) => (state.panel.value = on ? panel : 'waterfall')}
-              title={hint}
-            >
-              {title}
-            </Toggle>
-          ),
-        )}
+        {PANELS.filter(([panel]) => offered[panel]).map(([panel, title, hint]) => (
+          <Toggle
+            key={panel}
+            on={state.panel.value === panel}
+            onChange={(on) => (state.panel.value = on ? panel : 'waterfall')}
+            title={hint}
+          >
+            {title}
+          </Toggle>
+        ))}
       </div>
       <Find state={state} />
-      {isTree && (
+      {isTree && whole && (
         <>
           {errors > 0 && (
             <Toggle
@@ -123,7 +136,7 @@ export function Toolbar({ state }: { state: TraceState }): VNode {
       >
         Typical
       </Toggle>
-      {isTree && (
+      {isTree && whole && (
         <>
           <button
             type="button"

@@ -16,6 +16,8 @@ import { Toolbar } from './toolbar'
 
 const Comparison = lazyView(async () => (await import('./compare')).Comparison)
 const FlameGraph = lazyView(async () => (await import('./flame/view')).FlameGraph)
+const Conversation = lazyView(async () => (await import('./conversation/view')).Conversation)
+const Lists = lazyView(async () => (await import('./outline/lists')).Lists, 'waited')
 const Side = lazyView(async () => (await import('./panel/side')).Side)
 
 /** Follows links within the trace, and opens files that are dropped on the page. Returns what ends this. */
@@ -49,6 +51,8 @@ function Spans({ state, trace }: { state: TraceState; trace: TraceData }): VNode
       return <FlameGraph key={trace} state={state} trace={trace} />
     case 'operations':
       return <OperationTable state={state} onOpen={openSpan} />
+    case 'conversation':
+      return <Conversation key={state.outline.value ?? trace} state={state} trace={trace} />
     case 'comparison':
       // While the next trace loads, the comparison of this one must not write into the new address.
       if (state.source !== sourceOf(route.value)) return <div />
@@ -65,9 +69,11 @@ export function TraceView(): VNode {
   const trace = state.trace.value
   const loading = state.loading.value
   const file = state.file.value
+  const outline = state.outline.value
+  const name = outline?.summary.rootSpanName ?? trace?.strings[trace.name[0] ?? 0]
   useEffect(() => {
-    document.title = trace ? `${trace.strings[trace.name[0] ?? 0] ?? 'Trace'} · Vivace` : 'Trace · Vivace'
-  }, [trace])
+    document.title = `${name || 'Trace'} · Vivace`
+  }, [name])
 
   if (loading.state === 'failed' && id && !loading.ofFile)
     return <Failure error={loading.error} retry={() => void state.load()} />
@@ -84,7 +90,7 @@ export function TraceView(): VNode {
   return (
     <div class={`trace ${loading.state === 'loading' ? 'stale' : ''}`}>
       <Head trace={trace} state={state} />
-      <Minimap state={state} />
+      {outline ? <Lists key={outline} state={state} outline={outline} /> : <Minimap state={state} />}
       <Toolbar state={state} />
       <Split spans={<Spans state={state} trace={trace} />} details={<Side state={state} />} />
     </div>

@@ -1,6 +1,6 @@
 /// <reference lib="webworker" />
 // Fetches, parses and orders traces, so that the page stays responsive. The spans stay here until one is looked at.
-import { ApiError, fetchBytes, parseResponse } from '../api/http'
+import { ApiError, fetchBytes, parseResponse, TooLarge } from '../api/http'
 import { parseConditions, type Term } from '../condition'
 import { BinarySpan, readBinary } from './binary'
 import { buildTrace } from './build'
@@ -16,6 +16,15 @@ import type { FlatSpan, Spans } from './span'
 import type { Answer, Numbered, Request } from './protocol'
 
 const OUTLINED = parseConditions('span.access.redacted=true')?.terms ?? []
+/** A span with one of them is a call to a language model. */
+const MODEL_KEYS = [
+  'gen_ai.request.model',
+  'gen_ai.response.model',
+  'llm.model_name',
+  'gen_ai.usage.input_tokens',
+  'llm.token_count.prompt',
+]
+const CUT = /exceeds maximum size/
 
 let spans: FlatSpan[] = []
 /** The bytes of the answer, to find texts in. */
@@ -29,8 +38,13 @@ let opened = new Map<string, Spans>()
 async function fetchSpans(
   url: string,
   headers: Record<string, string>,
+  maxBytes: number | undefined,
 ): Promise<Spans & { bytes: ByteText | null }> {
-  const { bytes, type } = await fetchBytes(url, { headers: { accept: 'application/protobuf', ...headers } })
+  const { bytes, type } = await fetchBytes(
+    url,
+    { headers: { accept: 'application/protobuf', ...headers } },
+    maxBytes,
+  )
   if (!type.includes('protobuf')) {
     return { ...readJson(parseResponse<TraceAnswer>(url, new TextDecoder().decode(bytes))), bytes: null }
   }
@@ -48,11 +62,15 @@ function keep(read: Spans, id: string): TraceData {
 }
 
 /** An answer for a window of time may lack the trace or parts of it; then the next address, without the window, is asked. */
-async function load(urls: string[], headers: Record<string, string>, id: string): Promise<Answer> {
+async function load({ urls, headers, id, maxBytes }: Extract<Request, { type: 'load' }>): Promise<Answer> {
   let trace: TraceData | null = null
   let incomplete = ''
   for (const url of urls) {
-    const read = await fetchSpans(url, headers)
+    const read = await fetchSpans(url, headers, maxBytes).catch((error: unknown) =>
+      error instanceof TooLarge ? null : Promise.reject(error),
+    )
+    if (!read || (maxBytes && read.partial && CUT.test(read.message)))
+      return { type: 'trace', trace: null, large: true }
     incomplete = read.partial ? read.message || 'no reason given' : ''
     if (read.spans.length === 0) continue
     trace = keep(read, id)
@@ -96,7 +114,7 @@ function find(text: string, terms: Term[]): Uint32Array {
 async function answer(request: Request): Promise<Answer> {
   switch (request.type) {
     case 'load':
-      return load(request.urls, request.headers, request.id)
+      return load(request)
     case 'open':
       return open(request.file)
     case 'pick':
@@ -110,6 +128,10 @@ async function answer(request: Request): Promise<Answer> {
       return { type: 'found', spans: find(request.text, request.terms) }
     case 'outlined':
       return { type: 'found', spans: Uint32Array.from(filterSpans(OUTLINED, spans)) }
+    case 'calls': {
+      const isCall = (i: number): boolean => MODEL_KEYS.some((key) => spans[i]?.attribute(key))
+      return { type: 'found', spans: Uint32Array.from(spans.keys()).filter(isCall) }
+    }
     case 'resources':
       return { type: 'resources', resources: resourcesOf(spans) }
     case 'json':

@@ -1,37 +1,49 @@
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { CopyButton } from '../../parts/common'
+import { Rest, type Display } from './attributes'
 import type { Message } from './gen-ai'
-import { reachedLimit } from './truncation'
+import { truncation } from './truncation'
 import { formatted, Text, Truncated } from './value'
 
 const CHARACTERS = 600
 
-/** The messages to and from a language model. Markdown stays as it was written. */
-export function Messages(props: { messages: Message[]; facts: string[]; limits: number[] }): VNode {
+/** Markdown stays as it was written. */
+export function MessageItem(props: { message: Message; label: string; children?: ComponentChildren }): VNode {
+  const { role, parts, finishReason } = props.message
+  return (
+    <li class={role === 'assistant' ? 'answer' : undefined}>
+      <p class="role">
+        <b>{role}</b> {finishReason && <span class="muted">finish reason: {finishReason}</span>}
+        <CopyButton text={() => parts.map(({ text }) => text).join('\n')} label={`Copy ${props.label}`} />
+      </p>
+      {parts.map(({ label, text }, j) => (
+        <div key={j} class="part" dir="auto">
+          {label && <p class="muted">{label}</p>}
+          {formatted('', text) ?? <Text text={text} shown={CHARACTERS} />}
+        </div>
+      ))}
+      {props.children}
+    </li>
+  )
+}
+
+/** The messages of one call to a language model. */
+export function Messages(props: { messages: Message[]; facts: string[]; display: Display }): VNode {
+  const { messages, facts, display } = props
   return (
     <section aria-label="Conversation">
       <h3>Conversation</h3>
-      <p class="muted">{props.facts.join(' · ')}</p>
+      <p class="muted">{facts.join(' · ')}</p>
       <ol class="messages">
-        {props.messages.map(({ role, parts, finishReason, sources }, i) => {
-          const limit = sources.map((source) => reachedLimit(source, props.limits)).find(Boolean)
+        {messages.map((message, i) => {
+          const limit = message.sources.map((source) => truncation(source, display.limits)).find(Boolean)
           return (
-            <li key={i} class={role === 'assistant' ? 'answer' : undefined}>
-              <p class="role">
-                <b>{role}</b> {finishReason && <span class="muted">finish reason: {finishReason}</span>}
-                <CopyButton
-                  text={() => parts.map(({ text }) => text).join('\n')}
-                  label={`Copy message ${i + 1}`}
-                />
-              </p>
-              {parts.map(({ label, text }, j) => (
-                <div key={j} class="part" dir="auto">
-                  {label && <p class="muted">{label}</p>}
-                  {formatted('', text) ?? <Text text={text} shown={CHARACTERS} />}
-                </div>
+            <MessageItem key={i} message={message} label={`message ${i + 1}`}>
+              {message.sources.map((source) => (
+                <Rest key={source.key} item={source} display={display} />
               ))}
               {limit && <Truncated limit={limit} />}
-            </li>
+            </MessageItem>
           )
         })}
       </ol>

@@ -15,6 +15,8 @@ export interface Message {
   role: string
   parts: Part[]
   finishReason: string
+  /** The model gave it in this call. */
+  output: boolean
   /** The attributes that end in this message. If one is truncated, it is here. */
   sources: Attribute[]
 }
@@ -79,13 +81,14 @@ function message(given: Fields, role: string, sources: Attribute[]): Message {
       ...list(decoded(fields['function_call'])).map(toolCall),
     ],
     finishReason: text(fields['finish_reason']),
+    output: false,
     sources,
   }
 }
 
 function fromList(source: Attribute, role: string): Message[] {
   const value = decoded(source.value)
-  const items = list(object(value)['messages'] ?? value)
+  const items = list(object(value)['messages'] ?? object(value)['choices'] ?? value)
   const isMessage = (item: unknown): boolean =>
     ['role', 'parts', 'message'].some((key) => key in object(item))
   if (!items.some(isMessage)) return [message({ content: source.value }, role, [source])]
@@ -143,12 +146,30 @@ function fromIndexed(attributes: Attribute[], output: boolean): Message[] {
   })
 }
 
+/** OpenInference also has the request and the response. They are left when an SDK drops attributes beyond its limit. */
+function fromBody(attributes: Attribute[], output: boolean): Message[] {
+  const source = attributes.find(({ key }) => key === (output ? 'output.value' : 'input.value'))
+  if (!source || !attributes.some(({ key }) => key.startsWith('llm.'))) return []
+  const [first] = list(object(decoded(source.value))[output ? 'choices' : 'messages'])
+  return (output ? 'message' : 'role') in object(first) ? fromList(source, output ? 'assistant' : 'user') : []
+}
+
 function fromAttributes(attributes: Attribute[]): Message[] {
   const lists = (output: boolean): Message[] =>
     LISTS.filter(([, role]) => (role === 'assistant') === output).flatMap(([key, role]) =>
       attributes.filter((item) => item.key === key).flatMap((item) => fromList(item, role)),
     )
-  return [false, true].flatMap((output) => [...lists(output), ...fromIndexed(attributes, output)])
+  const answer = fromIndexed(attributes, true)
+  const indexed = (output: boolean): Message[] => {
+    const messages = output ? answer : fromIndexed(attributes, false)
+    const whole = answer.length === 0 ? fromBody(attributes, output) : []
+    return whole.length >= messages.length ? whole : messages
+  }
+  return [false, true].flatMap((output) => {
+    const listed = lists(output)
+    const others = listed.length > 0 ? fromIndexed(attributes, output) : indexed(output)
+    return [...listed, ...others].map((found) => ({ ...found, output }))
+  })
 }
 
 export function readConversation({
@@ -168,7 +189,7 @@ export function readConversation({
     const read = message({ ...fields, ...body }, named[1] ?? 'assistant', event.attributes)
     // Without content capture the event has nothing to show as a message.
     if (read.parts.length === 0) continue
-    messages.push(read)
+    messages.push({ ...read, output: !named[1] })
     used.add(event)
   }
   for (const { sources } of messages) for (const source of sources) used.add(source)
@@ -178,14 +199,16 @@ export function readConversation({
 /** Model and token usage, under their new and old names. */
 export function modelFacts(attributes: Attribute[]): string[] {
   const value = (...keys: string[]): string | undefined =>
-    keys.map((key) => attributes.find((item) => item.key === `gen_ai.${key}`)?.value).find(Boolean)
+    keys.map((key) => attributes.find((item) => item.key === key)?.value).find(Boolean)
   const tokens = (kind: string, old: string): string | undefined => {
-    const given = Number(value(`usage.${kind}_tokens`, `usage.${old}_tokens`))
+    const given = Number(
+      value(`gen_ai.usage.${kind}_tokens`, `gen_ai.usage.${old}_tokens`, `llm.token_count.${old}`),
+    )
     return Number.isNaN(given) ? undefined : `${given.toLocaleString('en')} ${kind} tokens`
   }
   return [
-    value('provider.name', 'system'),
-    value('response.model', 'request.model'),
+    value('gen_ai.provider.name', 'gen_ai.system', 'llm.provider', 'llm.system'),
+    value('gen_ai.response.model', 'gen_ai.request.model', 'llm.model_name'),
     tokens('input', 'prompt'),
     tokens('output', 'completion'),
   ].filter((fact) => fact !== undefined)

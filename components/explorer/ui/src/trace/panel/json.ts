@@ -56,6 +56,11 @@ export function formatJson(text: string): Token[][] | null {
 
 /** The value of a JSON object or array; of a truncated one as much as there is. Undefined for any other text. */
 export function parseLeniently(text: string): unknown {
+  try {
+    if (/^\s*[[{]/.test(text)) return JSON.parse(text)
+  } catch {
+    // It may be truncated.
+  }
   const tokens = tokenize(text) ?? []
   const last = tokens.at(-1) ?? ''
   if (last.startsWith('"')) {

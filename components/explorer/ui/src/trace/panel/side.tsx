@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { duration, timestamp } from '../../format'
+import { count, duration, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
 import { logLink } from '../../server'
@@ -9,6 +9,7 @@ import { attributeLimits } from '../../tenants'
 import { extent } from '../bar'
 import { focusSpans } from '../focus'
 import { FLAG, has, type Attribute, type SpanDetails, type TraceData } from '../model'
+import type { Entry } from '../outline/tree'
 import { isRun } from '../rows'
 import { skewOf } from '../skew'
 import type { TraceState } from '../state'
@@ -63,6 +64,10 @@ function Facts({
     ['Kind', details.kind],
   ]
   if (typical) facts.push(['Typical', `≈ ${duration(typical.median)}; 95 % below ${duration(typical.high)}`])
+  return <FactList facts={facts} />
+}
+
+function FactList({ facts }: { facts: [name: string, value: string][] }): VNode {
   return (
     <dl class="facts">
       {facts.map(([name, value]) => (
@@ -79,14 +84,14 @@ function Facts({
 function Contents({ details, display }: { details: SpanDetails; display: Display }): VNode {
   const { messages, used } = useMemo(
     () => readConversation(display.raw ? { attributes: [], events: [] } : details),
-    [details, display.raw],
+    [details.attributes, details.events, display.raw],
   )
   const unused = (list: Attribute[]): Attribute[] => list.filter((item) => !used.has(item))
   const events = details.events.filter((event) => !used.has(event))
   return (
     <>
       {messages.length > 0 && (
-        <Messages messages={messages} facts={modelFacts(details.attributes)} limits={display.limits} />
+        <Messages messages={messages} facts={modelFacts(details.attributes)} display={display} />
       )}
       {events.length > 0 && (
         <section>
@@ -139,6 +144,11 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
           Your access policy hides this span: only its name, times, status and allowed attributes are shown.
         </p>
       )}
+      {Boolean(details.omitted) && (
+        <p class="hint">
+          This span is too large: {details.omitted} of its attributes, events and links are left out.
+        </p>
+      )}
       {hints(trace, details.index).map((hint) => (
         <p class="hint" key={hint}>
           {hint}
@@ -166,11 +176,56 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
   )
 }
 
+/** A row of an outline that has no details, or none yet. */
+function Placeholder({ entry }: { entry: Entry }): VNode {
+  if (entry.kind === 'more') return <p class="muted">Click this row or press Enter to load the next spans.</p>
+  if (entry.kind === 'span')
+    return entry.row.missing ? (
+      <p class="hint">
+        Span {entry.row.spanId} is not part of this trace: not received yet, dropped, not sampled, or hidden
+        by an access policy.
+      </p>
+    ) : (
+      <p class="muted">Loading…</p>
+    )
+  const { row } = entry
+  const total = Number(row.durationNanos)
+  return (
+    <>
+      <header class={serviceClass(row.service)}>
+        <p>
+          <span class="dot" /> {row.service || 'no service name'}
+        </p>
+        <h2>{row.name || 'unnamed'}</h2>
+      </header>
+      <p class="hint">
+        {count(row.spanCount, 'span')} with this name under one parent. Unfold the row to list them.
+      </p>
+      <FactList
+        facts={[
+          ['Together', duration(total)],
+          ['Average', duration(total / row.spanCount)],
+          ['Shortest', duration(Number(row.minDurationNanos))],
+          ['Longest', duration(Number(row.maxDurationNanos))],
+          ['Failed', row.errorCount.toLocaleString('en')],
+          ['Spans below them', row.descendantCount.toLocaleString('en')],
+        ]}
+      />
+    </>
+  )
+}
+
 /** Everything about one span, beside the tree, so that rows stay where they are. */
 export function Side({ state }: { state: TraceState }): VNode {
   const details = state.details.value
   const trace = state.trace.value
-  const limits = attributeLimits.value
+  const outline = state.outline.value
+  const entry = outline?.active()
+  const display: Display = {
+    raw: raw.value,
+    limits: attributeLimits.value,
+    extend: (item) => outline?.extend(item),
+  }
   return (
     <aside
       class="side"
@@ -179,13 +234,14 @@ export function Side({ state }: { state: TraceState }): VNode {
       aria-label="Span"
       onKeyDown={(event) => event.key === 'Escape' && focusSpans()}
     >
+      {!details && entry && <Placeholder entry={entry} />}
       {details && trace && (
         <Span
-          key={`${trace.id} ${details.index}`}
+          key={entry ?? `${trace.id} ${details.index}`}
           state={state}
           trace={trace}
           details={details}
-          display={{ raw: raw.value, limits }}
+          display={display}
         />
       )}
     </aside>

@@ -5,6 +5,7 @@ import { formatJson } from './json'
 import { formatSql } from './sql'
 import { collapsedLines, formatStack, isStackTrace, type StackSection } from './stack'
 import type { Token } from './token'
+import type { Limit } from './truncation'
 
 /** What is shown of a long value at first. */
 const CHARACTERS = 240
@@ -91,11 +92,21 @@ export function formatted(key: string, text: string): VNode | null {
   )
 }
 
-export function Truncated({ limit }: { limit: number }): VNode {
+export function Truncated({ limit, what = 'this value' }: { limit: Limit; what?: string }): VNode {
   return (
     <p class="hint truncated">
-      Most likely truncated: this value has reached the {count(limit, 'byte')} of{' '}
-      <code>max_attribute_bytes</code>. Raise that limit to store the rest.
+      Most likely truncated: {what} has reached the {count(limit.bytes, 'byte')} of{' '}
+      {limit.byKey ? (
+        <>
+          <code>max_long_attribute_bytes</code> or <code>attribute_limits</code>. Raise that limit to store
+          the rest.
+        </>
+      ) : (
+        <>
+          <code>max_attribute_bytes</code>. Raise that limit to store the rest, or set{' '}
+          <code>max_long_attribute_bytes</code> for prompts, stack traces and SQL.
+        </>
+      )}
     </p>
   )
 }

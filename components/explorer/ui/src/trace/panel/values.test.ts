@@ -5,7 +5,7 @@ import { formatJson, parseLeniently } from './json'
 import { formatSql } from './sql'
 import { collapsedLines, formatStack, isStackTrace } from './stack'
 import type { Token } from './token'
-import { reachedLimit } from './truncation'
+import { reachedLimit, truncation } from './truncation'
 
 const texts = (lines: Token[][] | null) =>
   lines?.map((line) =>
@@ -89,6 +89,22 @@ test.each([
   ['語'.repeat(3), 10],
 ])('%s has reached the limit %s', (value, limit) => {
   expect(reachedLimit({ key: '', type: 'string', value }, [0, 10])).toBe(limit)
+})
+
+test.each([
+  ['http.request.body', 4, true],
+  ['http.body', 2, true],
+  ['http.body', 4, false],
+  ['gen_ai.prompt', 2, false],
+  ['gen_ai.prompt', 6, false],
+  ['gen_ai', 6, true],
+])('a value of %s with %i bytes has reached the limit for its key: %s', (key, bytes, reached) => {
+  const rules = { 'http.*.body': 4, 'gen_ai.*': 0, 'gen*': 6 }
+  const attribute_limits = Object.entries(rules).map(([key, max_bytes]) => ({ key, max_bytes }))
+  const limit = truncation({ key, type: 'string', value: 'x'.repeat(bytes) }, [
+    { max_attribute_bytes: 2, attribute_limits },
+  ])
+  expect(limit?.bytes).toBe(reached ? bytes : undefined)
 })
 
 const call = { function: { name: 'find', arguments: '{"id":7}' } }
