@@ -225,7 +225,7 @@ impl Api {
         all: &mut Summarized,
         progress: &mut Progress,
     ) -> Result<Option<u64>, QueryError> {
-        if jobs.jobs.is_empty() && jobs.stage.jobs.is_empty() && jobs.stage.next.is_none() {
+        if jobs.stage.jobs.is_empty() && jobs.stage.next.is_none() {
             progress.gaps.merge(&jobs.gaps.get());
             return Ok(None);
         }

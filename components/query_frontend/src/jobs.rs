@@ -36,8 +36,7 @@ pub struct FrontendJob<T> {
 
 /// The jobs of one query over one tenant, newest data first. They begin in this order.
 pub struct FrontendJobs<T> {
-    pub jobs: Vec<FrontendJob<T>>,
-    /// Jobs that begin after these without waiting for them, and what follows.
+    /// The first jobs, and what follows them.
     pub stage: Stage<T>,
     /// Blocks looked at, and their bytes.
     pub blocks: u32,

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _};
+use futures_util::{FutureExt as _, StreamExt as _};
 use vivace_limits::Backoff;
 use vivace_protocol::internal::{Cost, Gaps};
 use vivace_shards::time::{Sleep, sleep};
@@ -154,7 +154,6 @@ impl<T: 'static> Runner<T> {
         let (mut lists, mut all_gaps, mut later) = (Vec::new(), Vec::new(), VecDeque::new());
         for (tenant, of_tenant) in of_tenants.into_iter().enumerate() {
             let FrontendJobs {
-                jobs,
                 stage,
                 blocks,
                 block_bytes,
@@ -162,8 +161,7 @@ impl<T: 'static> Runner<T> {
             } = of_tenant;
             progress.blocks = progress.blocks.saturating_add(blocks);
             progress.block_bytes = progress.block_bytes.saturating_add(block_bytes);
-            let jobs = jobs.into_iter().map(with_result);
-            lists.push((tenant, jobs.chain(stage.jobs).collect()));
+            lists.push((tenant, stage.jobs));
             later.extend(stage.next.map(|next| Later::new(tenant, next)));
             all_gaps.push(gaps);
         }
@@ -364,20 +362,6 @@ impl<T: 'static> Runner<T> {
                 },
             }
         }));
-    }
-}
-
-fn with_result<T: 'static>(job: FrontendJob<T>) -> FrontendJob<Option<T>> {
-    let FrontendJob { bytes, newest, run } = job;
-    let run = move || {
-        run()
-            .map_ok(|(found, cost)| (Some(found), cost))
-            .boxed_local()
-    };
-    FrontendJob {
-        bytes,
-        newest,
-        run: Box::new(run),
     }
 }
 

@@ -12,6 +12,7 @@ use super::queue::{Permit, Queue, QueueTicket};
 use super::runner::{Rules, Runner};
 use crate::jobs::{FrontendJob, FrontendJobs};
 use crate::metrics::Metrics;
+use crate::stages::Stage;
 
 const MANY: usize = usize::MAX;
 
@@ -248,10 +249,9 @@ fn tags_stop_at_their_bounds() {
                     metrics: metrics.clone(),
                 };
                 let jobs = FrontendJobs {
-                    jobs: jobs.into(),
+                    stage: Stage::of(jobs),
                     blocks: 0,
                     block_bytes: 0,
-                    stage: Default::default(),
                     gaps: Default::default(),
                 };
                 let queue = Queue::new(1, MANY, metrics);
@@ -321,10 +321,9 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                     metrics: metrics.clone(),
                 };
                 let jobs = FrontendJobs {
-                    jobs,
+                    stage: Stage::of(jobs),
                     blocks: 100,
                     block_bytes: 0,
-                    stage: Default::default(),
                     gaps: Default::default(),
                 };
                 let queue = Queue::new(50, MANY, metrics);

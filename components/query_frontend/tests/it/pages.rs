@@ -110,10 +110,9 @@ impl QuerySource for Places {
         jobs.sort_by_key(|job| std::cmp::Reverse(job.newest));
         let blocks = jobs.len() as u32;
         let jobs = FrontendJobs {
-            jobs,
+            stage: Stage::of(jobs),
             blocks,
             block_bytes: 0,
-            stage: Default::default(),
             gaps: Default::default(),
         };
         async move { Ok(jobs) }.boxed_local()

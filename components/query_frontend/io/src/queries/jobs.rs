@@ -201,7 +201,6 @@ pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, TraceSource
 /// Nothing to do.
 pub(super) fn no_jobs<T>() -> FrontendJobs<T> {
     FrontendJobs {
-        jobs: Vec::new(),
         stage: Stage::default(),
         blocks: 0,
         block_bytes: 0,
@@ -236,7 +235,6 @@ impl Inner {
             false => cut.by_spans().boxed_local(),
         };
         Ok(FrontendJobs {
-            jobs: Vec::new(),
             stage: stages.next(plan, take).await?,
             blocks,
             block_bytes,

@@ -11,7 +11,7 @@ use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
 use vivace_messages::block_error;
 use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
-use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, TraceSourceError};
+use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, Stage, TraceSourceError};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
 use vivace_traceql::parse;
@@ -127,8 +127,7 @@ impl Inner {
             }
         };
         FrontendJobs {
-            jobs: ranges.into_iter().map(job_of).collect(),
-            stage: Default::default(),
+            stage: Stage::of(ranges.into_iter().map(job_of)),
             blocks: 0,
             block_bytes: 0,
             gaps: query.gaps.clone(),

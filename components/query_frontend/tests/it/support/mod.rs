@@ -198,8 +198,7 @@ impl Script {
             }
         });
         FrontendJobs {
-            jobs: jobs.collect(),
-            stage: Default::default(),
+            stage: Stage::of(jobs),
             blocks,
             block_bytes: u64::from(blocks) * 1000,
             gaps,
