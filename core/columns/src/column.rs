@@ -53,6 +53,8 @@ pub enum Column {
     TraceState,
     /// The number of each span's parent in the chunk, or `NO_PARENT`: Int cells.
     ParentRow,
+    /// The IDs of a span and its parent as small numbers (`TreeIds`): Int cells. In the cache they take an eighth of the IDs' memory.
+    TreeIds,
     /// By span: an attribute of its parent (`Level::Span`), or of its parent's resource.
     ParentAttribute(Level, std::sync::Arc<str>),
 }
@@ -63,7 +65,7 @@ impl Column {
             Self::Intrinsic(intrinsic) => level_of(*intrinsic),
             Self::Attribute(level, _) => *level,
             Self::SpanStart | Self::TraceState => Level::Span,
-            Self::ParentRow | Self::ParentAttribute(..) => Level::Span,
+            Self::ParentRow | Self::TreeIds | Self::ParentAttribute(..) => Level::Span,
             Self::TraceStart | Self::TraceEnd => Level::Trace,
         }
     }
@@ -80,7 +82,7 @@ impl Column {
     /// Whether it is computed from the tree of parent IDs, which only the whole trace has.
     pub fn is_of_tree(&self) -> bool {
         match self {
-            Self::ParentRow | Self::ParentAttribute(..) => true,
+            Self::ParentRow | Self::TreeIds | Self::ParentAttribute(..) => true,
             Self::Intrinsic(intrinsic) => intrinsic.is_of_tree(),
             _ => false,
         }

@@ -32,4 +32,4 @@ pub use selection::Selection;
 pub use shape::{Members, Shape};
 pub use strings::Strings;
 pub use table::AttributeTable;
-pub use tree::{NO_PARENT, Tree, TreeSpan};
+pub use tree::{NO_PARENT, Tree, TreeIds, TreeSpan};

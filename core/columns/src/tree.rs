@@ -33,10 +33,37 @@ impl TreeSpan {
     }
 }
 
+/// A cell of [`Column::TreeIds`]. The spans of a trace are numbered from 1 in the order of their IDs, and duplicates share a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TreeIds {
+    pub id: u32,
+    /// 0 for a root, and a number that no span has for an orphan.
+    pub parent_id: u32,
+}
+
+impl TreeIds {
+    /// The bytes of the two alternate, so the cells of traces with fewer than 255 spans have 16 bits.
+    #[inline]
+    fn bits(self) -> u64 {
+        let ([a, b, c, d], [e, f, g, h]) = (self.id.to_le_bytes(), self.parent_id.to_le_bytes());
+        u64::from_le_bytes([a, e, b, f, c, g, d, h])
+    }
+
+    #[inline]
+    pub fn of_bits(bits: u64) -> Self {
+        let [a, e, b, f, c, g, d, h] = bits.to_le_bytes();
+        Self {
+            id: u32::from_le_bytes([a, b, c, d]),
+            parent_id: u32::from_le_bytes([e, f, g, h]),
+        }
+    }
+}
+
 /// A column that is computed from the tree.
 #[derive(Clone, Copy)]
 pub(crate) enum TreeColumn {
     ParentRow,
+    Ids,
     SelfTime,
     CriticalTime,
 }
@@ -45,6 +72,7 @@ impl TreeColumn {
     pub(crate) fn of(column: &Column) -> Option<Self> {
         match column {
             Column::ParentRow => Some(Self::ParentRow),
+            Column::TreeIds => Some(Self::Ids),
             Column::Intrinsic(Intrinsic::SelfTime) => Some(Self::SelfTime),
             Column::Intrinsic(Intrinsic::CriticalTime) => Some(Self::CriticalTime),
             _ => None,
@@ -53,7 +81,7 @@ impl TreeColumn {
 
     pub(crate) fn kind(self) -> CellKind {
         match self {
-            Self::ParentRow => CellKind::Int,
+            Self::ParentRow | Self::Ids => CellKind::Int,
             Self::SelfTime | Self::CriticalTime => CellKind::Duration,
         }
     }
@@ -107,6 +135,52 @@ impl Tree {
         self.spans.clear();
         self.spans.extend(spans);
         self.link();
+    }
+
+    /// The same, and quicker, for spans that have the IDs of [`Tree::ids`] and come in their order.
+    pub fn build_numbered(&mut self, spans: impl IntoIterator<Item = TreeSpan>) {
+        self.spans.clear();
+        self.spans.extend(spans);
+        self.parents.clear();
+        self.roots.clear();
+        for (place, span) in (0..).zip(&self.spans) {
+            if span.parent_id == 0 {
+                self.roots.push(place);
+            }
+            let parent = span.parent_id.wrapping_sub(1);
+            self.parents.push(match parent < self.spans.len() as u64 {
+                true => parent as u32,
+                false => NO_PARENT,
+            });
+        }
+    }
+
+    /// By place: the bits of [`TreeIds`]. A tree with these IDs has the same parents and times.
+    pub fn ids(&mut self) -> &[u64] {
+        let spans = &self.spans;
+        self.by_id.clear();
+        self.by_id.extend(spans.iter().map(|span| span.id).zip(0..));
+        let rest = |place: u32| {
+            let span = &spans[place as usize];
+            (span.kind, span.start, span.duration)
+        };
+        (self.by_id).sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| rest(a.1).cmp(&rest(b.1))));
+        let ids = &mut self.slots;
+        ids.resize(spans.len(), 0);
+        for (id, &(_, place)) in (1..).zip(&self.by_id) {
+            ids[place as usize] = id;
+        }
+        self.times.clear();
+        for (place, &parent) in (0_u32..).zip(&self.parents) {
+            let parent_id = match ids.get(parent as usize) {
+                Some(&id) => id,
+                None if self.roots.binary_search(&place).is_ok() => 0,
+                None => spans.len() as u32 + 1,
+            };
+            let id = ids[place as usize];
+            self.times.push(TreeIds { id, parent_id }.bits());
+        }
+        &self.times
     }
 
     /// By place. Spans of a cycle have parents too.
@@ -168,6 +242,7 @@ impl Tree {
     /// By place: the bits of a column. `row_of` gives the number that a place has in the chunk.
     pub(crate) fn bits(&mut self, column: TreeColumn, row_of: impl Fn(u32) -> u32) -> &[u64] {
         match column {
+            TreeColumn::Ids => self.ids(),
             TreeColumn::SelfTime => self.self_times(),
             TreeColumn::CriticalTime => self.critical_times(),
             TreeColumn::ParentRow => {

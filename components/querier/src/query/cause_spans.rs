@@ -2,11 +2,10 @@
 
 use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
 use vivace_columns::{
-    Bitmap, CellKind, Cells, Chunk, Column, Level, Shape, elements_of, known_kind,
+    CellKind, Cells, Chunk, Column, Level, Shape, Tree, TreeIds, TreeSpan, elements_of, known_kind,
 };
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::operations::mask_ids;
-use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
 /// The span attributes that name a database, a queue or another peer without spans. The first that a span has counts.
@@ -23,19 +22,17 @@ const PEER_ATTRIBUTES: [&str; 10] = [
     "messaging.system",
 ];
 const NAME: Column = Column::Intrinsic(Intrinsic::Name);
-const NUMBERS: [Column; 9] = [
-    Column::Intrinsic(Intrinsic::SpanId),
-    Column::Intrinsic(Intrinsic::ParentId),
-    Column::ParentRow,
+const NUMBERS: [Column; 5] = [
+    Column::TreeIds,
     Column::SpanStart,
     Column::Intrinsic(Intrinsic::Duration),
-    Column::Intrinsic(Intrinsic::SelfTime),
-    Column::Intrinsic(Intrinsic::CriticalTime),
     Column::Intrinsic(Intrinsic::Kind),
     Column::Intrinsic(Intrinsic::Status),
 ];
 /// OTLP's status code.
 const ERROR: u64 = 2;
+/// OTLP's kinds client and producer.
+const OUTGOING: [u8; 2] = [3, 4];
 
 /// The attributes that are read.
 pub(super) struct SpanColumns {
@@ -62,175 +59,216 @@ impl SpanColumns {
     }
 }
 
-/// What follows from the texts of a span.
-#[derive(Clone, Copy)]
-struct Texts {
-    name: Name,
-    peer: Name,
-    weight: f64,
+/// A column of texts, each converted when it is first met.
+struct Texts<'c, T> {
+    cells: &'c Cells,
+    converted: Vec<Option<T>>,
+    /// Of a sparse column: the first cell that is not before the last owner.
+    next: usize,
 }
 
-pub(super) struct SpanReader<'c> {
-    shape: &'c Shape,
-    /// Of `NUMBERS`.
-    numbers: [Option<&'c Cells>; 9],
-    /// The service and the place of each resource.
-    resources: Vec<(Name, Place)>,
-    texts: Vec<Texts>,
-}
+impl<'c, T: Copy> Texts<'c, T> {
+    /// None: nobody has a value.
+    fn new(chunk: &'c dyn Chunk, column: &Column) -> Option<Self> {
+        let cells = chunk.cells(column).filter(|cells| !cells.is_empty())?;
+        Some(Self {
+            cells,
+            converted: vec![None; cells.strings.len()],
+            next: 0,
+        })
+    }
 
-/// Calls `put` for each of some owners that has a text which is not empty. Each text of a dictionary is converted once.
-async fn each_text<T: Copy>(
-    cells: Option<&Cells>,
-    owners: &Bitmap,
-    mut convert: impl FnMut(&[u8]) -> T,
-    mut put: impl FnMut(usize, T),
-) {
-    const CELLS_PER_BREATH: usize = 4096;
-    let Some(cells) = cells.filter(|cells| !cells.is_empty()) else {
-        return;
-    };
-    let mut converted: Vec<Option<T>> = vec![None; cells.strings.len()];
-    for (cell, &bits) in cells.bits.iter().enumerate() {
-        if cell % CELLS_PER_BREATH == CELLS_PER_BREATH - 1 {
-            breathe().await;
-        }
-        let owner = cells.owner(cell);
-        if owner >= owners.len() || !owners.contains(owner) {
-            continue;
-        }
-        let first = match cells.kind(cell) {
-            kind @ CellKind::Several => elements_of(kind, cells.array(bits)).next(),
-            kind => Some((kind, bits)),
+    /// Quick if owners ascend.
+    #[inline]
+    fn cell_of(&mut self, owner: u32) -> Option<usize> {
+        const NEAR: usize = 16;
+        let cells = self.cells;
+        let Some(at) = &cells.at else {
+            return cells.cell_of(owner);
         };
-        let Some((CellKind::String, number)) = first else {
-            continue;
+        let (before, after) = at.split_at(self.next);
+        let near = after.iter().take(NEAR).position(|other| *other >= owner);
+        self.next = match near.filter(|_| before.last().is_none_or(|last| *last < owner)) {
+            Some(near) => self.next + near,
+            None => at.partition_point(|other| *other < owner),
         };
-        let Some(known) = converted.get_mut(number as usize) else {
-            continue;
+        (at.get(self.next) == Some(&owner)).then_some(self.next)
+    }
+
+    /// None: the owner has no text, or an empty one.
+    #[inline]
+    fn get(&mut self, owner: u32, convert: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        let (cell, cells) = (self.cell_of(owner)?, self.cells);
+        let first = match (cells.kind(cell), cells.bits[cell]) {
+            (kind @ CellKind::Several, bits) => elements_of(kind, cells.array(bits)).next()?,
+            one => one,
         };
+        let (CellKind::String, number) = first else {
+            return None;
+        };
+        let known = self.converted.get_mut(number as usize)?;
         if known.is_none() {
             let text = cells.strings.get(number);
             *known = (!text.is_empty()).then(|| convert(text));
         }
-        if let Some(value) = *known {
-            put(owner as usize, value);
-        }
+        *known
     }
 }
 
+#[inline]
+fn name_of(
+    texts: Option<&mut Texts<'_, Name>>,
+    owner: u32,
+    recorder: &mut Recorder,
+) -> Option<Name> {
+    texts?.get(owner, |text| recorder.name(&String::from_utf8_lossy(text)))
+}
+
+/// It looks only at the traces that are asked for, and builds the tree of each once.
+pub(super) struct SpanReader<'c> {
+    shape: &'c Shape,
+    /// Of `NUMBERS`.
+    numbers: [Option<&'c Cells>; 5],
+    names: Option<Texts<'c, Name>>,
+    weights: Option<Texts<'c, f64>>,
+    services: Option<Texts<'c, Name>>,
+    places: [Option<Texts<'c, Name>>; 3],
+    peers: Vec<Texts<'c, Name>>,
+    /// The last resource, with its service and place.
+    resource: Option<(u32, Name, Place)>,
+    tree: Tree,
+    masked: String,
+}
+
 impl<'c> SpanReader<'c> {
-    /// With the texts that are converted meanwhile.
-    pub fn memory_bytes(shape: &Shape) -> usize {
-        shape.spans() as usize * 2 * size_of::<Texts>()
-            + shape.resources as usize * size_of::<(Name, Place)>()
+    /// Of the texts that may be converted.
+    pub fn memory_bytes(columns: &SpanColumns, chunk: &dyn Chunk) -> usize {
+        let texts = |column: &Column| {
+            let cells = chunk.cells(column).filter(|cells| !cells.is_empty());
+            cells.map_or(0, |cells| cells.strings.len())
+        };
+        let names: usize = columns.all().iter().map(texts).sum();
+        // A weight takes twice as much as a name.
+        (names + texts(&Column::TraceState)) * size_of::<Option<Name>>()
     }
 
-    /// The columns must be loaded for `traces`.
-    pub async fn new(
-        columns: &SpanColumns,
-        chunk: &'c dyn Chunk,
-        traces: &Bitmap,
-        recorder: &mut Recorder,
-    ) -> Self {
-        let shape = chunk.shape();
-        let spans = shape.spans_of_all(traces);
-        let blank = Texts {
-            name: Name::default(),
-            peer: Name::default(),
-            weight: 1.0,
-        };
-        let mut texts = vec![blank; shape.spans() as usize];
-        let mut masked = String::new();
-        let operation = |text: &[u8]| {
-            mask_ids(&String::from_utf8_lossy(text), &mut masked);
-            recorder.name(&masked)
-        };
-        each_text(chunk.cells(&NAME), &spans, operation, |at, name| {
-            texts[at].name = name
-        })
-        .await;
-        let states = chunk.cells(&Column::TraceState);
-        let weight = |state: &[u8]| adjusted_count(state).unwrap_or(1.0);
-        each_text(states, &spans, weight, |at, weight| {
-            texts[at].weight = weight
-        })
-        .await;
-
-        let mut name = |text: &[u8]| recorder.name(&String::from_utf8_lossy(text));
-        for column in columns.peers.iter().rev() {
-            each_text(chunk.cells(column), &spans, &mut name, |at, peer| {
-                texts[at].peer = peer
-            })
-            .await;
-        }
-        let mut resources = vec![<(Name, Place)>::default(); shape.resources as usize];
-        let mut used = Bitmap::empty(shape.resources);
-        for span in spans.iter() {
-            used.insert(shape.resource_of_span[span as usize]);
-        }
-        let services = chunk.cells(&columns.service);
-        each_text(services, &used, &mut name, |at, service| {
-            resources[at].0 = service
-        })
-        .await;
-        for (number, column) in columns.place.iter().enumerate() {
-            let put = |at: usize, value| resources[at].1[number] = value;
-            each_text(chunk.cells(column), &used, &mut name, put).await;
-        }
+    /// The columns must be loaded for the traces that will be read.
+    pub fn new(columns: &SpanColumns, chunk: &'c dyn Chunk) -> Self {
+        let names = |column: &Column| Texts::new(chunk, column);
         Self {
-            shape,
+            shape: chunk.shape(),
             numbers: NUMBERS.map(|column| chunk.cells(&column)),
-            resources,
-            texts,
+            names: names(&NAME),
+            weights: Texts::new(chunk, &Column::TraceState),
+            services: names(&columns.service),
+            places: columns.place.each_ref().map(names),
+            peers: columns.peers.iter().filter_map(names).collect(),
+            resource: None,
+            tree: Tree::default(),
+            masked: String::new(),
         }
     }
 
-    /// Replaces `spans` by those of a trace.
-    pub fn read(&self, trace: u32, spans: &mut Vec<Span>) {
-        let rows = self.shape.spans_of(trace);
-        let within = u64::from(rows.start)..u64::from(rows.end);
+    /// Replaces `spans` by those of a trace, each once.
+    pub fn read(&mut self, trace: u32, recorder: &mut Recorder, spans: &mut Vec<Span>) {
+        let (rows, columns) = (self.shape.spans_of(trace), self.numbers);
         spans.clear();
-        spans.extend(rows.map(|row| {
-            let mut numbers = [0; 9];
-            for (number, cells) in numbers.iter_mut().zip(&self.numbers) {
-                *number = cells.map_or(0, |cells| cells.bits_of(row));
-            }
-            let [
-                id,
-                parent_id,
-                parent,
+        spans.resize(rows.len(), Span::default());
+        let mut count = 0;
+        for row in rows {
+            let numbers = columns.map(|cells| cells.map_or(0, |cells| cells.bits_of(row)));
+            let [ids, start, duration, kind, status] = numbers;
+            let TreeIds { id, parent_id } = TreeIds::of_bits(ids);
+            let slot = spans.get_mut((id as usize).wrapping_sub(1));
+            let Some(span) = slot.filter(|span| span.id == 0) else {
+                continue;
+            };
+            count += 1;
+            let kind = known_kind(kind as i32) as u8;
+            let (service, place) = self.resource_of(row, recorder);
+            *span = Span {
+                id: id.into(),
+                parent: parent_id.checked_sub(1).map_or(Parent::Root, Parent::At),
                 start,
                 duration,
-                self_time,
-                critical_time,
-                kind,
-                status,
-            ] = numbers;
-            let resource = self.shape.resource_of_span[row as usize];
-            let (service, place) = self.resources[resource as usize];
-            let Texts { name, peer, weight } = self.texts[row as usize];
-            Span {
-                id,
-                parent: if within.contains(&parent) {
-                    Parent::At((parent - within.start) as u32)
-                } else if parent_id == 0 || parent_id == id {
-                    Parent::Root
-                } else {
-                    Parent::Missing
-                },
-                start,
-                duration,
-                self_time,
-                critical_time,
+                self_time: 0,
+                critical_time: 0,
                 service,
-                name,
-                kind: known_kind(kind as i32) as u8,
+                name: self.operation_of(row, recorder),
+                kind,
                 is_error: status == ERROR,
-                peer,
+                peer: self.peer_of(row, kind, recorder),
                 place,
-                weight,
-            }
+                weight: self.weight_of(row),
+            };
+        }
+        spans.truncate(count);
+        self.add_times(spans);
+    }
+
+    fn add_times(&mut self, spans: &mut [Span]) {
+        let tree = &mut self.tree;
+        tree.build_numbered(spans.iter().map(|span| TreeSpan {
+            id: span.id,
+            parent_id: match span.parent {
+                Parent::At(place) => u64::from(place) + 1,
+                Parent::Root | Parent::Missing => 0,
+            },
+            start: span.start,
+            duration: span.duration,
+            kind: span.kind.into(),
         }));
+        let count = spans.len() as u32;
+        for (span, time) in spans.iter_mut().zip(tree.self_times()) {
+            span.self_time = *time;
+            if span.parent == Parent::At(count) {
+                span.parent = Parent::Missing;
+            }
+        }
+        for (span, time) in spans.iter_mut().zip(tree.critical_times()) {
+            span.critical_time = *time;
+        }
+    }
+
+    #[inline]
+    fn resource_of(&mut self, row: u32, recorder: &mut Recorder) -> (Name, Place) {
+        let resource = self.shape.resource_of_span[row as usize];
+        if let Some((_, service, place)) = self.resource.filter(|last| last.0 == resource) {
+            return (service, place);
+        }
+        let mut name = |texts: &mut Option<Texts<'c, Name>>| {
+            name_of(texts.as_mut(), resource, recorder).unwrap_or_default()
+        };
+        let service = name(&mut self.services);
+        let place = self.places.each_mut().map(name);
+        self.resource = Some((resource, service, place));
+        (service, place)
+    }
+
+    #[inline]
+    fn operation_of(&mut self, row: u32, recorder: &mut Recorder) -> Name {
+        let masked = &mut self.masked;
+        let convert = |text: &[u8]| {
+            mask_ids(&String::from_utf8_lossy(text), masked);
+            recorder.name(masked)
+        };
+        let names = self.names.as_mut();
+        (names.and_then(|names| names.get(row, convert))).unwrap_or_default()
+    }
+
+    #[inline]
+    fn peer_of(&mut self, row: u32, kind: u8, recorder: &mut Recorder) -> Name {
+        if !OUTGOING.contains(&kind) {
+            return Name::default();
+        }
+        let mut peers = self.peers.iter_mut();
+        (peers.find_map(|texts| name_of(Some(texts), row, recorder))).unwrap_or_default()
+    }
+
+    #[inline]
+    fn weight_of(&mut self, row: u32) -> f64 {
+        let convert = |state: &[u8]| adjusted_count(state).unwrap_or(1.0);
+        let weights = self.weights.as_mut();
+        (weights.and_then(|weights| weights.get(row, convert))).unwrap_or(1.0)
     }
 }

@@ -205,12 +205,12 @@ impl<'j> Summarizing<'j> {
         let keep = (!traces.is_full()).then_some(traces);
         let loaded = chunk.load(&columns.all(), keep).await;
         loaded.map_err(VisitError::load)?;
-        let reader_bytes = SpanReader::memory_bytes(chunk.shape());
+        let reader_bytes = SpanReader::memory_bytes(columns, &*chunk);
         self.charge(reader_bytes)?;
-        let reader = SpanReader::new(columns, &*chunk, traces, &mut self.recorder).await;
+        let mut reader = SpanReader::new(columns, &*chunk);
         let (mut spans, mut unpaused) = (Vec::new(), 0);
         for trace in traces.iter() {
-            reader.read(trace, &mut spans);
+            reader.read(trace, &mut self.recorder, &mut spans);
             self.recorder.add(extents[trace as usize].id, &spans);
             unpaused += spans.len();
             if unpaused >= SPANS_PER_BREATH {

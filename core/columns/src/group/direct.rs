@@ -32,7 +32,10 @@ pub(super) fn leaf_of(column: &Column) -> Option<(Leaf, Make)> {
         Column::TraceStart => (Leaf::TraceStartUnixNano, number(CellKind::Int)),
         Column::TraceEnd => (Leaf::TraceEndUnixNano, number(CellKind::Int)),
         Column::TraceState => (Leaf::TraceState, Make::Text),
-        Column::Attribute(..) | Column::ParentRow | Column::ParentAttribute(..) => return None,
+        Column::Attribute(..)
+        | Column::ParentRow
+        | Column::TreeIds
+        | Column::ParentAttribute(..) => return None,
         Column::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::Duration => (Leaf::SpanDurationNano, number(CellKind::Duration)),
             Intrinsic::Name => (Leaf::SpanName, Make::Text),

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use vivace_columns::{NO_PARENT, Tree, TreeSpan};
+use vivace_columns::{NO_PARENT, Tree, TreeIds, TreeSpan};
 
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
@@ -122,6 +122,30 @@ fn check(tree: &mut Tree, spans: &[TreeSpan]) {
         let sum: u64 = tree.critical_times().iter().sum();
         assert_eq!(sum, spans[root].duration, "{spans:?}");
     }
+
+    assert!(tree.ids().iter().all(|bits| *bits <= 0xffff));
+    let ids: Vec<_> = tree.ids().iter().copied().map(TreeIds::of_bits).collect();
+    let place = |at: usize| ids[at].id as usize - 1;
+    let mut numbered = spans.to_vec();
+    for (at, TreeIds { id, parent_id }) in ids.iter().copied().enumerate() {
+        numbered[place(at)] = TreeSpan {
+            id: id.into(),
+            parent_id: parent_id.into(),
+            ..spans[at]
+        };
+    }
+    tree.build_numbered(numbered);
+    for (at, parent) in naive.parents.iter().enumerate() {
+        let other = parent.filter(|parent| *parent != at);
+        let expected = other.map_or(NO_PARENT, |parent| place(parent) as u32);
+        assert_eq!(tree.parents()[place(at)], expected, "{spans:?}");
+        assert_eq!(tree.is_root(place(at) as u32), *parent == Some(at));
+    }
+    let in_order = |times: &[u64]| Vec::from_iter((0..spans.len()).map(|at| times[place(at)]));
+    assert_eq!(in_order(tree.self_times()), naive.self_times(), "{spans:?}");
+    let critical_times = in_order(tree.critical_times());
+    assert_eq!(critical_times, naive.critical_times(), "{spans:?}");
+    tree.build(spans.iter().copied());
 }
 
 fn span((id, parent_id, kind, start, duration): (u64, u64, i32, u64, u64)) -> TreeSpan {
@@ -202,6 +226,12 @@ fn deep_wide_circular_and_endless_traces() {
     tree.build((0..SPANS).map(|at| span((at + 1, at, 1, at + 1, 2 * (SPANS - at)))));
     assert!(tree.self_times().iter().all(|time| *time == 2));
     assert!(tree.critical_times().iter().all(|time| *time == 2));
+    let ids = tree.ids().iter().copied().map(TreeIds::of_bits);
+    assert!(
+        (0..)
+            .zip(ids)
+            .all(|(at, ids)| (ids.parent_id, ids.id) == (at, at + 1))
+    );
 
     let children = (1..SPANS).map(|at| span((2, 1, 1, at, 2)));
     tree.build(std::iter::once(span((1, 0, 1, 1, SPANS + 5))).chain(children));

@@ -65,7 +65,7 @@ fn columns_pause_every_few_cells_and_count_their_memory() {
     assert_eq!(pauses::take(), 0);
     let mut columns = intrinsics();
     columns.extend([Intrinsic::SelfTime, Intrinsic::CriticalTime].map(Column::Intrinsic));
-    columns.push(Column::ParentRow);
+    columns.extend([Column::ParentRow, Column::TreeIds]);
     for level in [Level::Span, Level::Event, Level::Link] {
         columns.push(Column::Attribute(level, "a".into()));
     }

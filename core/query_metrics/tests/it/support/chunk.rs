@@ -140,6 +140,7 @@ impl TestChunk {
             Column::TraceStart
             | Column::TraceEnd
             | Column::ParentRow
+            | Column::TreeIds
             | Column::ParentAttribute(..) => panic!("no {column:?} here"),
         };
         let values: Vec<Static> = match column {
