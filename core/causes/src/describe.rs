@@ -119,6 +119,12 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
         (FindingType::SelfTime, _) => {
             format!("The time that {service}: {name} waits for {peer} {time}")
         }
+        (FindingType::CallGap, _) if evidence.is_new => {
+            let [others, own] = values.map(duration);
+            format!(
+                "The baseline has no call from {service}: {name} to {peer}. The time between the two is {own}, against {others} for other calls"
+            )
+        }
         (FindingType::CallGap, _) => {
             format!("The time between {service}: {name} and the span of {peer} {time}")
         }

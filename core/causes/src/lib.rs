@@ -1,5 +1,6 @@
 //! Ranks services by how well they explain the difference between two sets of traces; see README.md.
 
+mod beside;
 mod breakdown;
 mod describe;
 mod evidence;

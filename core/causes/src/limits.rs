@@ -8,6 +8,10 @@ pub const NAME_BYTES: usize = 200;
 pub const TRACE_SPANS: usize = 20_000;
 /// Rows or names that a recorder holds before it moves its rows into the summary.
 pub(crate) const OPEN_ROWS: usize = 16_384;
+/// Siblings that are looked at for the time that one span spends beside them.
+pub(crate) const CALLS_BESIDE: usize = 64;
+/// Of a summary before compression. Full tables with the longest names fit.
+pub(crate) const ENCODED_BYTES: u64 = 192 << 20;
 /// The most spans that one span stands for.
 pub(crate) const WEIGHT: f64 = 16_777_216.0;
 

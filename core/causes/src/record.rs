@@ -7,9 +7,11 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use vivace_model::TraceId;
 
+use crate::beside::Beside;
 use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
 use crate::summary::{
-    CLIENT, CONSUMER, Group, Link, Operation, PRODUCER, Role, SERVER, Shape, Site, Stratum, Summary,
+    CLIENT, CONSUMER, Group, INTERNAL, Link, Operation, PRODUCER, Role, SERVER, Shape, Site,
+    Stratum, Summary,
 };
 use crate::sums::{Calls, LOG_UNIT, MILLISECOND, Requests, Sum, Timing, Totals, UNIT, product};
 
@@ -108,6 +110,7 @@ struct Open {
     spans: u64,
     weight: u64,
     logs: u128,
+    last_log: u64,
     failed: u64,
     largest: u64,
     largest_failed: u64,
@@ -122,6 +125,14 @@ struct Node {
     /// The longest of them that answers it as a call.
     callee: Option<u32>,
     has_failed_child: bool,
+}
+
+impl Node {
+    /// Whether the span shows nothing that it waits for.
+    #[inline]
+    fn is_idle(&self, span: &Span) -> bool {
+        span.kind <= INTERNAL && self.awaited == 0
+    }
 }
 
 /// Adds traces to a summary. It allocates only for names and rows that are new.
@@ -140,6 +151,7 @@ pub struct Recorder {
     calls: Rows<(Option<u32>, u32, u32), (Calls, Open)>,
     sites: Rows<(GroupKey, bool, Place), Totals>,
     nodes: Vec<Node>,
+    beside: Beside,
     /// Rows that the current trace has spans in.
     open_timings: Vec<u32>,
     open_calls: Vec<u32>,
@@ -276,6 +288,11 @@ impl Recorder {
                 node.callee = Some(at);
             }
         }
+        let all = || spans.iter().zip(&self.nodes);
+        if all().any(|(span, node)| node.is_idle(span)) {
+            let calls = all().filter(|(span, node)| !node.is_idle(span) && span.kind != CONSUMER);
+            self.beside.list(calls.map(|(span, _)| span));
+        }
     }
 
     fn observe(&mut self, spans: &[Span], at: usize, stratum: u32) {
@@ -322,7 +339,8 @@ impl Recorder {
         let log = (1.0 + time as f64 / MILLISECOND).ln() * LOG_UNIT + 0.5;
         open.spans += 1;
         open.weight += weight;
-        open.logs += product(weight, log as u64);
+        open.last_log = log as u64;
+        open.logs += product(weight, open.last_log);
         open.failed += failed;
         open.largest = open.largest.max(time);
         if begins_error {
@@ -332,6 +350,12 @@ impl Recorder {
         timing
             .critical_time
             .add(&product(weight, span.critical_time));
+        if let Parent::At(above) = span.parent
+            && node.is_idle(span)
+        {
+            let beside = self.beside.time(above, span).min(time);
+            timing.beside_calls.add(&product(weight, beside));
+        }
 
         self.sites.row((group, false, span.place)).1.add(&totals);
         if let Some(callee) = callee {
@@ -356,12 +380,19 @@ impl Recorder {
         for row in self.open_timings.drain(..) {
             let (timing, open) = &mut self.timings.rows[row as usize].1;
             let open = std::mem::take(open);
-            let weight = open.weight / open.spans;
-            let log = (open.logs as f64 / open.weight as f64 + 0.5) as u64;
+            // Most rows have one span of a trace, and divisions are slow.
+            let (weight, log, failed) = match open.spans {
+                1 => (open.weight, open.last_log, open.failed),
+                spans => (
+                    open.weight / spans,
+                    (open.logs as f64 / open.weight as f64 + 0.5) as u64,
+                    open.failed.div_ceil(spans),
+                ),
+            };
             timing.weights.observe(weight);
             timing.logs.add(&product(weight, log));
             timing.log_squares.add(&product(weight, log * log));
-            timing.failed.add(&open.failed.div_ceil(open.spans).into());
+            timing.failed.add(&failed.into());
             timing.request_time.add(&product(weight, request_time));
             timing.histogram.observe(open.largest, weight);
             timing.slowest.offer(open.largest, trace);
@@ -376,19 +407,21 @@ impl Recorder {
                 open.weight / open.spans
             };
             calls.calls.add(&open.weight.into());
-            calls
-                .squares
-                .add(&(product(open.weight, open.weight) / u128::from(divisor)));
+            let square = match divisor == open.weight {
+                true => divisor.into(),
+                false => product(open.weight, open.weight) / u128::from(divisor),
+            };
+            calls.squares.add(&square);
             calls.most.offer(open.spans, trace);
         }
     }
 
     /// Moves the rows into the summary, with names in place of numbers.
     fn flush(&mut self) {
-        let (names, empty) = (&self.names, Arc::<str>::default());
+        let names = &self.names;
         let text = |name: Name| {
             let known = names.get((name.0 as usize).wrapping_sub(1));
-            Arc::clone(known.unwrap_or(&empty))
+            Box::<str>::from(known.map_or("", |text| &**text))
         };
         let operations = std::mem::take(&mut self.operations).rows;
         let operation = |number: u32| {

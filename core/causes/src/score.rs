@@ -141,7 +141,10 @@ pub(crate) fn services<'e, 's>(all: &'e [Evidence<'s>]) -> Vec<Scored<'e, 's>> {
                 true => is_mostly_shifted && shifted > 1,
                 false => is_mostly_shifted || edge.is_external,
             };
-            if is_explained {
+            // So it is by a callee that is slow for most callers, and by a caller with mostly slow callees.
+            let alike = || other.edges.iter().filter(|edge| edge.1 != is_incoming);
+            let slow = alike().filter(|edge| edge.2.is_shifted).count();
+            if is_explained || (slow > 1 && 2 * slow > alike().count()) {
                 network = network.min(other.network(most_time)) / 2.0;
             }
         }

@@ -89,18 +89,40 @@ fn difference(
             *size += side.size;
         }
     }
-    let (error, freedom) = (f64::sqrt(variance), freedom(strata));
-    let t: f64 = value / error;
-    // Wallace's approximation of Student's distribution.
-    let z = (8.0 * freedom + 1.0) / (8.0 * freedom + 3.0)
-        * (freedom * (t * t / freedom).ln_1p()).sqrt();
-    let z = z.copysign(t);
+    let error = f64::sqrt(variance);
+    let z = deviate(value / error, freedom(strata));
     Difference {
         value,
         error,
         z,
         cautious_z: z / (1.0 + margin / sizes[0].min(sizes[1])),
     }
+}
+
+/// Of a group against the means of other groups, of which it would be one more. Their variance borrows `between`, and its own `within`.
+pub(crate) fn difference_from_others(
+    others: Sample,
+    between: f64,
+    own: Sample,
+    within: f64,
+) -> Difference {
+    let freedom = others.size - 1.0 + PRIOR_SIZE;
+    let spread = (others.size * others.variance + PRIOR_SIZE * between) / freedom;
+    let error = (spread * (1.0 + 1.0 / others.size) + own.variance.max(within) / own.size).sqrt();
+    let value = own.mean - others.mean;
+    let z = deviate(value / error, freedom);
+    Difference {
+        value,
+        error,
+        z,
+        cautious_z: z,
+    }
+}
+
+/// Wallace's approximation of Student's distribution.
+fn deviate(t: f64, freedom: f64) -> f64 {
+    let z = (freedom * (t * t / freedom).ln_1p()).sqrt();
+    (z * (8.0 * freedom + 1.0) / (8.0 * freedom + 3.0)).copysign(t)
 }
 
 /// Whether the observed side has more than its share of some events, such as errors.

@@ -2,27 +2,43 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::Arc;
+
+use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::limits::TABLE_ROWS;
 use crate::sums::{Calls, Requests, Sum, Timing, Totals};
-use crate::wire::{Wire, fields};
 
+pub(crate) const INTERNAL: u8 = 1;
 pub(crate) const SERVER: u8 = 2;
 pub(crate) const CLIENT: u8 = 3;
 pub(crate) const PRODUCER: u8 = 4;
 pub(crate) const CONSUMER: u8 = 5;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize,
+)]
 pub(crate) struct Operation {
-    pub service: Arc<str>,
-    pub name: Arc<str>,
+    pub service: Box<str>,
+    pub name: Box<str>,
     /// OTLP's number.
     pub kind: u8,
 }
 
 /// Whether a trace is known to lack spans.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Archive,
+    Serialize,
+    Deserialize,
+)]
 pub(crate) enum Shape {
     #[default]
     Whole,
@@ -32,7 +48,9 @@ pub(crate) enum Shape {
 }
 
 /// Traces that are compared with each other, so that a change in the mix of requests is no change.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize,
+)]
 pub(crate) struct Stratum {
     /// Without a root: the earliest orphan.
     pub root: Operation,
@@ -40,7 +58,9 @@ pub(crate) struct Stratum {
 }
 
 /// What the time of a span means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Archive, Serialize, Deserialize,
+)]
 pub(crate) enum Role {
     /// Self time: work of its service.
     Own,
@@ -53,43 +73,67 @@ pub(crate) enum Role {
 }
 
 /// Spans whose times are comparable.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub operation: Operation,
     /// Empty for `Role::Own`.
-    pub peer: Arc<str>,
+    pub peer: Box<str>,
     pub role: Role,
 }
 
 /// An operation below another.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub(crate) struct Link {
     pub parent: Option<Operation>,
     pub child: Operation,
 }
 
 /// Where spans ran.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub(crate) struct Site {
     /// It is where the peer of a call ran.
     pub is_callee: bool,
     /// Of `PLACE_ATTRIBUTES`.
-    pub values: [Arc<str>; 3],
+    pub values: [Box<str>; 3],
 }
 
-fields!(Operation {
-    service,
-    name,
-    kind
-});
-fields!(Stratum { root, shape });
-fields!(Group {
-    operation,
-    role,
-    peer
-});
-fields!(Link { parent, child });
-fields!(Site { is_callee, values });
+/// Of a table.
+pub(crate) trait Key: Ord + Clone {
+    /// The length of all names in it.
+    fn name_bytes(&self) -> usize;
+}
+
+impl Key for Operation {
+    fn name_bytes(&self) -> usize {
+        self.service.len() + self.name.len()
+    }
+}
+
+impl Key for Stratum {
+    fn name_bytes(&self) -> usize {
+        self.root.name_bytes()
+    }
+}
+
+impl Key for (Group, Stratum) {
+    fn name_bytes(&self) -> usize {
+        self.0.operation.name_bytes() + self.0.peer.len() + self.1.name_bytes()
+    }
+}
+
+impl Key for (Link, Stratum) {
+    fn name_bytes(&self) -> usize {
+        let parent = self.0.parent.as_ref().map_or(0, Key::name_bytes);
+        parent + self.0.child.name_bytes() + self.1.name_bytes()
+    }
+}
+
+impl Key for (Group, Site) {
+    fn name_bytes(&self) -> usize {
+        let site: usize = self.1.values.iter().map(|value| value.len()).sum();
+        self.0.operation.name_bytes() + self.0.peer.len() + site
+    }
+}
 
 /// Keeps the rows with the shortest names. A row that is dropped can never return, so the result does not depend on the order of additions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,7 +154,7 @@ impl<K, V> Default for Table<K, V> {
     }
 }
 
-impl<K: Wire + Ord + Clone, V: Sum> Table<K, V> {
+impl<K: Key, V: Sum> Table<K, V> {
     pub fn add(&mut self, key: K, value: &V) {
         match self.rows.entry((key.name_bytes(), key)) {
             Entry::Occupied(mut row) => row.get_mut().add(value),
@@ -170,16 +214,6 @@ pub struct Summary {
     pub(crate) calls: Table<(Link, Stratum), Calls>,
     pub(crate) sites: Table<(Group, Site), Totals>,
 }
-
-fields!(Summary {
-    recorded,
-    left_out,
-    earliest,
-    requests,
-    timings,
-    calls,
-    sites
-});
 
 impl Summary {
     /// Adds the summary of other traces. The result is the same in any order.

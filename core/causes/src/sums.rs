@@ -1,5 +1,7 @@
 //! The values of a summary. All are integers, so they add up to the same result in any order.
 
+use rkyv::{Archive, Deserialize, Serialize};
+
 use crate::limits::EXAMPLES;
 
 /// The weight of a span that stands only for itself.
@@ -43,11 +45,11 @@ pub(crate) fn ratio(dividend: u128, divisor: u128) -> f64 {
     }
 }
 
-/// Declares a struct that is added and encoded field by field.
+/// Declares a struct that is added field by field.
 macro_rules! sums {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $kind:ty,)* }) => {
         $(#[$doc])*
-        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
         pub(crate) struct $name {
             $($(#[$about])* pub $field: $kind,)*
         }
@@ -57,8 +59,6 @@ macro_rules! sums {
                 $(self.$field.add(&other.$field);)*
             }
         }
-
-        crate::wire::fields!($name { $($field),* });
     };
 }
 
@@ -108,6 +108,8 @@ sums! {
         histogram: Histogram,
         totals: Totals,
         critical_time: u128,
+        /// Of spans without children: the time beside the calls of their siblings.
+        beside_calls: u128,
         slowest: Examples,
         failures: Examples,
     }
@@ -137,7 +139,7 @@ sums! {
 }
 
 /// Weights by duration.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Histogram(pub [u64; BUCKETS]);
 
 impl Histogram {
@@ -165,7 +167,7 @@ impl Sum for Histogram {
 }
 
 /// The values and IDs of the traces with the largest values, descending. A value of 0 is an empty slot.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Examples(pub [(u64, u128); EXAMPLES]);
 
 impl Examples {

@@ -1,5 +1,7 @@
 //! Tests each group for more time, each operation for more errors, and each parent for more calls.
 
+mod new_calls;
+
 use std::collections::BTreeMap;
 
 use crate::report::FindingType;
@@ -21,7 +23,7 @@ const LEAST_ADDED_ERRORS: f64 = 0.005;
 const TAILS: [f64; 4] = [0.2, 0.05, 0.01, 0.002];
 /// So are the traces this many buckets above the median: 4, 11, 32 and 90 times as slow. One of them sets a distant mode apart.
 const DISTANCES: [usize; 4] = [4, 7, 10, 13];
-/// What time that is not on the critical path counts for.
+/// What time counts for that is not on the critical path, or that the calls beside a span explain.
 const OFF_PATH: f64 = 0.1;
 /// The variance of logarithms when nothing is known.
 const USUAL_VARIANCE: f64 = 0.25;
@@ -50,6 +52,8 @@ pub(crate) struct Evidence<'s> {
     pub calls: f64,
     /// Some spans have changed rather than all.
     pub is_tail: bool,
+    /// The baseline lacks the call, and `values` has the gap of its other calls.
+    pub is_new: bool,
     pub examples: Examples,
     /// 0 if the shift is too small.
     pub z: f64,
@@ -73,13 +77,15 @@ impl Evidence<'_> {
 /// A weighted Bonferroni correction: half of the false alarms are shared equally, and half by where the time is.
 pub(crate) fn has_changed(all: &[Evidence<'_>]) -> bool {
     let tests = |one: &Evidence<'_>| match one.kind {
+        _ if one.is_new => 0.0,
         // The mean and the tail.
         FindingType::SelfTime | FindingType::CallGap => 2.0,
         FindingType::CallCount | FindingType::Errors => 1.0,
     };
     let count: f64 = all.iter().map(tests).sum();
     let excess = all.iter().map(|one| one.excess).sum::<f64>().max(1.0);
-    all.iter().filter(|one| one.is_notable()).any(|one| {
+    let mut notable = all.iter().filter(|one| one.is_notable() && !one.is_new);
+    notable.any(|one| {
         let share = (1.0 / count + one.excess / excess / tests(one)) / 2.0;
         p_value(one.cautious_z) < FALSE_ALARMS * share
     })
@@ -91,6 +97,7 @@ pub(crate) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
     let mut all: Vec<_> = groups
         .filter_map(|rows| time(compared, rows, prior))
         .collect();
+    all.extend(new_calls::gather(compared, prior));
     let operations = compared
         .timings
         .chunk_by(|a, b| a.key.operation == b.key.operation);
@@ -129,6 +136,17 @@ fn prior_variance(compared: &Compared<'_>) -> f64 {
 /// Nanoseconds of a mean of logarithms.
 fn typical(log: f64) -> f64 {
     log.exp_m1() * MILLISECOND
+}
+
+/// The share of a group's time that requests wait for.
+fn on_path(timing: &Timing) -> f64 {
+    ratio(timing.critical_time, timing.totals.time).clamp(OFF_PATH, 1.0)
+}
+
+/// The share of a group's growth that is its own. The rest is that of the calls beside it, as far as it has always lasted as long as they.
+fn own_share(means: [f64; 2], beside: [f64; 2]) -> f64 {
+    let growth = (beside[1] - beside[0]) / (means[1] - means[0]).max(1.0);
+    (1.0 - growth.min(beside[0] / means[0].max(1.0))).clamp(OFF_PATH, 1.0)
 }
 
 /// The strongest evidence that the observed side has more than its share of the slowest traces.
@@ -181,7 +199,7 @@ fn time<'s>(
     }
     // The baseline's means are those that it would have with the observed mix of requests.
     let (mut means, mut typicals) = ([0.0_f64; 2], [0.0_f64; 2]);
-    let (mut request_time, mut excess) = (0.0, 0.0);
+    let (mut beside, mut request_time, mut excess) = ([0.0_f64; 2], 0.0, 0.0);
     let (mut samples, mut all) = (Vec::new(), Timing::default());
     for (sides, sizes) in &strata {
         let [baseline, observed] = *sides;
@@ -189,6 +207,7 @@ fn time<'s>(
         for (side, Timing { totals, .. }) in sides.iter().enumerate() {
             let calls = observed.totals.calls as f64;
             means[side] += calls * ratio(totals.time, totals.calls);
+            beside[side] += calls * ratio(sides[side].beside_calls, totals.calls);
             typicals[side] += calls * typical(pair[side].mean);
         }
         request_time +=
@@ -201,7 +220,8 @@ fn time<'s>(
         all.add(observed);
     }
     let calls = (all.totals.calls as f64).max(1.0);
-    let [means, typicals] = [means, typicals].map(|sums| sums.map(|sum| sum / calls));
+    let [means, typicals, beside] =
+        [means, typicals, beside].map(|sums| sums.map(|sum| sum / calls));
 
     let difference = difference_of_logs(&samples, prior);
     let mut shift = (difference.value - 2.0 * difference.error).max(0.0);
@@ -225,7 +245,7 @@ fn time<'s>(
         false => means,
     };
     let added = ((values[1] - values[0]) * calls).max(0.0);
-    let on_path = ratio(all.critical_time, all.totals.time).clamp(OFF_PATH, 1.0);
+    let own = own_share(means, beside);
     Some(Evidence {
         kind: match group.role {
             Role::Call | Role::Outlasted => FindingType::CallGap,
@@ -239,12 +259,13 @@ fn time<'s>(
             Role::Own => &group.operation.service,
             Role::Call | Role::External | Role::Outlasted => &group.peer,
         },
-        shift,
+        shift: shift * own,
         values,
         added: compared.per_request(1, added),
-        impact: compared.per_request(1, added * on_path),
+        impact: compared.per_request(1, added * on_path(&all) * own),
         calls,
         is_tail,
+        is_new: false,
         examples: all.slowest,
         z,
         cautious_z,
@@ -344,6 +365,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         impact: added,
         calls,
         is_tail: false,
+        is_new: false,
         examples: examples.clone(),
         z,
         cautious_z: z,
@@ -425,6 +447,7 @@ fn calls<'s>(
         impact: per_request,
         calls: counts[1],
         is_tail: false,
+        is_new: false,
         examples,
         z,
         cautious_z,

@@ -1,12 +1,13 @@
 //! A planted fault is ranked first.
 
 use vivace_causes::FindingType::{CallCount, CallGap, Errors, SelfTime};
-use vivace_causes::{FindingType, Report, Status, rank};
+use vivace_causes::{FindingType, Parent, Recorder, Report, Span, Status, rank};
+use vivace_model::TraceId;
 
 use crate::world::{Fault, Traffic, compare};
 
 /// With the cause, and the type of its first finding.
-const FAULTS: [(Fault, &str, FindingType); 16] = [
+const FAULTS: [(Fault, &str, FindingType); 17] = [
     (Fault::Slow("stock", 40.0), "stock", SelfTime),
     (Fault::Slow("web", 20.0), "web", SelfTime),
     (Fault::Slow("orders-db", 20.0), "orders-db", SelfTime),
@@ -19,6 +20,7 @@ const FAULTS: [(Fault, &str, FindingType); 16] = [
     (Fault::Network("payment"), "payment", CallGap),
     (Fault::Network("bank"), "bank", CallGap),
     (Fault::Network("search"), "search", CallGap),
+    (Fault::DistantPeer("fraud"), "fraud", CallGap),
     (Fault::NPlusOne, "checkout", CallCount),
     (Fault::NewOperation("payment"), "payment", CallCount),
     (Fault::Errors("bank"), "bank", Errors),
@@ -118,6 +120,87 @@ fn time_that_requests_do_not_wait_for_counts_less() {
         ["payment", "mailer"],
         "{:?}",
         report.causes
+    );
+}
+
+#[test]
+fn a_span_that_lasts_as_long_as_the_call_beside_it_is_blamed_only_for_its_own_time() {
+    let traffic = Traffic {
+        has_filter: true,
+        ..Traffic::of(1000)
+    };
+    let [others, slowest] = [0..500_000_000, 500_000_000..u64::MAX].map(|durations| {
+        let faulty = traffic.with(&[Fault::Tail("payment", 0.2)]);
+        Traffic {
+            durations,
+            ..faulty
+        }
+        .summary(1)
+    });
+    let report = rank(&others, &slowest);
+    assert_eq!(first(&report), Some(("payment", SelfTime)), "{report:?}");
+    let best = report.causes[0].score;
+    let rest = &report.causes[1..];
+    assert!(rest.iter().all(|one| one.score < best / 4.0), "{report:?}");
+
+    let report = compare(&traffic, &traffic.with(&[Fault::Slow("filter", 100.0)]), 1);
+    let cause = &report.causes[0];
+    assert!(
+        cause.findings[0].operation == "filter" && cause.score > 0.8,
+        "{report:?}"
+    );
+}
+
+#[test]
+fn a_callee_that_is_slow_for_all_callers_comes_before_each_of_them() {
+    // Three callers with no other edge. The callee's own calls are as fast as ever.
+    let summary = |gap: u64| {
+        let mut recorder = Recorder::default();
+        for id in 0..90_u8 {
+            let mut span = |service: &str, parent, kind, millis: u64| Span {
+                service: recorder.name(service),
+                parent,
+                kind,
+                duration: millis * 1_000_000,
+                weight: 1.0,
+                ..Span::default()
+            };
+            let caller = ["a", "b", "c"][usize::from(id % 3)];
+            let mut spans = vec![
+                span(caller, Parent::Root, 3, 50 + gap),
+                span("hub", Parent::At(0), 2, 50),
+            ];
+            for (at, callee) in (1..).zip(["w", "x", "y", "z"]) {
+                spans.push(span("hub", Parent::At(1), 3, 2));
+                spans.push(span(callee, Parent::At(2 * at), 2, 1));
+            }
+            recorder.add(TraceId([id; 16]), &spans);
+        }
+        recorder.finish()
+    };
+    let report = rank(&summary(1), &summary(200));
+    assert_eq!(services(&report), ["hub", "a", "b", "c"], "{report:?}");
+}
+
+#[test]
+fn a_call_that_the_baseline_lacks_is_compared_with_its_other_calls() {
+    let finding = &report(&[Fault::DistantPeer("fraud")]).causes[0].findings[0];
+    assert!(
+        finding.baseline < 0.002 && (0.3..0.31).contains(&finding.observed),
+        "{finding:?}"
+    );
+    let start = "The baseline has no call from checkout: HTTP GET to fraud.";
+    assert!(finding.message.starts_with(start), "{finding:?}");
+    // Not if its root operation is new too.
+    let without_checkout = Traffic {
+        mix: [0.5, 0.5, 0.0],
+        ..Traffic::of(500)
+    };
+    let faults = [Fault::DistantPeer("fraud"), Fault::Slow("search", 40.0)];
+    let report = compare(&without_checkout, &Traffic::of(500).with(&faults), 1);
+    assert!(
+        services(&report)[0] == "search" && !services(&report).contains(&"fraud"),
+        "{report:?}"
     );
 }
 

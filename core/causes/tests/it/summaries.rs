@@ -170,11 +170,16 @@ fn any_traces_give_finite_numbers_and_valid_queries() {
 fn damaged_bytes_are_refused_or_harmless() {
     let summary = Traffic::of(40).summary(1);
     let (mut bytes, mut random) = (summary.encode(), Rng::with_seed(1));
+    let plain = zstd::decode_all(&bytes[1..]).unwrap();
+    // Incidents keep their baselines encoded.
+    assert!(bytes.len() * 6 < summary.memory_bytes(), "{}", bytes.len());
     for _ in 0..500 {
         assert!(Summary::decode(&bytes[..random.usize(..bytes.len())]).is_err());
-        let mut damaged = bytes.clone();
+        let (mut damaged, mut inner) = (bytes.clone(), plain.clone());
         damaged[random.usize(..bytes.len())] = random.u8(..);
-        if let Ok(read) = Summary::decode(&damaged) {
+        inner[random.usize(..plain.len())] = random.u8(..);
+        let inner = [&bytes[..1], &zstd::bulk::compress(&inner, 1).unwrap()].concat();
+        for read in [damaged, inner].iter().flat_map(|one| Summary::decode(one)) {
             rank(&summary, &read);
             rank(&read, &summary);
         }

@@ -8,6 +8,8 @@
 //!                              └ (mail) ⇢ mailer
 //! ```
 
+use std::ops::Range;
+
 use fastrand::Rng;
 use vivace_causes::{Parent, Recorder, Report, Span, Summary, rank};
 use vivace_model::TraceId;
@@ -39,6 +41,8 @@ pub enum Fault {
     /// Checkout asks for the stock twelve times.
     NPlusOne,
     NewOperation(&'static str),
+    /// Checkout begins to call a service that is 300 ms away.
+    DistantPeer(&'static str),
     /// A fifth of its calls fail, and so do their callers.
     Errors(&'static str),
     /// A third of the calls to it get no answer.
@@ -57,6 +61,10 @@ pub struct Traffic {
     pub noise: f64,
     /// This share of the traces lacks a span that has children.
     pub cut: f64,
+    /// Beside its call the root has a span "filter", which ends last and so has all critical time.
+    pub has_filter: bool,
+    /// Only traces that last so many nanoseconds are recorded.
+    pub durations: Range<u64>,
 }
 
 impl Traffic {
@@ -68,6 +76,8 @@ impl Traffic {
             keep: None,
             noise: 0.01,
             cut: 0.0,
+            has_filter: false,
+            durations: 0..u64::MAX,
         }
     }
 
@@ -95,13 +105,16 @@ impl Traffic {
                 spans: Vec::new(),
             };
             trace.serve("web", Parent::Root);
+            if self.has_filter {
+                trace.filter();
+            }
             let mut spans = trace.spans;
             if random.f64() < self.cut {
                 cut(&mut spans);
             }
             let is_certain = spans[0].is_error || spans[0].duration > 150_000_000;
             let chance = self.keep.filter(|_| !is_certain).unwrap_or(1.0);
-            if random.f64() < chance {
+            if random.f64() < chance && self.durations.contains(&spans[0].duration) {
                 spans.iter_mut().for_each(|span| span.weight = 1.0 / chance);
                 recorder.add(id, &spans);
             }
@@ -174,9 +187,11 @@ impl Trace<'_> {
     }
 
     fn network(&self, ends: [&'static str; 2]) -> f64 {
-        30.0 * f64::from(u8::from(
-            ends.into_iter().any(|end| self.has(Fault::Network(end))),
-        ))
+        match ends.into_iter().any(|end| self.has(Fault::Network(end))) {
+            true => 30.0,
+            false if self.has(Fault::DistantPeer(ends[1])) => 300.0,
+            false => 0.0,
+        }
     }
 
     /// A span of the same process as `like`. Returns its position.
@@ -220,6 +235,16 @@ impl Trace<'_> {
             parent.duration += span.duration;
             parent.is_error |= span.is_error;
         }
+    }
+
+    fn filter(&mut self) {
+        let own = self.about(0.2) + self.added("filter");
+        let call = self.spans[1].duration as f64 / 1e6;
+        for span in &mut self.spans[1..] {
+            span.critical_time = 0;
+        }
+        self.below(0, ("filter", INTERNAL), call + own);
+        self.spans[0].duration += (own * 1e6) as u64;
     }
 
     fn call(&mut self, parent: usize, ends: [&'static str; 2]) {
@@ -307,6 +332,9 @@ impl Trace<'_> {
             self.call(own, ["checkout", "stock"]);
         }
         self.call(own, ["checkout", "payment"]);
+        if self.has(Fault::DistantPeer("fraud")) {
+            self.call(own, ["checkout", "fraud"]);
+        }
         let producer = self.query(own, ["checkout", "mail"], ("publish", PRODUCER));
         let time = self.about(10.0) + self.added("mailer");
         let consumer = self.below(producer, ("process", CONSUMER), time);
