@@ -2,7 +2,9 @@
 
 use crate::limits::{GRPC_MESSAGE_BYTES, HTTP_BODY_BYTES};
 use crate::receiver::HttpReceiver;
+use std::sync::Arc;
 use std::time::Duration;
+use vivace_config::blocks::tenant_limits::AttributeLimit;
 
 /// `log_received_spans` and `log_discarded_spans`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,12 +60,14 @@ impl Default for Config {
 }
 
 /// A tenant's limits as the overrides give them at the moment of a request (configuration.md §8.2).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct DistributorLimits {
     pub rate_limit_bytes: u64,
     pub burst_size_bytes: u64,
     /// 0: the distributor's own.
     pub max_attribute_bytes: u64,
+    /// Limits of values by key, if there are any; the first that matches applies.
+    pub attribute_limits: Option<Arc<[AttributeLimit]>>,
     pub artificial_delay: Option<Duration>,
     pub retry_info_enabled: bool,
 }
@@ -74,9 +78,18 @@ impl Default for DistributorLimits {
             rate_limit_bytes: 30_000_000,
             burst_size_bytes: 30_000_000,
             max_attribute_bytes: 0,
+            attribute_limits: None,
             artificial_delay: None,
             retry_info_enabled: true,
         }
+    }
+}
+
+impl DistributorLimits {
+    /// Each key pattern with its limit, in the order of precedence.
+    pub(crate) fn key_limits(&self) -> impl Iterator<Item = (&str, u64)> {
+        let rules = self.attribute_limits.as_deref().unwrap_or_default().iter();
+        rules.flat_map(|rule| rule.keys.iter().map(|key| (key.as_str(), rule.max_bytes)))
     }
 }
 

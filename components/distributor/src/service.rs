@@ -301,6 +301,7 @@ impl DistributorService {
         let mut charge = try_charge(request.len() as u64 * 2, Kind::Ingest)
             .map_err(|_| self.out_of_memory(tenant))?;
         let mut scanner = inner.scanners.borrow_mut().pop().unwrap_or_default();
+        scanner.set_key_limits(&mut limits.key_limits());
         let breathe = vivace_shards::breathe;
         let scanned =
             scanner.scan_with(tenant, request, &options, arrival.write_attributes, breathe);

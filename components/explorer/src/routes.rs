@@ -166,6 +166,15 @@ struct Tenant<'g> {
     /// Its TraceQL metrics use sampling weights by default.
     sampled: bool,
     max_attribute_bytes: u64,
+    /// The first whose pattern matches a key applies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attribute_limits: Vec<KeyLimit<'g>>,
+}
+
+#[derive(Serialize)]
+struct KeyLimit<'g> {
+    key: &'g str,
+    max_bytes: u64,
 }
 
 fn tenants(process: &ServerInfo, request: &RequestContext) -> Response {
@@ -179,6 +188,12 @@ fn tenants(process: &ServerInfo, request: &RequestContext) -> Response {
         restricted: caller.policy.is_restricted(),
         sampled: process.policies.has_or_had(&caller.tenant),
         max_attribute_bytes: resolver.limits(&caller.tenant).max_attribute_bytes,
+        attribute_limits: (resolver.limits(&caller.tenant).attribute_limits.iter())
+            .flat_map(|rule| {
+                let max_bytes = rule.max_bytes;
+                rule.keys.iter().map(move |key| KeyLimit { key, max_bytes })
+            })
+            .collect(),
     });
     json(&tenants.collect::<Vec<_>>())
 }

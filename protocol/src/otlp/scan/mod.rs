@@ -5,6 +5,7 @@
 //! messages given twice are merged. Unlike one it repairs text that is not UTF-8, and refuses groups.
 
 mod forced;
+mod key_limits;
 mod layout;
 mod limits;
 mod locate;
@@ -21,6 +22,7 @@ use vivace_pause::{Pacer, Pause, block_on, never};
 use crate::pause::STEPS_PER_PAUSE;
 
 pub use self::forced::{BadWriteAttributes, WriteAttributes};
+use self::key_limits::KeyLimits;
 use self::layout::{Group, Layout, Router, Span, State, Walk};
 use self::limits::{BATCH_CUT_BYTES, MAX_REQUEST_BYTES, MAX_SPREAD, MAX_SPREAD_FREE_BYTES};
 pub use self::rejected::Rejected;
@@ -131,6 +133,8 @@ impl Scanner {
         let sink = Sink {
             builder: SpanBatchBuilder::new(),
             max_attribute_bytes: 0,
+            key_limits: KeyLimits::default(),
+            uncut_value_bytes: 0,
             counts: Counts::default(),
             is_reordered: false,
             forced: None,
@@ -140,6 +144,12 @@ impl Scanner {
             sink,
             batch: 0,
         }
+    }
+
+    /// From now on, string values whose key matches a pattern have its limit (0: none) instead of `max_attribute_bytes`. `*` stands for
+    /// any characters, and the first pattern that matches applies.
+    pub fn set_key_limits(&mut self, rules: &mut dyn Iterator<Item = (&str, u64)>) {
+        self.sink.key_limits = KeyLimits::new(rules);
     }
 
     /// Memory that is kept for the next request.
@@ -192,6 +202,8 @@ impl Scanner {
             0 => usize::MAX,
             bytes => bytes,
         };
+        let lowest = self.sink.key_limits.lowest();
+        self.sink.uncut_value_bytes = lowest.min(self.sink.max_attribute_bytes);
         let router = |walk| Router::new(tenant, options.partitions.clone(), walk);
         let mut scanned = self
             .run(request, router(Walk::UpToAttributes), &mut pause)

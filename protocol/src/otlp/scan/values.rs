@@ -4,6 +4,7 @@ use vivace_model::limits::MAX_VALUE_DEPTH;
 use vivace_model::{ListMark, Owner, SpanBatchBuilder, StringId, Value, ValueType};
 
 use super::forced::WriteAttributes;
+use super::key_limits::KeyLimits;
 use super::wire::{Reader, Result};
 
 /// Keys and values cut to `max_attribute_bytes`, by the owner of the attribute.
@@ -56,6 +57,9 @@ pub(super) struct Sink {
     pub(super) builder: SpanBatchBuilder,
     /// The largest number: any size.
     pub(super) max_attribute_bytes: usize,
+    pub(super) key_limits: KeyLimits,
+    /// No limit cuts a value of this size, whatever its key.
+    pub(super) uncut_value_bytes: usize,
     pub(super) counts: Counts,
     /// A span had an id or its start behind an attribute, where `Layout` looks only when it is told to.
     pub(super) is_reordered: bool,
@@ -112,21 +116,34 @@ impl Sink {
         id
     }
 
-    /// A key or value of an attribute of this owner.
+    /// The key of an attribute of this owner.
     #[inline]
-    fn text(&mut self, text: &[u8], owner: Owner) -> StringId {
+    fn key(&mut self, text: &[u8], owner: Owner) -> StringId {
         if text.len() <= self.max_attribute_bytes
             && let Some(id) = self.builder.intern_utf8(text)
         {
             return id;
         }
-        self.changed_text(text, owner)
+        self.changed_text(None, text, owner)
     }
 
+    /// The value of an attribute of this owner.
+    #[inline]
+    fn text(&mut self, key: &[u8], text: &[u8], owner: Owner) -> StringId {
+        if text.len() <= self.uncut_value_bytes
+            && let Some(id) = self.builder.intern_utf8(text)
+        {
+            return id;
+        }
+        self.changed_text(Some(key), text, owner)
+    }
+
+    /// `key`: whose value the text is, unless it is a key itself.
     #[cold]
     #[inline(never)]
-    fn changed_text(&mut self, text: &[u8], owner: Owner) -> StringId {
-        let max = self.max_attribute_bytes;
+    fn changed_text(&mut self, key: Option<&[u8]>, text: &[u8], owner: Owner) -> StringId {
+        let max = key.and_then(|key| self.key_limits.of(key));
+        let max = max.unwrap_or(self.max_attribute_bytes);
         let mut end = text.len().min(max);
         let is_long = end < text.len();
         if is_long {
@@ -150,13 +167,13 @@ impl Sink {
     /// Adds a KeyValue to its owner.
     #[inline]
     pub(super) fn attribute(&mut self, owner: Owner, fields: Reader<'_>) -> Result {
-        let (key, value) = match plain(fields.rest()) {
+        let (name, value) = match plain(fields.rest()) {
             Some(plain) => plain,
             None => self.key_value(fields, 0)?,
         };
-        let key = self.text(key, owner);
+        let key = self.key(name, owner);
         let value = match value {
-            Any::String(text) => Value::string(self.text(text, owner)),
+            Any::String(text) => Value::string(self.text(name, text, owner)),
             other => self.value(other),
         };
         self.builder.attribute(owner, key, value);
@@ -170,14 +187,14 @@ impl Sink {
         forced: &WriteAttributes,
         fields: Reader<'_>,
     ) -> Result {
-        let (key, mut value) = self.key_value(fields, 0)?;
-        let key = self.text(key, Owner::Resource);
+        let (name, mut value) = self.key_value(fields, 0)?;
+        let key = self.key(name, Owner::Resource);
         if forced.iter().any(|one| self.builder.intern(one.0) == key) {
             self.replace(&mut value, Any::Empty);
             return Ok(());
         }
         let value = match value {
-            Any::String(text) => Value::string(self.text(text, Owner::Resource)),
+            Any::String(text) => Value::string(self.text(name, text, Owner::Resource)),
             other => self.value(other),
         };
         self.builder.attribute(Owner::Resource, key, value);

@@ -261,6 +261,8 @@ fn limits_of(limits: &ShardLimits, tenant: &str, shares: u64) -> distributor::Di
         rate_limit_bytes: limits.rate_limit_bytes.div_ceil(shares),
         burst_size_bytes: limits.burst_size_bytes,
         max_attribute_bytes: limits.limits.ingestion.max_attribute_bytes,
+        attribute_limits: (!limits.attribute_limits.is_empty())
+            .then(|| limits.attribute_limits.clone()),
         artificial_delay: limits.artificial_delay,
         retry_info_enabled: limits.limits.ingestion.retry_info_enabled.unwrap_or(true),
     }
