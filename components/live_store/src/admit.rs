@@ -6,6 +6,7 @@ use crate::store::Store;
 use crate::tracker::{Piece, Rules, TraceLimits, Verdict};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
+use vivace_model::limits::root_reserve;
 use vivace_model::{SpanBatch, TraceId, View};
 use vivace_protocol::otlp::Sizes;
 use vivace_shards::time::{Instant, unix_nanos};
@@ -87,9 +88,17 @@ impl std::fmt::Debug for Ticket {
 struct Rejected {
     trace: TraceId,
     rows: Range<usize>,
+    /// The one of them that comes in all the same.
+    root: Option<usize>,
     bytes: u64,
     reason: DiscardReason,
     total: u64,
+}
+
+impl Rejected {
+    fn spans(&self) -> u64 {
+        (self.rows.len() - usize::from(self.root.is_some())) as u64
+    }
 }
 
 impl Store {
@@ -218,6 +227,11 @@ impl Store {
                 ) {
                     Verdict::Accepted { created: is_new } => {
                         created += u64::from(is_new);
+                        if limits.max_bytes_per_trace > 0
+                            && roots(&view, view.trace_run(run).1).next().is_some()
+                        {
+                            tracker.take_root(hash);
+                        }
                         traces[accepted] = (hash, bytes);
                         accepted += 1;
                         continue;
@@ -226,13 +240,29 @@ impl Store {
                     Verdict::TooManyLive => (DiscardReason::LiveTracesExceeded, 0),
                 };
                 let (trace, rows) = view.trace_run(run);
-                rejected.push(Rejected {
+                let first = roots(&view, rows.clone())
+                    .filter(|_| reason == DiscardReason::TraceTooLarge)
+                    .min_by_key(|row| view.identity(*row).root_order());
+                let root = first.filter(|&row| {
+                    sizes.of(row..row + 1) <= root_reserve(limits.max_bytes_per_trace)
+                        && tracker.take_root(hash)
+                });
+                if root.is_some() {
+                    // Its bytes stay counted, as those of the rejected spans do.
+                    traces[accepted] = (hash, 0);
+                    accepted += 1;
+                }
+                let reject = Rejected {
                     trace,
                     rows,
+                    root,
                     bytes,
                     reason,
                     total,
-                });
+                };
+                if reject.spans() > 0 {
+                    rejected.push(reject);
+                }
             }
         });
         traces.truncate(accepted);
@@ -240,9 +270,7 @@ impl Store {
         entry.shared.traces_created.fetch_add(created, Relaxed);
         entry.shared.bytes_received.fetch_add(received, Relaxed);
         for reject in &rejected {
-            entry
-                .shared
-                .discard(reject.reason, reject.rows.len() as u64);
+            entry.shared.discard(reject.reason, reject.spans());
             if reject.reason == DiscardReason::TraceTooLarge {
                 inner.shared.cut(tenant, reject.trace);
             }
@@ -277,13 +305,19 @@ fn tracker_millis(now: Instant) -> u32 {
     (now.as_nanos() / 1_000_000) as u32
 }
 
+/// The rows without a parent. A late report without times is no root.
+fn roots(view: &View<'_>, rows: Range<usize>) -> impl Iterator<Item = usize> {
+    let (parents, starts) = (view.parent_span_ids(), view.start_unix_nanos());
+    rows.filter(move |&row| parents.get(row) == [0; 8] && starts.get(row) != 0)
+}
+
 fn summary(rejected: &[Rejected]) -> Vec<Discarded> {
     let count = |reason| Discarded {
         reason,
         spans: rejected
             .iter()
             .filter(|r| r.reason == reason)
-            .map(|r| r.rows.len() as u64)
+            .map(Rejected::spans)
             .sum(),
     };
     DiscardReason::ALL
@@ -293,7 +327,7 @@ fn summary(rejected: &[Rejected]) -> Vec<Discarded> {
         .collect()
 }
 
-/// The rows between the rejected ones, as a batch of their own.
+/// The rows between the rejected ones and the roots among those, as a batch of their own.
 fn without(
     view: &View<'_>,
     rejected: &[Rejected],
@@ -305,7 +339,10 @@ fn without(
         .iter()
         .map(|reject| reject.rows.start)
         .chain([view.span_count()]);
-    let kept = std::iter::zip(starts, ends).map(|(start, end)| start..end);
+    let roots = rejected.iter().map(|reject| reject.root).chain([None]);
+    let kept = std::iter::zip(starts, ends).zip(roots);
+    let kept =
+        kept.flat_map(|((start, end), root)| [start..end, root.map_or(0..0, |row| row..row + 1)]);
     // Never full: it gets fewer rows than one batch held already.
     let full = builder.append_row_ranges(view, kept).is_err();
     debug_assert!(!full);

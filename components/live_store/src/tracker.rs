@@ -4,6 +4,7 @@
 //! Its *size* is added up longer than that: it is forgotten only when the trace was quiet for `max_trace_idle` and one check period more.
 //! It counts as *created* again only then, or after `max_trace_live`: Tempo ends an idle trace at its next periodic check, not at once.
 //! Bytes that are rejected for its size are added too, so a trace once over the limit stays over while it is active (write-path.md §7.3).
+//! Such a trace still takes one root span if it has none.
 
 use hashbrown::HashTable;
 use std::time::Duration;
@@ -67,6 +68,8 @@ struct Tracked {
     live_since: u32,
     last_seen: u32,
     live: bool,
+    /// A root span is among what was accepted.
+    has_root: bool,
 }
 
 /// The active traces of one tenant on one shard. An empty one allocates nothing.
@@ -132,6 +135,7 @@ impl Tracker {
             Some(trace) => {
                 if ages.is_forgotten(trace, now) {
                     trace.offered = 0;
+                    trace.has_root = false;
                 }
                 if trace.live && ages.is_over(trace, now) {
                     self.live -= 1;
@@ -179,6 +183,7 @@ impl Tracker {
                         live_since: now,
                         last_seen: now,
                         live,
+                        has_root: false,
                     };
                     self.traces.insert_unique(hash, trace, |trace| trace.hash);
                     self.live += u32::from(live);
@@ -193,11 +198,19 @@ impl Tracker {
         }
     }
 
+    /// Remembers that a root span of a trace is stored. False: it has one already.
+    pub fn take_root(&mut self, hash: u64) -> bool {
+        let trace = self.traces.find_mut(hash, |trace| trace.hash == hash);
+        trace.is_none_or(|trace| !std::mem::replace(&mut trace.has_root, true))
+    }
+
     /// Takes an accepted piece back, because it could not be stored.
     pub fn retract(&mut self, hash: u64, bytes: u64) {
         if let Ok(mut found) = self.traces.find_entry(hash, |trace| trace.hash == hash) {
             let trace = found.get_mut();
             trace.offered = trace.offered.saturating_sub(bytes);
+            // It may have been in this piece.
+            trace.has_root = false;
             let live_bytes = bytes.min(trace.live_bytes);
             trace.live_bytes -= live_bytes;
             self.live_bytes -= live_bytes;

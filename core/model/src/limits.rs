@@ -12,3 +12,9 @@ pub const MAX_RETAINED_BYTES: usize = 8 << 20;
 
 /// Distinct strings of one batch: a key and its type share 32 bits.
 pub const MAX_STRINGS: usize = 1 << 28;
+
+/// How large the root span may be that a trace takes although it has reached a limit of so many bytes. A root ends last, so it
+/// arrives last, and the trace has its name and outcome from it.
+pub fn root_reserve(max_trace_bytes: u64) -> u64 {
+    (max_trace_bytes / 10).max(max_trace_bytes.min(64 << 10))
+}

@@ -1,6 +1,8 @@
 //! What may come in, and what is said about the rest.
 
-use super::support::{batch, find, simulate, store, store_with, text_of};
+use super::support::{
+    batch, batch_with_parents, find, simulate, store, store_with, text_of, trace_id,
+};
 use crate::{Admission, Config, DiscardReason, Discarded, SharedLiveState, TraceLimits};
 use std::time::Duration;
 use vivace_shards::metrics::render;
@@ -70,6 +72,55 @@ fn a_trace_that_grows_too_large_is_cut_out_of_its_batch() {
             text_of(&store.inner.shared)
                 .contains(r#"tempo_discarded_spans_total{reason="trace_too_large",tenant="t"} 4"#)
         );
+    });
+}
+
+#[test]
+fn a_trace_at_its_limit_takes_one_root_within_the_reserve() {
+    simulate(|| async {
+        let limits = TraceLimits {
+            max_bytes_per_trace: 1000,
+            max_live_traces: 0,
+        };
+        let (store, _) = store(Config::default(), limits);
+        let now = Instant::now();
+        // Spans below 10 are roots. Returns the spans that are kept, and the number of the others.
+        let admit = |spans: &[(u64, u64, usize)]| {
+            let offered = batch_with_parents(spans, |span| u64::from(span >= 10));
+            let (kept, discarded, ticket) = match store.admit("t", &offered, now).unwrap() {
+                Admission::Accept(ticket) => (Some(offered), Vec::new(), ticket),
+                Admission::Filtered {
+                    batch,
+                    discarded,
+                    ticket,
+                } => (batch, discarded, ticket),
+            };
+            let ids = kept.map_or(Vec::new(), |kept| {
+                let view = kept.view();
+                let ids = (0..view.span_count()).map(|row| view.identity(row).id);
+                ids.collect::<Vec<_>>()
+            });
+            let discarded: u64 = discarded.iter().map(|one| one.spans).sum();
+            ((ids, discarded), ticket)
+        };
+        let stored = |spans: &[(u64, u64, usize)]| {
+            let (outcome, ticket) = admit(spans);
+            ticket.stored();
+            outcome
+        };
+        assert_eq!(stored(&[(1, 10, 600)]), (vec![10], 0));
+        assert_eq!(stored(&[(1, 11, 600)]), (vec![], 1));
+        assert_eq!(stored(&[(1, 1, 1000)]), (vec![], 1));
+        let last = [(1, 12, 1), (1, 1, 500), (1, 13, 1), (2, 14, 1)];
+        // A write that failed leaves the reserve for the retry.
+        assert_eq!(admit(&last).0, (vec![1, 14], 2));
+        assert_eq!(stored(&last), (vec![1, 14], 2));
+        assert_eq!(stored(&[(1, 2, 1)]), (vec![], 1));
+        // Only the root goes beyond the limit: nothing is lost.
+        assert_eq!(stored(&[(3, 10, 600)]), (vec![10], 0));
+        assert_eq!(stored(&[(3, 1, 600)]), (vec![1], 0));
+        assert!(!store.inner.shared.is_cut("t", trace_id(3)));
+        assert!(store.inner.shared.is_cut("t", trace_id(1)));
     });
 }
 

@@ -20,6 +20,11 @@ pub fn trace_id(n: u64) -> TraceId {
 
 /// Spans as (trace, span, bytes of an attribute).
 pub fn batch(spans: &[(u64, u64, usize)]) -> SpanBatch {
+    batch_with_parents(spans, |_| 0)
+}
+
+/// `parent` gives that of a span, 0 for none.
+pub fn batch_with_parents(spans: &[(u64, u64, usize)], parent: fn(u64) -> u64) -> SpanBatch {
     let mut builder = SpanBatchBuilder::new();
     let key = builder.intern("service.name");
     let value = builder.intern("shop");
@@ -36,6 +41,7 @@ pub fn batch(spans: &[(u64, u64, usize)]) -> SpanBatch {
         let row = SpanRow {
             name,
             kind: 2,
+            parent_span_id: Some(SpanId(parent(span).to_be_bytes())).filter(|id| !id.is_zero()),
             start_unix_nano: 1_000 + span,
             end_unix_nano: 2_000 + span,
             ..span_row(trace_id(trace), SpanId(span.to_be_bytes()), resource, scope)

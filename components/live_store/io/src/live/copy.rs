@@ -10,7 +10,7 @@ use vivace_ingest_log::Error as LogError;
 use vivace_kafka::KafkaRecord;
 use vivace_live_store::Admission;
 use vivace_messages::Shortfalls;
-use vivace_model::{SpanBatch, TraceId};
+use vivace_model::SpanBatch;
 use vivace_protocol::record::{self, Header};
 use vivace_shards::BoxError;
 use vivace_shards::time::Instant;
@@ -80,15 +80,17 @@ impl Owner {
                         .await?;
                     let bytes = kept.as_ref().map(|kept| record::encode(&header, kept));
                     let view = kept.as_ref().map(SpanBatch::view);
-                    if view.as_ref().map(|kept| kept.trace_count())
-                        != Some(batch.view().trace_count())
-                    {
-                        let is_skipped = |trace: &TraceId| {
-                            view.as_ref()
-                                .is_none_or(|kept| kept.find_trace(*trace).is_none())
+                    let all = batch.view();
+                    if view.as_ref().map(|kept| kept.span_count()) != Some(all.span_count()) {
+                        // A trace may have kept its root, and nothing else.
+                        let kept_of = |trace| {
+                            let rows = view.as_ref().and_then(|kept| kept.find_trace(trace));
+                            rows.map_or(0, |rows| rows.len())
                         };
-                        let all = batch.view();
-                        let skipped = all.trace_runs().map(|(trace, _)| trace).filter(is_skipped);
+                        let skipped = all
+                            .trace_runs()
+                            .filter(|(trace, rows)| kept_of(*trace) < rows.len())
+                            .map(|(trace, _)| trace);
                         shortfalls.limited(&header.tenant, record.offset, skipped);
                         self.mark_limited(partition, &mut waiting).await?;
                     }
