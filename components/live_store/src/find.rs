@@ -1,4 +1,4 @@
-//! Lookups: all spans of a trace that this shard has.
+//! Lookups: the spans of a trace that this shard has.
 
 use crate::Error;
 use crate::limits::{BATCHES_PER_BREATH, READS_AT_ONCE};
@@ -6,8 +6,10 @@ use crate::store::Store;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::iter;
+use std::ops::RangeInclusive;
 use vivace_boxed::boxed;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_protocol::internal::{ALL_RECORDS, RecordPosition, TracePage};
 use vivace_protocol::record;
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Kind, try_charge};
@@ -15,41 +17,81 @@ use vivace_shards::memory::{Kind, try_charge};
 /// Rows that were read back are put together into batches of about this size.
 const GATHERED_BYTES: usize = 1 << 20;
 
-/// A batch that may hold the trace.
-enum Place {
-    InMemory(SpanBatch),
-    InLog { partition: u32, offset: u64 },
-}
+/// A record that may hold the trace, and its batch if that is in memory.
+type Place = (RecordPosition, Option<SpanBatch>);
 
 impl Store {
-    /// Every span of a trace: batches that hold some, with the rows. Not deduplicated: a span delivered twice is there twice.
+    /// Every span of a trace, however many there are.
+    #[boxed]
+    pub async fn find_trace(&self, tenant: &str, trace: TraceId) -> Result<Vec<Fragment>, Error> {
+        let page = self.find_page(tenant, trace, ALL_RECORDS, u64::MAX).await?;
+        Ok(page.fragments)
+    }
+
+    /// The spans of a trace in some records, oldest first, until those have `max_bytes`: batches that hold some, with the rows.
     ///
     /// What is only in the log is read back; then the fragments hold copies of the trace's rows, so that an answer keeps no other trace's
     /// bytes alive. An unreadable record is an error: an answer without it would look complete.
     #[boxed]
-    pub async fn find_trace(&self, tenant: &str, trace: TraceId) -> Result<Vec<Fragment>, Error> {
-        let places = self.places(tenant, trace);
-        let mut fragments = Vec::new();
-        let mut to_read = Vec::new();
-        let mut inspected = 0;
-        for place in places {
-            match place {
-                Place::InMemory(batch) => {
-                    inspected += batch.as_bytes().len() as u64;
-                    let rows = batch.view().find_trace(trace);
-                    fragments.extend(rows.map(|rows| Fragment { batch, rows }));
-                    if fragments.len() % BATCHES_PER_BREATH == 0 {
-                        vivace_shards::breathe().await;
-                    }
-                }
-                Place::InLog { partition, offset } => to_read.push((partition, offset)),
+    pub async fn find_page(
+        &self,
+        tenant: &str,
+        trace: TraceId,
+        records: RangeInclusive<RecordPosition>,
+        max_bytes: u64,
+    ) -> Result<TracePage, Error> {
+        let places = self.places(tenant, trace, &records);
+        let in_log = places.iter().filter(|(_, batch)| batch.is_none());
+        let reads =
+            in_log.map(|&((partition, offset), _)| self.inner.reader.read(partition, offset));
+        let mut reads = iter(reads).buffered(READS_AT_ONCE);
+        let mut gathered = Gathered {
+            builder: None,
+            trace,
+            fragments: Vec::new(),
+        };
+        let (mut inspected, mut next) = (0, None);
+        for (number, (position, batch)) in places.iter().enumerate() {
+            if inspected >= max_bytes && number > 0 {
+                next = Some(*position);
+                break;
             }
+            if let Some(batch) = batch {
+                inspected += batch.as_bytes().len() as u64;
+                if let Some(rows) = batch.view().find_trace(trace) {
+                    let batch = batch.clone();
+                    gathered.fragments.push(Fragment { batch, rows });
+                }
+                if (number + 1) % BATCHES_PER_BREATH == 0 {
+                    vivace_shards::breathe().await;
+                }
+                continue;
+            }
+            let (partition, offset) = *position;
+            let read = reads.next().await.transpose();
+            let payload = read.map_err(|source| Error::Read {
+                partition,
+                offset,
+                source,
+            })?;
+            // Gone: the log deletes what is in listed blocks, and those are asked after this store.
+            let Some(payload) = payload.flatten() else {
+                continue;
+            };
+            inspected += payload.len() as u64;
+            self.inner.shared.metrics.read_back.inc();
+            let _charge = try_charge(payload.len() as u64, Kind::Query)
+                .map_err(|error| Error::Memory(error.to_string()))?;
+            gathered
+                .add(tenant, payload)
+                .map_err(|reason| Error::Corrupt {
+                    partition,
+                    offset,
+                    reason,
+                })?;
+            vivace_shards::breathe().await;
         }
-        if !to_read.is_empty() {
-            inspected += self
-                .read_back(tenant, trace, to_read, &mut fragments)
-                .await?;
-        }
+        gathered.finish();
         if inspected > 0 {
             self.inner
                 .shared
@@ -58,7 +100,10 @@ impl Store {
                 .with_label_values(&[tenant, "traces"])
                 .inc_by(inspected);
         }
-        Ok(fragments)
+        Ok(TracePage {
+            fragments: gathered.fragments,
+            next,
+        })
     }
 
     /// The offsets of a partition's records that may have spans of a trace, in no particular order.
@@ -78,8 +123,13 @@ impl Store {
         found().unwrap_or_default()
     }
 
-    /// Oldest first.
-    fn places(&self, tenant: &str, trace: TraceId) -> Vec<Place> {
+    /// Ascending.
+    fn places(
+        &self,
+        tenant: &str,
+        trace: TraceId,
+        records: &RangeInclusive<RecordPosition>,
+    ) -> Vec<Place> {
         let state = self.inner.state.borrow();
         let Some(number) = state.find_tenant(tenant) else {
             return Vec::new();
@@ -91,73 +141,26 @@ impl Store {
                 continue;
             };
             for at in partition.index.find(hash, newest) {
-                if let Some(batch) = partition.resident(at) {
-                    places.push(Place::InMemory(batch.clone()));
-                } else if let Some(batch) = partition.batches.get(at) {
-                    places.push(Place::InLog {
-                        partition: *id,
-                        offset: batch.offset,
-                    });
+                let position = partition.batches.get(at).map(|batch| (*id, batch.offset));
+                if let Some(position) = position.filter(|position| records.contains(position)) {
+                    places.push((position, partition.resident(at).cloned()));
                 }
             }
         }
-        places.reverse();
+        places.sort_by_key(|(position, _)| *position);
         places
-    }
-
-    /// Returns the bytes read.
-    async fn read_back(
-        &self,
-        tenant: &str,
-        trace: TraceId,
-        places: Vec<(u32, u64)>,
-        fragments: &mut Vec<Fragment>,
-    ) -> Result<u64, Error> {
-        let reads = places.into_iter().map(|(partition, offset)| async move {
-            let read = self.inner.reader.read(partition, offset).await;
-            (partition, offset, read)
-        });
-        let mut reads = iter(reads).buffered(READS_AT_ONCE);
-        let mut gathered = Gathered {
-            builder: SpanBatchBuilder::new(),
-            trace,
-            fragments,
-        };
-        let mut total = 0;
-        while let Some((partition, offset, read)) = reads.next().await {
-            let payload = read.map_err(|source| Error::Read {
-                partition,
-                offset,
-                source,
-            })?;
-            // Gone: the log deletes what is in listed blocks, and those are asked after this store.
-            let Some(payload) = payload else { continue };
-            total += payload.len() as u64;
-            self.inner.shared.metrics.read_back.inc();
-            let _charge = try_charge(payload.len() as u64, Kind::Query)
-                .map_err(|error| Error::Memory(error.to_string()))?;
-            gathered
-                .add(tenant, payload)
-                .map_err(|reason| Error::Corrupt {
-                    partition,
-                    offset,
-                    reason,
-                })?;
-            vivace_shards::breathe().await;
-        }
-        gathered.finish();
-        Ok(total)
     }
 }
 
 /// Collects the trace's rows out of records.
-struct Gathered<'a> {
-    builder: SpanBatchBuilder,
+struct Gathered {
+    /// None until a record is read back.
+    builder: Option<SpanBatchBuilder>,
     trace: TraceId,
-    fragments: &'a mut Vec<Fragment>,
+    fragments: Vec<Fragment>,
 }
 
-impl Gathered<'_> {
+impl Gathered {
     fn add(&mut self, tenant: &str, payload: Bytes) -> Result<(), String> {
         let (header, batch) = record::decode(payload).map_err(|error| error.to_string())?;
         let view = batch.view();
@@ -167,21 +170,25 @@ impl Gathered<'_> {
         if header.tenant != tenant {
             return Ok(());
         }
-        if self.builder.append_rows(&view, rows.clone()).is_err() {
+        if self.builder().append_rows(&view, rows.clone()).is_err() {
             self.finish();
             // An empty builder takes what one batch held.
-            self.builder
+            self.builder()
                 .append_rows(&view, rows)
                 .map_err(|full| full.to_string())?;
         }
-        if self.builder.estimated_bytes() > GATHERED_BYTES {
+        if self.builder().estimated_bytes() > GATHERED_BYTES {
             self.finish();
         }
         Ok(())
     }
 
+    fn builder(&mut self) -> &mut SpanBatchBuilder {
+        self.builder.get_or_insert_with(SpanBatchBuilder::new)
+    }
+
     fn finish(&mut self) {
-        if let Some(batch) = self.builder.finish() {
+        if let Some(batch) = self.builder.as_mut().and_then(SpanBatchBuilder::finish) {
             let rows = 0..batch.view().span_count();
             self.fragments.push(Fragment { batch, rows });
         }

@@ -1,6 +1,7 @@
 //! Messages between shards, and the types that they carry; see README.md.
 
 mod answer;
+mod fragment_sink;
 mod live_store_error;
 mod mailbox;
 mod push;
@@ -10,6 +11,7 @@ mod snapshot;
 mod source_error;
 
 pub use answer::{FoundMemory, JobAnswer};
+pub use fragment_sink::{FragmentSink, Origin, fragment_bytes, no_memory_for_trace};
 pub use live_store_error::LiveStoreError;
 pub use mailbox::{Inboxes, Message};
 pub use push::{PushError, Pushed};

@@ -1,11 +1,11 @@
 //! Messages between shards.
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use vivace_block::Commits;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, LiveData, QueryJob, Source};
-use vivace_protocol::trace::Fragment;
+use vivace_protocol::internal::{Caller, LiveData, QueryJob, RecordPosition, Source, TracePage};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender};
 use vivace_shards::peer::Peers;
 
@@ -26,12 +26,13 @@ pub enum Message {
         is_sampled: bool,
         reply: Reply<Result<Pushed, PushError>>,
     },
-    /// Find a trace in all partitions of this shard, once it has these records.
+    /// Find a page of a trace among some `records` of this shard, once it has those that are `known`.
     FindTrace {
         caller: Caller,
         trace_id: TraceId,
         known: Option<Arc<LiveData>>,
-        reply: Reply<Result<Vec<Fragment>, LiveStoreError>>,
+        records: RangeInclusive<RecordPosition>,
+        reply: Reply<Result<TracePage, LiveStoreError>>,
     },
     /// Everything of a tenant in all partitions of this shard that is not committed.
     Snapshot {

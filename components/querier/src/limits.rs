@@ -16,6 +16,9 @@ pub const FAILED_SIDECARS: usize = 256;
 /// Blocks that are read at once for one lookup.
 pub const BLOCKS_AT_ONCE: usize = 8;
 
+/// A block from which a lookup reads more than this in one step is read alone.
+pub const SIDE_BY_SIDE_READ_BYTES: u64 = 16 << 20;
+
 /// Lists of blocks that a lookup begins with, one after the other, while blocks of them are being deleted.
 pub const LISTS_AT_MOST: usize = 4;
 

@@ -1,8 +1,11 @@
 //! Trace by id: trace indexes and bloom filters first, then the rows of the blocks that may have it (block-format.md §9.2).
 
+mod turn;
+
 use std::cell::{Cell, RefCell};
 use std::io;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,16 +19,19 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
 use vivace_boxed::boxed;
 use vivace_limits::Throttle;
+use vivace_messages::{FragmentSink, Origin, TraceSourceError, block_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 
+use self::turn::Turn;
 use crate::Error;
 use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
     BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
+    SIDE_BY_SIDE_READ_BYTES,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
@@ -71,13 +77,48 @@ impl Querier {
         caller: &Caller,
         lookup: &BlockLookup,
     ) -> Result<FromBlocks, Error> {
+        let mut fragments = Vec::new();
+        let take = async |fragment: Fragment| -> ControlFlow<()> {
+            fragments.push(fragment);
+            ControlFlow::Continue(())
+        };
+        let found = self.scan(caller, lookup, take).await?;
+        Ok(FromBlocks { fragments, ..found })
+    }
+
+    /// [`Querier::find_trace`] with one block's spans in memory at a time: they go to the sink, and are not in the result.
+    #[boxed]
+    pub async fn scan_trace(
+        &self,
+        caller: &Caller,
+        lookup: &BlockLookup,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<FromBlocks, TraceSourceError> {
+        let mut refusal = None;
+        let take = async |fragment: Fragment| -> ControlFlow<()> {
+            refusal = sink.take(Origin::Stored, vec![fragment]).await.err();
+            match refusal {
+                None => ControlFlow::Continue(()),
+                Some(_) => ControlFlow::Break(()),
+            }
+        };
+        let found = self.scan(caller, lookup, take).await;
+        refusal.map_or(found.map_err(|error| block_error(&error)), Err)
+    }
+
+    async fn scan(
+        &self,
+        caller: &Caller,
+        lookup: &BlockLookup,
+        mut take: impl AsyncFnMut(Fragment) -> ControlFlow<()>,
+    ) -> Result<FromBlocks, Error> {
         let tenant = caller.whole_tenant().map_err(|error| Error::Internal {
             why: error.to_string(),
         })?;
         let mut lists = 1;
         loop {
             let metas = self.listed(tenant)?;
-            match self.find_among(tenant, &metas, lookup).await {
+            match self.scan_among(tenant, &metas, lookup, &mut take).await {
                 // What the block had may be in one that this list did not have.
                 Err(Error::Outdated { .. }) if lists < LISTS_AT_MOST => lists += 1,
                 found => return found,
@@ -101,14 +142,16 @@ impl Querier {
         listed.map_err(|why| Error::NotListed { why })
     }
 
-    /// Every span of a trace that some blocks have.
-    pub(crate) async fn find_among(
+    /// Hands over every span of a trace that some blocks have.
+    async fn scan_among(
         &self,
         name: &Arc<str>,
         metas: &[Arc<BlockMeta>],
         lookup: &BlockLookup,
+        take: &mut impl AsyncFnMut(Fragment) -> ControlFlow<()>,
     ) -> Result<FromBlocks, Error> {
         let inner = &*self.inner;
+        let turn = &Turn::default();
         let cost = Reads::default();
         let is_wanted = |block: &Uuid| lookup.blocks.contains(&block.as_u128());
         let gaps = &RefCell::new(self.unreadable(name, is_wanted));
@@ -138,18 +181,22 @@ impl Querier {
             .buffer_unordered(FILTERS_AT_ONCE)
             .try_filter_map(|(block, maybe)| async move { Ok(maybe.then_some(block)) })
             .map_ok(|block| async move {
-                let found = block.find(lookup.trace_id).await;
+                let found = block.find(lookup.trace_id, turn).await;
                 unless_damaged(block.judged(found).await, gaps)
             })
             .try_buffer_unordered(BLOCKS_AT_ONCE);
-        let fragments = found
-            .try_filter_map(|fragment| async move { Ok(fragment) })
-            .try_collect()
-            .await?;
+        let mut found = pin!(found);
+        while let Some(fragment) = found.try_next().await? {
+            if let Some(fragment) = fragment
+                && take(fragment).await.is_break()
+            {
+                break;
+            }
+        }
         inner.metrics.cache_bytes.set(inner.caches.used() as i64);
         let (reads, read_bytes) = cost.get();
         Ok(FromBlocks {
-            fragments,
+            fragments: Vec::new(),
             reads,
             read_bytes,
             gaps: gaps.take(),
@@ -313,7 +360,7 @@ fn unless_damaged<T: Default>(found: Result<T, Error>, gaps: &RefCell<Gaps>) -> 
 }
 
 /// Whether a block's id and times are within what is asked for.
-fn admits(lookup: &BlockLookup, meta: &BlockMeta) -> bool {
+pub(crate) fn admits(lookup: &BlockLookup, meta: &BlockMeta) -> bool {
     let starts_before = lookup.end_seconds == 0 || meta.start_time.timestamp() < lookup.end_seconds;
     let ends_after = lookup.start_seconds == 0 || meta.end_time.timestamp() > lookup.start_seconds;
     let is_in_time = (starts_before && ends_after) || has_inverted_times(meta);
@@ -445,10 +492,11 @@ impl Block<'_> {
     }
 
     /// The trace's rows, if the block really has it.
-    async fn find(&self, trace_id: TraceId) -> Result<Option<Fragment>, Error> {
+    async fn find(&self, trace_id: TraceId, turn: &Turn) -> Result<Option<Fragment>, Error> {
         self.inner.metrics.blocks_inspected.inc();
         let rows = Rows {
             block: self,
+            turn,
             pages: BlockPages::new(&self.inner.caches, self.tenant, self.meta),
             charges: RefCell::default(),
         };
@@ -465,6 +513,7 @@ impl Block<'_> {
             })
             .await?;
         self.inner.count("parquet-footer", !missed.get());
+        turn.take(self.meta.block_id).await;
         let found = open
             .find_trace(trace_id, &rows, vivace_shards::breathe)
             .await
@@ -497,11 +546,29 @@ pub(crate) fn total(ranges: &[Range<u64>]) -> u64 {
 /// `data.parquet` of a block. What was read is charged until the lookup in the block is over.
 struct Rows<'l, 'b> {
     block: &'b Block<'l>,
+    turn: &'b Turn,
     pages: BlockPages<'l>,
     charges: RefCell<Vec<Charge>>,
 }
 
+impl Drop for Rows<'_, '_> {
+    fn drop(&mut self) {
+        self.turn.give_up(self.block.meta.block_id);
+    }
+}
+
 impl Rows<'_, '_> {
+    /// Other blocks go on during a small read. During a large one they don't, so that few large ones are in memory.
+    async fn in_turn<T>(&self, bytes: u64, read: impl Future<Output = T>) -> T {
+        let id = self.block.meta.block_id;
+        if bytes <= SIDE_BY_SIDE_READ_BYTES {
+            self.turn.give_up(id);
+        }
+        let read = read.await;
+        self.turn.take(id).await;
+        read
+    }
+
     async fn read(
         &self,
         range: Range<u64>,
@@ -516,13 +583,17 @@ impl Rows<'_, '_> {
 #[async_trait(?Send)]
 impl Ranges for Rows<'_, '_> {
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        Ok(self.read(range, ObjectPart::Pages).await?)
+        let bytes = range.end.saturating_sub(range.start);
+        let read = self.read(range, ObjectPart::Pages);
+        Ok(self.in_turn(bytes, read).await?)
     }
 
     async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
         let charge = self.block.charge(total(ranges))?;
         self.charges.borrow_mut().push(charge);
-        Ok(self.block.read_pages(ranges).await?)
+        Ok(self
+            .in_turn(total(ranges), self.block.read_pages(ranges))
+            .await?)
     }
 
     fn request_bytes(&self) -> u64 {

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use http::StatusCode;
 use prost::Message as _;
+use vivace_protocol::json::{MIN_LLM_BUDGET, to_json_llm_within};
 use vivace_protocol::tempopb::TraceByIdResponse;
-use vivace_protocol::trace::{
-    Combined, to_json_llm_pausing, to_json_v1_pausing, to_json_v2_pausing,
-};
+use vivace_protocol::trace::{Combined, to_json_v1_pausing, to_json_v2_pausing};
 use vivace_shards::http::{Response, charged_bytes, response};
 use vivace_shards::memory::Charge;
 
 use crate::accept::Form;
+use crate::query::first;
 
 const JSON: &str = "application/json";
 const PROTOBUF: &str = "application/protobuf";
@@ -39,8 +39,28 @@ async fn json_v1(combined: &Combined) -> Vec<u8> {
         .into_bytes()
 }
 
-/// A `TraceByIDResponse`; 200 also when nothing was found.
-pub async fn v2(answer: TraceByIdResponse, form: Form) -> Response {
+/// The most bytes of a trace for a language model: the smallest of `maxBytes` and the tenants' `limits`. 0 is no limit.
+pub fn llm_budget(
+    pairs: &[(String, String)],
+    limits: impl Iterator<Item = u64>,
+) -> Result<usize, String> {
+    let asked = match first(pairs, "maxBytes") {
+        "" => 0,
+        text => match text.parse::<usize>() {
+            Ok(bytes) if bytes == 0 || bytes >= MIN_LLM_BUDGET => bytes,
+            _ => {
+                return Err(format!(
+                    "invalid maxBytes: expected a number of bytes, at least {MIN_LLM_BUDGET}"
+                ));
+            }
+        },
+    };
+    let all = limits.map(|bytes| bytes as usize).chain([asked]);
+    Ok(all.filter(|bytes| *bytes > 0).min().unwrap_or(0))
+}
+
+/// A `TraceByIDResponse`; 200 also when nothing was found. `llm_budget` applies to that form only.
+pub async fn v2(answer: TraceByIdResponse, form: Form, llm_budget: usize) -> Response {
     let (kind, body) = match form {
         Form::Protobuf => (PROTOBUF, answer.encode_to_vec()),
         Form::Json => {
@@ -48,7 +68,7 @@ pub async fn v2(answer: TraceByIdResponse, form: Form) -> Response {
             (JSON, text.into_bytes())
         }
         Form::Llm => {
-            let text = to_json_llm_pausing(&answer, vivace_shards::breathe).await;
+            let text = to_json_llm_within(&answer, llm_budget, vivace_shards::breathe).await;
             (LLM_JSON, text.into_bytes())
         }
     };

@@ -1,35 +1,50 @@
 //! Traces by id: finding, putting together, leaving out what was not asked for.
+//!
+//! A trace that is answered whole is read once. Otherwise the spans of the answer are chosen by their stubs, and a trace that is too
+//! large to keep meanwhile is read a second time for them.
 
-use std::collections::HashSet;
+mod held;
+mod scan;
+mod select;
+pub(crate) mod stub;
+mod survey;
 
-use futures_util::future::try_join;
 use http::StatusCode;
-use vivace_model::TraceId;
-use vivace_protocol::internal::{BlockLookup, Caller, Gaps};
-use vivace_protocol::tempopb::TraceByIdMetrics;
-use vivace_protocol::trace::{CombineOptions, Combined, Fragment, combine_pausing};
+use vivace_messages::{fragment_bytes, no_memory_for_trace};
+use vivace_model::{Identity, TraceId};
+use vivace_protocol::internal::{Caller, Gaps};
+use vivace_protocol::tempopb::{Span, TraceByIdMetrics};
+use vivace_protocol::trace::{
+    CombineOptions, Combined, Fragment, WholeTrace, combine_part, combine_pausing,
+};
+use vivace_shards::breathe;
 use vivace_shards::http::Response;
 use vivace_shards::http::response;
-use vivace_shards::memory::{self, Kind};
+use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
 
+use self::held::{Held, Picker};
+use self::scan::{Receiver as _, Scanned};
+use self::select::{Selection, select};
+pub(crate) use self::stub::Stub;
+use self::survey::Survey;
 use crate::accept;
 use crate::answer;
 use crate::api::Api;
 use crate::error::QueryError;
 use crate::external::{self, Fetched};
-use crate::limits::ANSWER_FACTOR;
-use crate::mask::Redactor;
+use crate::limits::{ANSWER_FACTOR, HELD_TRACE_BYTES};
 use crate::metrics::Op;
 use crate::params::{
     BadParameter, LookupMode, Pairs, Pruning, TraceByIdParams, TraceFilter, parse_pruning,
     parse_trace_by_id,
 };
+use crate::partial;
+use crate::prune::Looks;
 use crate::query::Question;
-use crate::source::{Recent, TraceSourceError, is_restricted, tenant_label};
-use crate::trace_filter::{self, SpanIds};
+use crate::source::{TraceSourceError, is_restricted, tenant_label};
+use crate::trace_filter;
 use crate::traced;
-use crate::{partial, prune};
 
 /// In a second.
 const NANOS: u64 = 1_000_000_000;
@@ -120,9 +135,20 @@ impl Api {
         joined: &str,
     ) -> Result<Response, QueryError> {
         let form = accept::form(question.request.header("accept"));
+        let of_tenant = |caller: &Caller| {
+            let tenant = self.deps.limits.of(&caller.tenant);
+            tenant.limits.read.max_bytes_per_llm_response
+        };
+        let llm_budget = match answer::llm_budget(&question.pairs, callers.iter().map(of_tenant)) {
+            Ok(bytes) => bytes,
+            Err(_) if !v2 || form != accept::Form::Llm => 0,
+            Err(why) => return Ok(response::text(StatusCode::BAD_REQUEST, why)),
+        };
         self.queue.admit(joined)?;
         let running = self.metrics.begin(joined, Op::Traces);
-        let found = self.find(callers, params, v2).await?;
+        let found = self
+            .find_pruned(callers, params, pruning.as_ref(), v2)
+            .await?;
         let answer = if v2 {
             // Counters would tell a hidden trace from an absent one, and a cut that a trace has more spans.
             let mut metrics = TraceByIdMetrics::default();
@@ -133,18 +159,14 @@ impl Api {
                     metrics.backend_bytes = found.read_bytes;
                 }
             }
-            let is_cut = !found.combined.is_empty() && self.is_cut(callers, params.trace_id);
+            let exists = !found.combined.is_empty() || !found.reasons.is_empty();
+            let is_cut = exists && self.is_cut(callers, params.trace_id);
             let mut whole = found.combined.into_response(metrics);
             if is_cut {
                 trace_filter::add_reason(&mut whole, CUT);
             }
-            if let Some(Filtered { matching, sent }) = found.filtered
-                && let Some(filter) = &params.filter
-            {
-                trace_filter::apply(&mut whole, filter, &matching, &sent);
-            }
-            if let Some(pruning) = &pruning {
-                prune::apply(&mut whole, pruning).await;
+            for why in &found.reasons {
+                trace_filter::add_reason(&mut whole, why);
             }
             if !found.gaps.is_empty() {
                 trace_filter::add_reason(&mut whole, &found.gaps.to_string());
@@ -152,7 +174,7 @@ impl Api {
             if let Some(why) = &found.external_failure {
                 trace_filter::add_reason(&mut whole, why);
             }
-            answer::v2(whole, form).await
+            answer::v2(whole, form, llm_budget).await
         } else {
             found.check_absence()?;
             answer::v1(found.combined, form).await
@@ -165,150 +187,134 @@ impl Api {
         })
     }
 
-    /// The spans that a filter matches, and all there are.
-    async fn filter(
+    /// Fails for want of live data. What blocks had is an answer if it can say that it is partial, or if it is so old that no more spans
+    /// are expected. `last_start`: of the spans that were found.
+    fn check_outage(
         &self,
-        filter: &TraceFilter,
+        scanned: &mut Scanned,
         params: &TraceByIdParams,
-        fragments: &[Fragment],
-    ) -> Result<Filtered, QueryError> {
-        let source = &self.queries()?.source;
-        let matching = source.matching_spans(&filter.query, params.trace_id, fragments);
-        Ok(Filtered {
-            matching: matching.await?.into_iter().collect(),
-            sent: trace_filter::ids_of(fragments),
-        })
-    }
-
-    /// Whether a lookup fails for want of live data. What blocks had is an answer if it can say that it is partial, or if it is so old that
-    /// no more spans are expected.
-    fn needs_live_data(
-        &self,
-        params: &TraceByIdParams,
-        found: &[Fragment],
+        last_start: impl FnOnce() -> Option<u64>,
         has_status: bool,
-    ) -> bool {
-        let end = match (found.is_empty(), u64::try_from(params.end_seconds)) {
-            (true, Ok(seconds @ 1..)) => seconds.saturating_mul(NANOS),
-            (true, _) => u64::MAX,
-            (false, _) if has_status => return false,
-            (false, _) => found.iter().map(last_start).max().unwrap_or(0),
+    ) -> Result<(), TraceSourceError> {
+        let Some(outage) = scanned.outage.take() else {
+            return Ok(());
         };
-        self.deps.traces.needs_live_data(end)
+        let end = match (last_start(), u64::try_from(params.end_seconds)) {
+            (None, Ok(seconds @ 1..)) => seconds.saturating_mul(NANOS),
+            (None, _) => u64::MAX,
+            (Some(_), _) if has_status => return Ok(()),
+            (Some(start), _) => start,
+        };
+        match self.deps.traces.needs_live_data(end) {
+            true => Err(outage),
+            false => Ok(()),
+        }
     }
 
-    /// `has_status`: the answer has a field that says whether it is partial.
+    /// `has_status`: the answer has a field that says whether it is partial. Without one, a trace above the limit comes without its spans.
     pub(crate) async fn find(
         &self,
         callers: &[Caller],
         params: &TraceByIdParams,
         has_status: bool,
     ) -> Result<Found, QueryError> {
+        self.find_pruned(callers, params, None, has_status).await
+    }
+
+    async fn find_pruned(
+        &self,
+        callers: &[Caller],
+        params: &TraceByIdParams,
+        pruning: Option<&Pruning>,
+        has_status: bool,
+    ) -> Result<Found, QueryError> {
         traced::asked(callers, "");
-        let mut fragments: Vec<Fragment> = Vec::new();
-        let (mut unsampled, mut outlines, mut charges) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut reads, mut read_bytes) = (0, 0);
-        let (mut gaps, mut outage, mut external_failure) = (Gaps::default(), None, None);
-        let mut max_bytes = 0;
-        let lookup = BlockLookup {
-            trace_id: params.trace_id,
-            blocks: params.block_start..=params.block_end,
-            start_seconds: params.start_seconds,
-            end_seconds: params.end_seconds,
+        let limit_of = |caller: &Caller| {
+            let limits = self.deps.limits.of(&caller.tenant);
+            limits.max_bytes_per_trace_response
         };
-        for caller in callers {
-            // A trace of several tenants may be as large as the largest of them allows; 0 is no limit.
-            let limit = self.deps.limits.of(&caller.tenant).max_bytes_per_trace;
-            max_bytes = match (max_bytes, limit) {
-                (_, 0) => u64::MAX,
-                (so_far, limit) => limit.max(so_far),
-            };
-            let stored = async {
-                let (whole, mut own) = (caller.before_mask(), Recent::default());
-                if matches!(params.mode, LookupMode::All | LookupMode::Recent) {
-                    own = traced::step(
-                        "query.find_recent",
-                        self.deps.traces.find_recent(&whole, params.trace_id),
-                    )
-                    .await?;
-                }
-                if matches!(params.mode, LookupMode::All | LookupMode::Blocks) {
-                    let found = traced::step(
-                        "query.find_in_blocks",
-                        self.deps.traces.find_in_blocks(&whole, &lookup),
-                    )
-                    .await?;
-                    own.fragments.extend(found.fragments);
-                    own.gaps.merge(&found.gaps);
-                    reads += found.reads;
-                    read_bytes += found.read_bytes;
-                }
-                Ok(own)
-            };
-            let (mut own, fetched) =
-                try_join(stored, self.find_external(caller, params, limit)).await?;
-            // As with spans before sampling, a stored copy goes first. They are masked with the others.
-            own.unsampled.extend(fetched.fragments);
-            charges.extend(fetched.charge);
-            external_failure = external_failure.or(fetched.failure);
-            if let Some(restriction) = caller.policy.restriction() {
-                let mut redactor = Redactor::new(restriction)?;
-                own.fragments = redactor.visible(own.fragments).await?;
-                own.unsampled = redactor.visible(own.unsampled).await?;
-                own.gaps.forget_limited();
-                let (hidden, charge) = redactor.into_outlines();
-                outlines.extend(hidden);
-                charges.push(charge);
-            }
-            fragments.extend(own.fragments);
-            unsampled.extend(own.unsampled);
-            gaps.merge(&own.gaps);
-            outage = outage.or(own.outage);
-        }
-        add_missing(&mut fragments, unsampled).await;
-        add_missing(&mut fragments, outlines).await;
-        if let Some(error) = outage
-            && self.needs_live_data(params, &fragments, has_status)
-        {
-            return Err(error.into());
-        }
-        if max_bytes == u64::MAX {
-            max_bytes = 0;
-        }
-        let inspected_bytes: u64 = fragments.iter().map(fragment_bytes).sum();
-        let needed = inspected_bytes * ANSWER_FACTOR;
-        let _charge = memory::try_charge(needed, Kind::Query).map_err(|over| {
-            TraceSourceError::Busy(format!("not enough memory for this trace: {over}"))
-        })?;
-        let filtered = match &params.filter {
-            Some(filter) if !fragments.is_empty() => {
-                Some(self.filter(filter, params, &fragments).await?)
-            }
-            _ => None,
+        let max_bytes = largest(callers.iter().map(limit_of));
+        let filter = params.filter.as_ref();
+        let is_plain = filter.is_none() && pruning.is_none();
+        let hold_bytes = match is_plain {
+            true => (max_bytes > 0).then_some(max_bytes.max(HELD_TRACE_BYTES)),
+            false if filter.is_some_and(TraceFilter::needs_tree) => None,
+            false => Some(HELD_TRACE_BYTES),
         };
-        let options = CombineOptions::trace_by_id(max_bytes);
-        let combined = combine_pausing(&fragments, options, vivace_shards::breathe).await;
+        let source = match filter {
+            Some(_) => Some(&*self.queries()?.source),
+            None => None,
+        };
+        let mut survey = Survey::new(params, source, pruning.map(Looks::new), hold_bytes);
+        let mut scanned = Scanned::default();
+        self.scan_sources(callers, params, &mut survey, &mut scanned)
+            .await?;
+        let (held, mut stubs) = (survey.held, survey.stubs);
+        let mut inspected_bytes = survey.inspected_bytes;
+        if let Some(held) = &held {
+            let merged = held.merged().await;
+            inspected_bytes = merged.iter().map(fragment_bytes).sum();
+            if is_plain && (max_bytes == 0 || inspected_bytes <= max_bytes) {
+                let last = || merged.iter().map(last_start).max();
+                self.check_outage(&mut scanned, params, last, has_status)?;
+                let _memory = for_answer(inspected_bytes)?;
+                let options = CombineOptions::trace_by_id(max_bytes);
+                let combined = combine_pausing(&merged, options, breathe).await;
+                return Ok(Found::new(combined, scanned, inspected_bytes));
+            }
+            stubs.add_whole(held, &merged).await?;
+        }
+        let last = stubs.all.iter().map(|stub| stub.start).max();
+        self.check_outage(&mut scanned, params, || last, has_status)?;
+        let mut selection = select(stubs.all, filter, pruning, max_bytes).await?;
+        // With the picker's set.
+        let charged = stubs
+            .memory
+            .try_resize(2 * size_of_val(&selection.chosen[..]) as u64);
+        charged.map_err(no_memory_for_trace)?;
+        if !has_status && selection.left_out > 0 {
+            selection.left_out += std::mem::take(&mut selection.chosen).len();
+        }
+        let held = match held {
+            Some(held) if selection.is_whole => held,
+            _ if selection.chosen.is_empty() => Held::new(),
+            Some(mut held) => {
+                let mut picker = Picker::new(&selection.chosen);
+                for (rank, fragments) in held.pieces.drain(..) {
+                    picker.add(rank, fragments).await?;
+                }
+                picker.held
+            }
+            None => {
+                let mut picker = Picker::new(&selection.chosen);
+                self.scan_sources(callers, params, &mut picker, &mut scanned)
+                    .await?;
+                self.check_outage(&mut scanned, params, || last, has_status)?;
+                picker.held
+            }
+        };
+        let (combined, answer_bytes) = assemble(&held, &selection, max_bytes).await?;
         Ok(Found {
-            combined,
-            gaps,
-            external_failure,
-            filtered,
-            inspected_bytes,
-            reads,
-            read_bytes,
+            reasons: selection.reasons,
+            answer_bytes,
+            ..Found::new(combined, scanned, inspected_bytes)
         })
     }
 
     /// A failure of the endpoint makes the answer partial, unless nothing else was asked.
-    async fn find_external(
+    pub(crate) async fn find_external(
         &self,
         caller: &Caller,
         params: &TraceByIdParams,
-        max_bytes: u64,
     ) -> Result<Fetched, TraceSourceError> {
         let Some(external) = self.deps.external.as_ref().filter(|_| params.external) else {
             return Ok(Fetched::default());
         };
+        let limits = self.deps.limits.of(&caller.tenant);
+        let max_bytes = largest([
+            limits.max_bytes_per_trace,
+            limits.max_bytes_per_trace_response,
+        ]);
         // On the heap: most lookups don't need the state of a connection.
         let fetched = Box::pin(external.find(caller, params, max_bytes)).await;
         match (params.mode, &fetched.failure) {
@@ -318,35 +324,41 @@ impl Api {
     }
 }
 
-/// Adds the spans of `more` that are not in `fragments`.
-async fn add_missing(fragments: &mut Vec<Fragment>, more: Vec<Fragment>) {
-    if more.is_empty() {
-        return;
-    }
-    let mut stored = HashSet::new();
-    for fragment in fragments.iter() {
-        let view = fragment.batch.view();
-        stored.extend(fragment.rows.clone().map(|row| view.identity(row)));
-        vivace_shards::breathe().await;
-    }
-    for fragment in more {
-        let view = fragment.batch.view();
-        let rows = fragment.rows.clone();
-        let missing: Vec<usize> = rows
-            .filter(|row| !stored.contains(&view.identity(*row)))
-            .collect();
-        let runs = missing.chunk_by(|row, next| row + 1 == *next);
-        fragments.extend(runs.map(|run| Fragment {
-            batch: fragment.batch.clone(),
-            rows: run[0]..run[0] + run.len(),
-        }));
-        vivace_shards::breathe().await;
-    }
+/// The largest of some limits, of which 0 is none. A trace of several tenants may be as large as any of them allows.
+fn largest(limits: impl IntoIterator<Item = u64>) -> u64 {
+    let limits = limits.into_iter();
+    limits
+        .max_by_key(|limit| limit.wrapping_sub(1))
+        .unwrap_or(0)
 }
 
-struct Filtered {
-    matching: SpanIds,
-    sent: SpanIds,
+/// What it takes to make an answer of spans that are in memory.
+fn for_answer(bytes: u64) -> Result<Charge, TraceSourceError> {
+    try_charge(bytes * (ANSWER_FACTOR - 1), Kind::Query).map_err(no_memory_for_trace)
+}
+
+/// Puts the chosen spans together. Also returns about how large they are.
+async fn assemble(
+    held: &Held,
+    selection: &Selection,
+    max_bytes: u64,
+) -> Result<(Combined, u64), TraceSourceError> {
+    let bytes = selection.chosen.iter().map(|stub| u64::from(stub.bytes));
+    let bytes: u64 = bytes.sum();
+    let _memory = for_answer(bytes)?;
+    let summarize = |identity: &Identity, span: &mut Span| {
+        if let Some(summary) = selection.summaries.get(identity) {
+            summary.write_to(span);
+        }
+    };
+    let whole = WholeTrace {
+        shared_ids: &selection.shared_ids,
+        edit: &summarize,
+    };
+    let (fragments, options) = (held.merged().await, CombineOptions::trace_by_id(max_bytes));
+    let mut combined = combine_part(&fragments, Some(whole), options, breathe).await;
+    combined.left_out += selection.left_out;
+    Ok((combined, bytes))
 }
 
 pub(crate) struct Found {
@@ -354,13 +366,29 @@ pub(crate) struct Found {
     pub gaps: Gaps,
     /// Why spans of the external endpoint may be missing.
     pub external_failure: Option<String>,
-    filtered: Option<Filtered>,
+    /// What the answer says about its filter and about pruning.
+    reasons: Vec<&'static str>,
     pub inspected_bytes: u64,
+    /// About the size of the spans in `combined`.
+    pub answer_bytes: u64,
     reads: u64,
     read_bytes: u64,
 }
 
 impl Found {
+    fn new(combined: Combined, scanned: Scanned, bytes: u64) -> Self {
+        Self {
+            combined,
+            gaps: scanned.gaps,
+            external_failure: scanned.external.into_iter().find_map(|one| one.failure),
+            reasons: Vec::new(),
+            inspected_bytes: bytes,
+            answer_bytes: bytes,
+            reads: scanned.reads,
+            read_bytes: scanned.read_bytes,
+        }
+    }
+
     /// Fails if nothing was found, but not everything could be read.
     pub fn check_absence(&self) -> Result<(), TraceSourceError> {
         match &self.external_failure {
@@ -380,10 +408,4 @@ fn last_start(fragment: &Fragment) -> u64 {
     let starts = view.start_unix_nanos();
     let rows = fragment.rows.clone();
     rows.map(|row| starts.get(row)).max().unwrap_or(0)
-}
-
-/// The share of a batch that a fragment is, in bytes: by rows.
-fn fragment_bytes(fragment: &Fragment) -> u64 {
-    let spans = fragment.batch.view().span_count().max(1) as u64;
-    fragment.batch.as_bytes().len() as u64 * fragment.rows.len() as u64 / spans
 }

@@ -117,7 +117,8 @@ impl Api {
             return Ok(refused);
         }
         let inspected = base.inspected_bytes + compare.inspected_bytes;
-        let charge = try_charge(inspected.saturating_mul(ANSWER_FACTOR), Kind::Query);
+        let bytes = base.answer_bytes + compare.answer_bytes;
+        let charge = try_charge(bytes.saturating_mul(ANSWER_FACTOR), Kind::Query);
         let charge = charge.map_err(no_memory)?;
         let text = diff(ids, &base.combined.trace, &compare.combined.trace, format).await;
         let reasons = (!gaps.is_empty()).then(|| gaps.to_string());

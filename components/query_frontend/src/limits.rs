@@ -5,6 +5,13 @@ use std::time::Duration;
 /// An answer is built from at most this many times the bytes of its spans (structs, then text).
 pub const ANSWER_FACTOR: u64 = 3;
 
+/// A lookup keeps a trace of up to this size in memory while it chooses the spans of its answer. It reads a larger one twice.
+pub const HELD_TRACE_BYTES: u64 = 32 << 20;
+
+/// What a lookup's filter and span pruning need for each span while they run.
+pub const FILTER_BYTES_PER_SPAN: u64 = 32;
+pub const PRUNING_BYTES_PER_SPAN: u64 = 160;
+
 /// Bytes that a sample of a metrics answer takes while the answer is made: value, message, text, and what a stream has sent of it.
 pub const ANSWER_BYTES_PER_SAMPLE: u64 = 64;
 /// Answers with more samples are put together beside the shard.
@@ -78,7 +85,7 @@ pub const BEGINNINGS_MAX: u32 = 4;
 pub const PRUNING_PATTERNS: usize = 32;
 pub const PRUNING_PATTERN_BYTES: usize = 256;
 
-/// Most bytes of a response of the external endpoint, whatever `max_bytes_per_trace` allows.
+/// Most bytes of a response of the external endpoint, whatever the tenant's limits allow.
 pub const EXTERNAL_BYTES: usize = 64 << 20;
 /// Requests to the external endpoint that a shard has under way. Further lookups do without it, and are partial.
 pub const EXTERNAL_REQUESTS: usize = 64;

@@ -25,7 +25,7 @@ pub(crate) struct Redactor<'r> {
     mask: Mask,
     has_visible: bool,
     outlines: Vec<Fragment>,
-    /// Of all fragments that were built.
+    /// Of the fragments that were built since the outlines were taken.
     memory: Charge,
 }
 
@@ -74,12 +74,15 @@ impl<'r> Redactor<'r> {
         Ok(visible)
     }
 
-    /// What the mode shows of hidden spans: nothing, unless the trace has a visible one. The charge is that of all fragments.
-    pub fn into_outlines(self) -> (Vec<Fragment>, Charge) {
-        match self.has_visible {
-            true => (self.outlines, self.memory),
-            false => (Vec::new(), self.memory),
-        }
+    /// What the mode shows of the hidden spans so far. Whoever keeps these or the visible ones has to charge them from now on.
+    pub fn take_outlines(&mut self) -> Vec<Fragment> {
+        self.memory.shrink_to(0);
+        std::mem::take(&mut self.outlines)
+    }
+
+    /// Outlines are shown only if the trace has a visible span.
+    pub fn has_visible(&self) -> bool {
+        self.has_visible
     }
 
     fn finish(

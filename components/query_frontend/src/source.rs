@@ -1,6 +1,7 @@
 //! What the query frontend needs of others.
 
 use futures_util::future::LocalBoxFuture;
+use vivace_messages::FragmentSink;
 pub use vivace_messages::TraceSourceError;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps};
@@ -38,6 +39,26 @@ pub trait TraceSource {
         caller: &'a Caller,
         lookup: &'a BlockLookup,
     ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>>;
+
+    /// [`TraceSource::find_recent`] in bounded memory: pieces go to the sink as they are found. The result has the others.
+    fn scan_recent<'a>(
+        &'a self,
+        caller: &'a Caller,
+        trace_id: TraceId,
+        _sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
+        self.find_recent(caller, trace_id)
+    }
+
+    /// The same for [`TraceSource::find_in_blocks`].
+    fn scan_blocks<'a>(
+        &'a self,
+        caller: &'a Caller,
+        lookup: &'a BlockLookup,
+        _sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
+        self.find_in_blocks(caller, lookup)
+    }
 
     /// Whether a lookup that reaches up to this time (Unix nanoseconds) fails during an outage of live data.
     fn needs_live_data(&self, _end: u64) -> bool {

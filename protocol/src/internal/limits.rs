@@ -3,6 +3,9 @@
 /// Bytes of a message: what `shards::peer` carries.
 pub const MESSAGE_BYTES: usize = 64 << 20;
 
+/// A page of a trace's live data ends with the record that brings it to so many bytes.
+pub const TRACE_PAGE_BYTES: u64 = 8 << 20;
+
 /// Blocks and partitions that a partial answer names, and bytes of the cause of each.
 pub const GAPS_NAMED: usize = 16;
 pub const GAP_REASON_BYTES: usize = 320;

@@ -31,6 +31,21 @@ pub struct FromBlocks {
     pub gaps: Gaps,
 }
 
+/// A record of a log: its partition, then its offset.
+pub type RecordPosition = (u32, u64);
+
+/// The records of all partitions.
+pub const ALL_RECORDS: RangeInclusive<RecordPosition> = (0, 0)..=(u32::MAX, u64::MAX);
+
+/// What the first of some records have of a trace.
+#[derive(Clone, Debug, Default)]
+pub struct TracePage {
+    /// Not deduplicated: a span that was delivered twice is there twice.
+    pub fragments: Vec<Fragment>,
+    /// The first record that was not looked at. None: the trace has no more.
+    pub next: Option<RecordPosition>,
+}
+
 /// Spans that another process has found, and what it cost there.
 #[derive(Clone, Debug, Default)]
 pub struct Gathered {

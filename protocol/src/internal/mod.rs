@@ -15,7 +15,7 @@ pub mod wire;
 pub use caller::{Caller, Policy, RedactionMode, Restriction, Unmasked};
 pub use gaps::{Gap, Gaps};
 pub use job::{QueryJob, TraceSet};
-pub use lookup::{BlockLookup, FromBlocks, Gathered};
+pub use lookup::{ALL_RECORDS, BlockLookup, FromBlocks, Gathered, RecordPosition, TracePage};
 pub use mask::Mask;
 pub use partial::{Cost, JobOutput, Partial, Splits};
 pub use question::{

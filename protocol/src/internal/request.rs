@@ -24,6 +24,13 @@ pub enum Request {
         live: LiveData,
         trace: TraceId,
     },
+    /// The same for a trace that is too large for one message: a page of it, from this offset of the live data's partition on.
+    FindLivePage {
+        caller: Caller,
+        live: LiveData,
+        trace: TraceId,
+        from: u64,
+    },
     /// List the traces of live data: their ids ascending, those of several records as often as that.
     ListLive { caller: Caller, live: LiveData },
     /// Everything that live data has of some traces.

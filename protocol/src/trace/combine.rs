@@ -10,6 +10,7 @@ use std::rc::Rc;
 use prost::Message as _;
 use std::collections::HashMap;
 use vivace_boxed::boxed;
+use vivace_model::limits::root_reserve;
 use vivace_model::{Identity, SpanView, TraceId, View};
 use vivace_pause::{Pacer, Pause, block_on, never};
 
@@ -35,6 +36,27 @@ pub async fn combine_pausing(
     options: CombineOptions,
     pause: Pause,
 ) -> Combined {
+    combine_part(fragments, None, options, pause).await
+}
+
+/// Changes a span, given its identity as it is stored, before its size counts.
+pub type SpanEdit<'a> = dyn Fn(&Identity, &mut Span) + 'a;
+
+/// What some spans of a trace do not tell about it.
+#[derive(Clone, Copy)]
+pub struct WholeTrace<'a> {
+    pub shared_ids: &'a SharedIds,
+    pub edit: &'a SpanEdit<'a>,
+}
+
+/// [`combine_pausing`] for spans that were chosen from a trace. None: the fragments have all of it.
+#[boxed]
+pub async fn combine_part(
+    fragments: &[Fragment],
+    whole: Option<WholeTrace<'_>>,
+    options: CombineOptions,
+    pause: Pause,
+) -> Combined {
     let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let pieces: Vec<Piece> = distinct(fragments).map(Piece::new).collect();
     let mut rows = Vec::new();
@@ -45,11 +67,18 @@ pub async fn combine_pausing(
         }
     }
     let mut rows = deduplicate(rows, &pieces, &mut pause).await;
-    let mut shared_ids = SharedIds::default();
+    let mut own_ids = SharedIds::default();
     if options.split_shared_ids {
-        shared_ids = SharedIds::find(&rows);
-        find_originals(&mut rows);
+        if whole.is_none() {
+            own_ids = SharedIds::find(&rows, |row| row.span);
+        }
+        let adopt = |row: &mut Row, original: &Row| {
+            row.start = original.start;
+            row.original = Some((original.piece as u32, original.row as u32));
+        };
+        find_originals(&mut rows, |row| row.span, adopt);
     }
+    let shared_ids = whole.map_or(&own_ids, |whole| whole.shared_ids);
     // A span without times follows its original. Contents break the remaining ties.
     rows.sort_unstable_by(|a, b| {
         let place = |row: &Row| (row.start, row.span.id);
@@ -57,27 +86,74 @@ pub async fn combine_pausing(
         place(a).cmp(&place(b)).then_with(|| rest(a).cmp(&rest(b)))
     });
 
-    let mut groups = Groups::default();
-    let mut spans = 0;
-    for row in &rows {
-        let piece = &pieces[row.piece];
-        let place = groups.place(row.piece, &piece.view, row.row);
-        let mut span = piece.span(row.row);
-        if let Some((piece, row)) = row.original {
-            complete(&mut span, pieces[piece as usize].view.span(row as usize));
-        }
-        shared_ids.apply(row, &mut span);
-        if !groups.push(&place, span, options.max_bytes) {
-            break;
-        }
-        spans += 1;
-        pause.step().await;
-    }
+    let assembly = Assembly {
+        pieces: &pieces,
+        shared_ids,
+        edit: whole.map(|whole| whole.edit),
+    };
+    let (groups, spans) = assembly.cut(&rows, options.max_bytes, &mut pause).await;
     Combined {
         trace: groups.into_trace(),
         spans,
         left_out: rows.len() - spans,
         max_bytes: options.max_bytes,
+    }
+}
+
+/// Makes the spans of an answer out of rows.
+struct Assembly<'a, 'f> {
+    pieces: &'a [Piece<'f>],
+    shared_ids: &'a SharedIds,
+    edit: Option<&'a SpanEdit<'a>>,
+}
+
+impl Assembly<'_, '_> {
+    /// The first rows that fit, and their number. Where these have no root, the last ones make room for it.
+    async fn cut(&self, rows: &[Row], max_bytes: u64, pause: &mut Pacer) -> (Groups, usize) {
+        let (groups, spans) = self.fill(rows, max_bytes, pause).await;
+        if spans == rows.len() {
+            return (groups, spans);
+        }
+        let is_root = |row: &Row| {
+            let span = self.pieces[row.piece].view.span(row.row);
+            row.span.start != 0 && span.parent_span_id().is_none()
+        };
+        let mut alone = Groups::default();
+        let root = rows.iter().position(is_root).filter(|at| *at >= spans);
+        let root = root.filter(|at| self.push(&mut alone, &rows[*at], root_reserve(max_bytes)));
+        let Some(root) = root else {
+            return (groups, spans);
+        };
+        drop(groups);
+        // 0 would be no limit.
+        let room = max_bytes.saturating_sub(alone.encoded_bytes()).max(1);
+        let (mut groups, spans) = self.fill(&rows[..spans], room, pause).await;
+        let has_root = self.push(&mut groups, &rows[root], max_bytes);
+        (groups, spans + usize::from(has_root))
+    }
+
+    async fn fill(&self, rows: &[Row], max_bytes: u64, pause: &mut Pacer) -> (Groups, usize) {
+        let (mut groups, mut spans) = (Groups::default(), 0);
+        while spans < rows.len() && self.push(&mut groups, &rows[spans], max_bytes) {
+            spans += 1;
+            pause.step().await;
+        }
+        (groups, spans)
+    }
+
+    fn push(&self, groups: &mut Groups, row: &Row, max_bytes: u64) -> bool {
+        let piece = &self.pieces[row.piece];
+        let place = groups.place(row.piece, &piece.view, row.row);
+        let mut span = piece.span(row.row);
+        if let Some((piece, row)) = row.original {
+            let original = self.pieces[piece as usize].view.span(row as usize);
+            complete(&mut span, original);
+        }
+        self.shared_ids.apply(&row.span, &mut span);
+        if let Some(edit) = self.edit {
+            edit(&row.span, &mut span);
+        }
+        groups.push(&place, span, max_bytes)
     }
 }
 
@@ -131,8 +207,8 @@ impl<'f> Piece<'f> {
 
 /// A span where it lies, with what it is sorted by.
 #[derive(Clone, Copy)]
-pub(super) struct Row {
-    pub span: Identity,
+struct Row {
+    span: Identity,
     /// That of the original, if there is one.
     start: u64,
     /// Of a span without times: piece and row of the span that it adds to.
@@ -142,21 +218,27 @@ pub(super) struct Row {
 }
 
 /// Zipkin clients add tags to a finished span in a report without times. Its original is the longest span with its ID, of its
-/// kind if there is one. The rows are sorted by identity.
-fn find_originals(rows: &mut [Row]) {
-    for same_id in rows.chunk_by_mut(|a, b| a.span.id == b.span.id) {
-        let longest = |rows: &[Row]| {
-            let timed = rows.iter().filter(|row| row.span.start != 0);
-            timed.max_by_key(|row| row.span.duration).copied()
+/// kind if there is one. The spans are sorted by identity; `adopt` gets each such report, and its original.
+pub fn find_originals<T: Copy>(
+    spans: &mut [T],
+    identity: impl Fn(&T) -> Identity,
+    adopt: impl Fn(&mut T, &T),
+) {
+    for same_id in spans.chunk_by_mut(|a, b| identity(a).id == identity(b).id) {
+        let longest = |spans: &[T]| {
+            let timed = spans.iter().filter(|span| identity(span).start != 0);
+            timed.max_by_key(|span| identity(span).duration).copied()
         };
         let of_any_kind = longest(same_id);
-        for same_kind in same_id.chunk_by_mut(|a, b| a.span.kind == b.span.kind) {
+        for same_kind in same_id.chunk_by_mut(|a, b| identity(a).kind == identity(b).kind) {
             let Some(original) = longest(same_kind).or(of_any_kind) else {
                 continue;
             };
-            for row in same_kind.iter_mut().filter(|row| row.span.start == 0) {
-                row.start = original.start;
-                row.original = Some((original.piece as u32, original.row as u32));
+            for span in same_kind
+                .iter_mut()
+                .filter(|span| identity(span).start == 0)
+            {
+                adopt(span, &original);
             }
         }
     }

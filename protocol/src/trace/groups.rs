@@ -104,6 +104,11 @@ impl Groups {
         true
     }
 
+    /// Size of the trace so far as protobuf.
+    pub fn encoded_bytes(&self) -> u64 {
+        self.encoded
+    }
+
     pub fn into_trace(self) -> Trace {
         // The last groups may be empty: they were made for the span that did not fit.
         let resource_spans = self

@@ -379,6 +379,22 @@ fn a_cut_trace_says_so() {
 }
 
 #[test]
+fn a_cut_trace_keeps_a_root_that_starts_late() {
+    let mut items: Vec<Item> = (2..30).map(|id| span(id, 1, 1, id.into())).collect();
+    items.push(span(1, 0, 1, 50));
+    let fragments = [fragment(&items).unwrap()];
+    let combined = combine(&fragments, CombineOptions::trace_by_id(300));
+    assert!(combined.trace.encoded_len() <= 300);
+    let spans = &combined.trace.resource_spans[0].scope_spans[0].spans;
+    let ids: Vec<u8> = spans.iter().map(|span| span.span_id[0]).collect();
+    assert_eq!((ids[0], ids[ids.len() - 1]), (2, 1));
+    assert_eq!(
+        (combined.spans, combined.left_out),
+        (ids.len(), 29 - ids.len())
+    );
+}
+
+#[test]
 fn nothing_found_is_an_empty_answer() {
     let combined = combine(&[], CombineOptions::trace_by_id(10));
     assert!(combined.is_empty() && !combined.is_partial());

@@ -3,6 +3,7 @@
 mod join_message;
 mod joining;
 mod listed_blocks;
+mod live_trace;
 mod names;
 mod no_blocks;
 mod service;
@@ -10,6 +11,7 @@ mod service;
 pub use join_message::{JOIN, JoinMessage};
 pub use joining::join;
 pub use listed_blocks::ListedBlocks;
+pub use live_trace::LiveTrace;
 pub use names::addresses_of;
 pub use no_blocks::NoBlocks;
 pub use service::QueryService;

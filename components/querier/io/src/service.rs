@@ -9,10 +9,12 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_messages::{
-    LiveStoreError, METRICS_ROUTE, Message, SEARCH_ROUTE, Shortfalls, Snapshot, TraceSourceError,
-    ask_error, block_error, http_status, lagged_requests, lookup_error, peer_status,
+    FragmentSink, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE, Shortfalls,
+    Snapshot, TraceSourceError, ask_error, block_error, http_status, lagged_requests, lookup_error,
+    peer_status,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
+use vivace_protocol::internal::limits::MESSAGE_BYTES;
 use vivace_protocol::internal::{
     BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
 };
@@ -21,6 +23,8 @@ use vivace_querier::{Querier, QueryOperation, RequestMetrics, RequestTimer};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::memory::Charge;
 use vivace_shards::peer::Peers;
+
+use crate::LiveTrace;
 
 /// Serves query frontends, in queriers and in live stores. Until it is connected, requests fail with `Unavailable`.
 #[derive(Clone, Default)]
@@ -73,7 +77,9 @@ impl QueryService {
                 Request::Run { job, .. } => metrics.begin(QueryOperation::of(job)),
                 Request::Find { .. } => metrics.begin(QueryOperation::TraceById),
                 Request::RunLive { job, .. } => metrics.begin_live(QueryOperation::of(job)),
-                Request::FindLive { .. } => metrics.begin_live(QueryOperation::TraceById),
+                Request::FindLive { .. } | Request::FindLivePage { .. } => {
+                    metrics.begin_live(QueryOperation::TraceById)
+                }
                 Request::ListLive { .. } | Request::GatherLive { .. } => {
                     metrics.begin_live(QueryOperation::Search)
                 }
@@ -101,6 +107,12 @@ impl Inner {
                 caller,
                 live,
                 trace,
+            }
+            | Request::FindLivePage {
+                caller,
+                live,
+                trace,
+                ..
             } => (caller, live, Some(*trace)),
             Request::ListLive { caller, live } | Request::GatherLive { caller, live, .. } => {
                 (caller, live, None)
@@ -148,6 +160,15 @@ impl Inner {
             } => {
                 let found = self.find_live(&caller, live, trace).await?;
                 Ok(wire::encode_gathered(&found))
+            }
+            Request::FindLivePage {
+                caller,
+                live,
+                trace,
+                from,
+            } => {
+                let (batches, next) = self.find_live_page(&caller, live, trace, from).await?;
+                Ok(wire::encode_page(&batches, next))
             }
             Request::ListLive { caller, live } => {
                 caller.whole_tenant()?;
@@ -198,10 +219,10 @@ impl Inner {
         caller: &Caller,
         lookup: &BlockLookup,
     ) -> Result<(Gathered, Gaps), TraceSourceError> {
-        let found = self.querier.find_trace(caller, lookup).await;
-        let found = found.map_err(|error| block_error(&error))?;
+        let mut spans = OneMessage::of(lookup.trace_id);
+        let found = self.querier.scan_trace(caller, lookup, &mut spans).await?;
         let gathered = Gathered {
-            batches: spans_of(found.fragments, lookup.trace_id).await?,
+            batches: spans.batches,
             reads: found.reads,
             read_bytes: found.read_bytes,
         };
@@ -215,24 +236,50 @@ impl Inner {
         live: LiveData,
         trace_id: TraceId,
     ) -> Result<Gathered, TraceSourceError> {
-        let live = Arc::new(live);
-        let asked = (0..self.shards.count()).map(|shard| {
-            let found = self.shards.ask(shard, |reply| Message::FindTrace {
-                caller: caller.clone(),
-                trace_id,
-                known: Some(Arc::clone(&live)),
-                reply,
-            });
-            async move {
-                let found = found.await.map_err(ask_error)?;
-                found.map_err(|error| lookup_error(&error))
-            }
-        });
-        let found = try_join_all(asked).await?.concat();
+        let mut spans = OneMessage::of(trace_id);
+        let trace = self.live_trace(caller, live, trace_id);
+        trace.scan(&mut spans).await?;
         Ok(Gathered {
-            batches: spans_of(found, trace_id).await?,
+            batches: spans.batches,
             ..Gathered::default()
         })
+    }
+
+    /// A page of what a partition has of a trace, and the offset of the next.
+    async fn find_live_page(
+        &self,
+        caller: &Caller,
+        live: LiveData,
+        trace_id: TraceId,
+        from: u64,
+    ) -> Result<(Vec<SpanBatch>, Option<u64>), TraceSourceError> {
+        let Some(partition) = live.ranges.first().map(|range| range.partition) else {
+            return Ok((Vec::new(), None));
+        };
+        let trace = self.live_trace(caller, live, trace_id);
+        let pages = trace
+            .pages((partition, from)..=(partition, u64::MAX))
+            .await?;
+        let next = pages.iter().filter_map(|page| page.next).min();
+        let mut spans = OneMessage::of(trace_id);
+        for page in pages {
+            spans.take(Origin::Stored, page.fragments).await?;
+        }
+        Ok((spans.batches, next.map(|(_, offset)| offset)))
+    }
+
+    fn live_trace<'a>(
+        &'a self,
+        caller: &'a Caller,
+        live: LiveData,
+        trace_id: TraceId,
+    ) -> LiveTrace<'a> {
+        LiveTrace {
+            shards: &self.shards,
+            caller,
+            trace_id,
+            known: Some(Arc::new(live)),
+        }
     }
 
     /// The records of live data, whichever shards have them. `route`: what Tempo calls the question.
@@ -273,17 +320,45 @@ impl Inner {
     }
 }
 
-/// The spans of a trace, without those that lie beside them.
-async fn spans_of(
-    found: Vec<Fragment>,
+/// The spans of a trace, without those that lie beside them. It ends a lookup that has found more than a message takes.
+struct OneMessage {
     trace: TraceId,
-) -> Result<Vec<SpanBatch>, TraceSourceError> {
-    let mut batches = Vec::new();
-    for fragment in found {
-        batches.extend(only(&fragment.batch, &[trace])?);
-        vivace_shards::breathe().await;
+    batches: Vec<SpanBatch>,
+    bytes: usize,
+}
+
+impl OneMessage {
+    fn of(trace: TraceId) -> Self {
+        Self {
+            trace,
+            batches: Vec::new(),
+            bytes: 0,
+        }
     }
-    Ok(batches)
+}
+
+impl FragmentSink for OneMessage {
+    fn take(
+        &mut self,
+        _: Origin,
+        fragments: Vec<Fragment>,
+    ) -> LocalBoxFuture<'_, Result<(), TraceSourceError>> {
+        async move {
+            for fragment in fragments {
+                if let Some(batch) = only(&fragment.batch, &[self.trace])? {
+                    self.bytes += batch.as_bytes().len();
+                    self.batches.push(batch);
+                }
+                if self.bytes > MESSAGE_BYTES {
+                    let too_large = wire::WireError::TooLarge { bytes: self.bytes };
+                    return Err(TraceSourceError::Busy(too_large.to_string()));
+                }
+                vivace_shards::breathe().await;
+            }
+            Ok(())
+        }
+        .boxed_local()
+    }
 }
 
 /// The spans that a batch has of some traces, these ascending. None: it has none.

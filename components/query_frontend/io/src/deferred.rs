@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
+use vivace_messages::FragmentSink;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     BlockLookup, Caller, CausesQuestion, FromBlocks, MetricsQuestion, TagsQuestion,
@@ -40,7 +41,7 @@ impl DeferredSources {
         *self.0.borrow_mut() = Some(sources);
     }
 
-    fn sources(&self) -> Result<Sources, TraceSourceError> {
+    pub(crate) fn sources(&self) -> Result<Sources, TraceSourceError> {
         let sources = self.0.borrow().clone();
         sources.ok_or_else(|| TraceSourceError::Unavailable("live-store is starting".into()))
     }
@@ -61,6 +62,36 @@ impl TraceSource for DeferredSources {
         lookup: &'a BlockLookup,
     ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         async move { self.sources()?.traces.find_in_blocks(caller, lookup).await }.boxed_local()
+    }
+
+    fn scan_recent<'a>(
+        &'a self,
+        caller: &'a Caller,
+        trace_id: TraceId,
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
+        async move {
+            self.sources()?
+                .traces
+                .scan_recent(caller, trace_id, sink)
+                .await
+        }
+        .boxed_local()
+    }
+
+    fn scan_blocks<'a>(
+        &'a self,
+        caller: &'a Caller,
+        lookup: &'a BlockLookup,
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
+        async move {
+            self.sources()?
+                .traces
+                .scan_blocks(caller, lookup, sink)
+                .await
+        }
+        .boxed_local()
     }
 
     fn needs_live_data(&self, end: u64) -> bool {

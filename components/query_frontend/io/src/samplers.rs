@@ -4,9 +4,9 @@ use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
+use vivace_messages::FragmentSink;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Gaps, QueryJob, SearchQuestion};
-use vivace_protocol::trace::Fragment;
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::BoxError;
 
@@ -39,13 +39,14 @@ pub trait Samplers {
     /// Whether they are known to have had spans of a tenant. If not, only [`Samplers::find`] needs to be called.
     fn may_have(&self, tenant: &str) -> bool;
 
-    /// The recent spans of a trace, whether it is kept, dropped or undecided. A sampler that does not answer is a gap, for a
+    /// Hands over the recent spans of a trace, whether it is kept, dropped or undecided. A sampler that does not answer is a gap, for a
     /// tenant that they [`Samplers::may_have`].
     fn find<'a>(
         &'a self,
         caller: &'a Caller,
         trace: TraceId,
-    ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)>;
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Gaps, TraceSourceError>>;
 
     /// The partitions whose sampler is down or lags: traces that it will keep are overdue.
     fn overdue<'a>(&'a self, tenant: &'a str) -> LocalBoxFuture<'a, Gaps>;

@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_messages::Message;
-use vivace_messages::{ask_error, block_error, http_status, lookup_error};
+use vivace_messages::{
+    FragmentSink, Origin, block_error, fragment_bytes, http_status, no_memory_for_trace,
+};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, LiveData, Request, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Querier, QueryOperation, RequestMetrics};
+use vivace_querier_io::LiveTrace;
 use vivace_query_frontend::limits::BEGINNINGS_MAX;
 use vivace_query_frontend::{
     Coverage, LivePolicy, Recent, RecordExtent, RequiredCoverage, TraceSource, TraceSourceError,
 };
 use vivace_redaction::{Redactions, RunningRedaction};
-use vivace_shards::peer::Peers;
+use vivace_shards::memory::{Charge, Kind, charge};
 
 use crate::queries::{Others, ShardQueries, Workers};
 use crate::timeout::JobTimeout;
@@ -35,27 +37,6 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// What the shards of this process have.
-    async fn of_shards(
-        shards: &Peers<Message>,
-        caller: &Caller,
-        trace_id: TraceId,
-    ) -> Result<Vec<Fragment>, TraceSourceError> {
-        let asked = (0..shards.count()).map(|shard| {
-            let found = shards.ask(shard, |reply| Message::FindTrace {
-                caller: caller.clone(),
-                trace_id,
-                known: None,
-                reply,
-            });
-            async move {
-                let found = found.await.map_err(ask_error)?;
-                found.map_err(|error| lookup_error(&error))
-            }
-        });
-        Ok(try_join_all(asked).await?.concat())
-    }
-
     /// Everything that live stores have. Queriers may know fewer blocks than this process, so it begins before the commits that are known
     /// here; what is in blocks as well comes twice.
     async fn of_live_stores(
@@ -63,6 +44,7 @@ impl Traces {
         others: &Others,
         caller: &Caller,
         trace: TraceId,
+        sink: &mut dyn FragmentSink,
     ) -> Result<Recent, TraceSourceError> {
         let blocks = self.querier.countable(&caller.tenant);
         let commits = blocks.map_err(|error| block_error(&error))?.commits;
@@ -70,19 +52,155 @@ impl Traces {
         let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
         let stores = &others.live_stores;
         let live = stores.live_data(&coverage, RecordExtent::All).await?;
-        let request = |live| Request::FindLive {
-            caller: caller.clone(),
-            live,
-            trace,
-        };
-        let found = stores.ask_all(&coverage, &live, request, wire::decode_gathered);
-        let batches = found.await?.into_iter().flat_map(|one| one.batches);
+        // None: it has more than a message takes.
+        let asked = live.iter().map(async |part| {
+            let request = Request::FindLive {
+                caller: caller.clone(),
+                live: part.clone(),
+                trace,
+            };
+            match stores.ask(&coverage, part, &request).await {
+                Ok(Some(answer)) => Ok(Some(
+                    wire::decode_gathered(&answer).map_err(unreadable)?.batches,
+                )),
+                Ok(None) => Ok(Some(Vec::new())),
+                Err(error) if is_too_large(&error) => Ok(None),
+                Err(error) => Err(error),
+            }
+        });
+        for (part, batches) in live.iter().zip(try_join_all(asked).await?) {
+            match batches {
+                Some(batches) => sink.take(Origin::Stored, fragments(batches)).await?,
+                None => Self::in_pages(others, &coverage, part, trace, sink).await?,
+            }
+        }
         Ok(Recent {
-            fragments: fragments(batches.collect()),
             gaps: coverage.gaps().get(),
             outage: coverage.take_outage(),
             ..Recent::default()
         })
+    }
+
+    /// What a partition has of a large trace.
+    async fn in_pages(
+        others: &Others,
+        coverage: &Coverage,
+        live: &LiveData,
+        trace: TraceId,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<(), TraceSourceError> {
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let request = Request::FindLivePage {
+                caller: coverage.caller.clone(),
+                live: live.clone(),
+                trace,
+                from,
+            };
+            let answer = match others.live_stores.ask(coverage, live, &request).await {
+                Err(TraceSourceError::Failed(why)) if why.contains(UNKNOWN_REQUEST) => {
+                    return Err(TraceSourceError::Unavailable(format!(
+                        "the trace is too large for a live store of an earlier release: {why}"
+                    )));
+                }
+                answer => answer?,
+            };
+            let Some(answer) = answer else { break };
+            let (batches, then) = wire::decode_page(&answer).map_err(unreadable)?;
+            sink.take(Origin::Stored, fragments(batches)).await?;
+            next = then.filter(|then| *then > from);
+        }
+        Ok(())
+    }
+
+    /// Reads the blocks in this process.
+    async fn of_own_querier(
+        &self,
+        caller: &Caller,
+        lookup: &BlockLookup,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<FromBlocks, TraceSourceError> {
+        let timer = self.requests.as_ref();
+        let timer = timer.map(|requests| requests.begin(QueryOperation::TraceById));
+        let found = self.querier.scan_trace(caller, lookup, sink);
+        let found = self.timeout.bound(found).await;
+        if let Some(timer) = timer {
+            timer.has_read(
+                &caller.tenant,
+                found.as_ref().map_or(0, |found| found.reads),
+            );
+            timer.end(http_status(&found));
+        }
+        found
+    }
+}
+
+/// What earlier releases say of a request that they do not know.
+const UNKNOWN_REQUEST: &str = "unknown request type";
+
+/// Whether another process has found more than a message takes.
+pub(crate) fn is_too_large(error: &TraceSourceError) -> bool {
+    matches!(error, TraceSourceError::Busy(text) if wire::says_too_large(text))
+}
+
+fn unreadable(error: wire::WireError) -> TraceSourceError {
+    TraceSourceError::Failed(error.to_string())
+}
+
+/// Keeps all pieces, for those who want a trace at once.
+struct Collected {
+    stored: Vec<Fragment>,
+    unsampled: Vec<Fragment>,
+    memory: Charge,
+}
+
+impl Collected {
+    fn new() -> Self {
+        Self {
+            stored: Vec::new(),
+            unsampled: Vec::new(),
+            memory: charge(0, Kind::Query),
+        }
+    }
+}
+
+impl FragmentSink for Collected {
+    fn take(
+        &mut self,
+        origin: Origin,
+        fragments: Vec<Fragment>,
+    ) -> LocalBoxFuture<'_, Result<(), TraceSourceError>> {
+        let bytes = fragments.iter().map(fragment_bytes).sum();
+        let charged = self.memory.try_grow(bytes).map_err(no_memory_for_trace);
+        match origin {
+            Origin::Stored => self.stored.extend(fragments),
+            Origin::Unsampled => self.unsampled.extend(fragments),
+        }
+        std::future::ready(charged).boxed_local()
+    }
+}
+
+/// Passes on the pieces of a trace while no redaction hides it.
+struct Unredacted<'a> {
+    redactions: &'a Redactions,
+    tenant: &'a str,
+    trace: TraceId,
+    sink: &'a mut dyn FragmentSink,
+}
+
+impl FragmentSink for Unredacted<'_> {
+    fn take(
+        &mut self,
+        origin: Origin,
+        fragments: Vec<Fragment>,
+    ) -> LocalBoxFuture<'_, Result<(), TraceSourceError>> {
+        async move {
+            match is_hidden(self.redactions, self.tenant, self.trace)? {
+                true => Ok(()),
+                false => self.sink.take(origin, fragments).await,
+            }
+        }
+        .boxed_local()
     }
 }
 
@@ -102,36 +220,13 @@ impl TraceSource for Traces {
         trace_id: TraceId,
     ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
         async move {
-            caller.whole_tenant()?;
-            // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
-            if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
-                return Ok(Recent::default());
-            }
-            // Spans move from samplers to live data, so samplers are asked first.
-            let (unsampled, gaps) = match self.queries.samplers() {
-                Some(samplers) => samplers.find(caller, trace_id).await,
-                None => Default::default(),
-            };
-            let mut recent = match self.queries.workers() {
-                Workers::Shards { shards, .. } => Recent {
-                    fragments: Self::of_shards(shards, caller, trace_id).await?,
-                    ..Recent::default()
-                },
-                Workers::Others(others) => {
-                    let mut lists = 1;
-                    loop {
-                        match self.of_live_stores(others, caller, trace_id).await {
-                            Err(TraceSourceError::Outdated(_)) if lists < BEGINNINGS_MAX => {
-                                lists += 1
-                            }
-                            found => break found?,
-                        }
-                    }
-                }
-            };
-            recent.unsampled = unsampled;
-            recent.gaps.merge(&gaps);
-            Ok(recent)
+            let mut all = Collected::new();
+            let recent = self.scan_recent(caller, trace_id, &mut all).await?;
+            Ok(Recent {
+                fragments: all.stored,
+                unsampled: all.unsampled,
+                ..recent
+            })
         }
         .boxed_local()
     }
@@ -142,33 +237,97 @@ impl TraceSource for Traces {
         lookup: &'a BlockLookup,
     ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         async move {
-            let found = match self.queries.workers() {
-                Workers::Shards { .. } => {
-                    let timer = self.requests.as_ref();
-                    let timer = timer.map(|requests| requests.begin(QueryOperation::TraceById));
-                    let found = self.querier.find_trace(caller, lookup);
-                    let found = found.map(|found| found.map_err(|error| block_error(&error)));
-                    let found = self.timeout.bound(found).await;
-                    if let Some(timer) = timer {
-                        timer.has_read(
-                            &caller.tenant,
-                            found.as_ref().map_or(0, |found| found.reads),
-                        );
-                        timer.end(http_status(&found));
-                    }
-                    found?
+            let mut all = Collected::new();
+            let found = self.scan_blocks(caller, lookup, &mut all).await?;
+            Ok(FromBlocks {
+                fragments: all.stored,
+                ..found
+            })
+        }
+        .boxed_local()
+    }
+
+    fn scan_recent<'a>(
+        &'a self,
+        caller: &'a Caller,
+        trace_id: TraceId,
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
+        async move {
+            caller.whole_tenant()?;
+            // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
+            if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
+                return Ok(Recent::default());
+            }
+            // Spans move from samplers to live data, so samplers are asked first.
+            let gaps = match self.queries.samplers() {
+                Some(samplers) => samplers.find(caller, trace_id, &mut *sink).await?,
+                None => Default::default(),
+            };
+            let mut recent = match self.queries.workers() {
+                Workers::Shards { shards, .. } => {
+                    let trace = LiveTrace {
+                        shards,
+                        caller,
+                        trace_id,
+                        known: None,
+                    };
+                    trace.scan(sink).await?;
+                    Recent::default()
                 }
+                Workers::Others(others) => {
+                    let mut lists = 1;
+                    loop {
+                        match self.of_live_stores(others, caller, trace_id, sink).await {
+                            Err(TraceSourceError::Outdated(_)) if lists < BEGINNINGS_MAX => {
+                                lists += 1
+                            }
+                            found => break found?,
+                        }
+                    }
+                }
+            };
+            recent.gaps.merge(&gaps);
+            Ok(recent)
+        }
+        .boxed_local()
+    }
+
+    fn scan_blocks<'a>(
+        &'a self,
+        caller: &'a Caller,
+        lookup: &'a BlockLookup,
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
+        async move {
+            let mut sink = Unredacted {
+                redactions: &self.redactions,
+                tenant: &caller.tenant,
+                trace: lookup.trace_id,
+                sink,
+            };
+            let found = match self.queries.workers() {
+                Workers::Shards { .. } => self.of_own_querier(caller, lookup, &mut sink).await?,
                 Workers::Others(others) => {
                     let request = Request::Find {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
                     };
-                    let (found, gaps) = self.timeout.bound(others.find(&request)).await?;
-                    FromBlocks {
-                        fragments: fragments(found.batches),
-                        reads: found.reads,
-                        read_bytes: found.read_bytes,
-                        gaps,
+                    match self.timeout.bound(others.find(&request)).await {
+                        Ok((found, gaps)) => {
+                            sink.take(Origin::Stored, fragments(found.batches)).await?;
+                            FromBlocks {
+                                fragments: Vec::new(),
+                                reads: found.reads,
+                                read_bytes: found.read_bytes,
+                                gaps,
+                            }
+                        }
+                        // The query frontend reads the bucket too, and needs no message for it.
+                        Err(error) if is_too_large(&error) => {
+                            self.of_own_querier(caller, lookup, &mut sink).await?
+                        }
+                        Err(error) => return Err(error),
                     }
                 }
             };

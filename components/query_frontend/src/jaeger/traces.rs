@@ -138,7 +138,7 @@ impl Api {
         };
         params.external &= asks_external;
         let found = self.find(callers, &params, true).await?;
-        let bytes = found.inspected_bytes.saturating_mul(ANSWER_FACTOR);
+        let bytes = found.answer_bytes.saturating_mul(ANSWER_FACTOR);
         let charge = try_charge(bytes, Kind::Query).map_err(no_memory)?;
         let mut missing = Missing::default();
         missing.gaps = found.gaps;

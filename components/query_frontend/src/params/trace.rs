@@ -34,6 +34,30 @@ pub struct TraceFilter {
     pub ancestor_depth: Option<u32>,
 }
 
+impl TraceFilter {
+    /// Whether it takes a span's relatives to tell that it matches.
+    pub fn needs_tree(&self) -> bool {
+        let is_of_tree = |field: &Field| match field {
+            Field::Attribute(attribute) => attribute.parent,
+            Field::Intrinsic(intrinsic) => matches!(
+                intrinsic,
+                Intrinsic::ChildCount
+                    | Intrinsic::Parent
+                    | Intrinsic::NestedSetLeft
+                    | Intrinsic::NestedSetRight
+                    | Intrinsic::NestedSetParent
+                    | Intrinsic::SelfTime
+                    | Intrinsic::CriticalTime
+                    | Intrinsic::ParentName
+                    | Intrinsic::ParentKind
+                    | Intrinsic::ParentStatus
+                    | Intrinsic::ParentDuration
+            ),
+        };
+        only_filter(&self.query).is_some_and(|filter| first_field(filter, is_of_tree).is_some())
+    }
+}
+
 /// A checked trace-by-id request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TraceByIdParams {
@@ -161,14 +185,7 @@ fn one_filter(text: &str) -> Result<Query, BadParameter> {
     let no_filter = |why: String| bad(format!("failed to parse TraceQL spanset filter: {why}"));
     let query = parse(text).map_err(|error| no_filter(error.to_string()))?;
     validate(&query).map_err(|error| no_filter(error.to_string()))?;
-    let filter = match &query.body {
-        Body::Spans(pipeline) => match pipeline.elements.as_slice() {
-            [Element::Spanset(SpansetExpr::Filter(expr))] => Some(expr),
-            _ => None,
-        },
-        _ => None,
-    };
-    let Some(filter) = filter else {
+    let Some(filter) = only_filter(&query) else {
         let got = match query.is_metrics() {
             true => "a metrics query",
             false => "a structural or aggregate query",
@@ -177,7 +194,7 @@ fn one_filter(text: &str) -> Result<Query, BadParameter> {
             "only a single TraceQL filter is supported: got {got}"
         )));
     };
-    match of_trace(filter) {
+    match first_field(filter, is_of_trace) {
         Some(field) => Err(bad(format!(
             "intrinsic is not supported by this filter: {:?}: it is a property of the whole trace and cannot select spans",
             field.to_string()
@@ -186,21 +203,39 @@ fn one_filter(text: &str) -> Result<Query, BadParameter> {
     }
 }
 
-/// The first intrinsic of the whole trace. The parser has bounded the depth of the tree.
-fn of_trace(expr: &Expr) -> Option<&Field> {
-    match expr {
-        Expr::Static(_) => None,
-        Expr::Field(field) => match field {
-            Field::Intrinsic(
-                Intrinsic::TraceId
+fn only_filter(query: &Query) -> Option<&Expr> {
+    let Body::Spans(pipeline) = &query.body else {
+        return None;
+    };
+    match pipeline.elements.as_slice() {
+        [Element::Spanset(SpansetExpr::Filter(expr))] => Some(expr),
+        _ => None,
+    }
+}
+
+fn is_of_trace(field: &Field) -> bool {
+    matches!(
+        field,
+        Field::Intrinsic(
+            Intrinsic::TraceId
                 | Intrinsic::TraceDuration
                 | Intrinsic::TraceRootName
                 | Intrinsic::TraceRootService,
-            ) => Some(field),
-            _ => None,
-        },
-        Expr::Unary { inner, .. } | Expr::Exists(inner) | Expr::NotExists(inner) => of_trace(inner),
-        Expr::Binary { left, right, .. } => of_trace(left).or_else(|| of_trace(right)),
+        )
+    )
+}
+
+/// The parser has bounded the depth of the tree.
+fn first_field(expr: &Expr, is_wanted: fn(&Field) -> bool) -> Option<&Field> {
+    match expr {
+        Expr::Static(_) => None,
+        Expr::Field(field) => is_wanted(field).then_some(field),
+        Expr::Unary { inner, .. } | Expr::Exists(inner) | Expr::NotExists(inner) => {
+            first_field(inner, is_wanted)
+        }
+        Expr::Binary { left, right, .. } => {
+            first_field(left, is_wanted).or_else(|| first_field(right, is_wanted))
+        }
     }
 }
 

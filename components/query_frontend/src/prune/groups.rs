@@ -6,28 +6,22 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use prost::Message as _;
-
+use crate::by_id::Stub;
 use crate::params::Pruning;
-use crate::spans::{Breath, Entry};
+use crate::spans::Breath;
 
 /// Spans, by their position in the trace, that become one.
-pub struct Group<'t> {
+pub struct Group {
     pub members: Vec<usize>,
     /// The member that starts first. It becomes the summary span.
     pub first: usize,
-    /// The parent of the summary span.
-    pub parent: &'t [u8],
+    /// The parent of the summary span; 0: none.
+    pub parent: u64,
 }
 
 #[derive(PartialEq, Eq, Hash)]
-struct Shape<'t> {
-    service: usize,
-    name: &'t str,
-    kind: i32,
-    status: i32,
-    /// Those of `group_by`, encoded and sorted.
-    attributes: Vec<Vec<u8>>,
+struct Shape {
+    look: u64,
     /// Numbers of shapes, ascending.
     children: Vec<usize>,
 }
@@ -47,7 +41,7 @@ struct Node {
     below: BTreeMap<usize, usize>,
 }
 
-pub async fn find<'t>(spans: &[Entry<'t>], pruning: &Pruning) -> Vec<Group<'t>> {
+pub async fn find(spans: &[Stub], pruning: &Pruning) -> Vec<Group> {
     let mut nodes = link(spans).await;
     let levels = shapes(spans, &mut nodes, pruning).await;
     let mut breath = Breath::default();
@@ -55,22 +49,22 @@ pub async fn find<'t>(spans: &[Entry<'t>], pruning: &Pruning) -> Vec<Group<'t>> 
     // The span that stands for each one.
     let mut standing: Vec<usize> = (0..spans.len()).collect();
     for (height, level) in levels.iter().enumerate().rev() {
-        let mut siblings: HashMap<(&[u8], usize), Vec<usize>> = HashMap::new();
+        let mut siblings: HashMap<(u64, usize), Vec<usize>> = HashMap::new();
         for &at in level {
             let parent = match nodes[at].parent {
-                Some(parent) => &spans[standing[parent]].span.span_id,
-                None => &spans[at].span.parent_span_id,
+                Some(parent) => spans[standing[parent]].id,
+                None => spans[at].parent,
             };
             // Roots with children stay.
-            if height == 0 || !parent.is_empty() {
-                let key = (parent.as_slice(), nodes[at].shape);
+            if height == 0 || parent != 0 {
+                let key = (parent, nodes[at].shape);
                 siblings.entry(key).or_default().push(at);
             }
             breath.step().await;
         }
         for ((parent, _), members) in siblings {
             let leaves: usize = members.iter().map(|&at| nodes[at].leaves).sum();
-            let start = |at: &usize| (spans[*at].span.start_time_unix_nano, *at);
+            let start = |at: &usize| (spans[*at].start, *at);
             if members.len() > 1
                 && leaves >= pruning.min_spans
                 && let Some(first) = members.iter().copied().min_by_key(start)
@@ -89,19 +83,19 @@ pub async fn find<'t>(spans: &[Entry<'t>], pruning: &Pruning) -> Vec<Group<'t>> 
 }
 
 /// Finds the parents, and counts the children.
-async fn link(spans: &[Entry<'_>]) -> Vec<Node> {
+async fn link(spans: &[Stub]) -> Vec<Node> {
     let mut breath = Breath::default();
     let mut nodes = vec![Node::default(); spans.len()];
-    let mut by_id: HashMap<&[u8], usize> = HashMap::with_capacity(spans.len());
+    let mut by_id: HashMap<u64, usize> = HashMap::with_capacity(spans.len());
     for (at, entry) in spans.iter().enumerate() {
-        if let Some(other) = by_id.insert(&entry.span.span_id, at) {
+        if let Some(other) = by_id.insert(entry.id, at) {
             nodes[other].is_ambiguous = true;
             nodes[at].is_ambiguous = true;
         }
         breath.step().await;
     }
     for (at, entry) in spans.iter().enumerate() {
-        if let Some(&parent) = by_id.get(entry.span.parent_span_id.as_slice()) {
+        if let Some(&parent) = by_id.get(&entry.parent).filter(|_| entry.parent != 0) {
             nodes[at].parent = Some(parent);
             nodes[parent].waiting += 1;
         }
@@ -111,36 +105,22 @@ async fn link(spans: &[Entry<'_>]) -> Vec<Node> {
 }
 
 /// Gives shapes to the spans up to `max_parent_depth`, and returns them by height.
-async fn shapes(spans: &[Entry<'_>], nodes: &mut [Node], pruning: &Pruning) -> Vec<Vec<usize>> {
+async fn shapes(spans: &[Stub], nodes: &mut [Node], pruning: &Pruning) -> Vec<Vec<usize>> {
     let mut breath = Breath::default();
-    let services = services(spans);
-    let mut known: HashMap<Shape<'_>, usize> = HashMap::new();
+    let mut known: HashMap<Shape, usize> = HashMap::new();
     let mut levels: Vec<Vec<usize>> = Vec::new();
     let mut ready: Vec<usize> = (0..nodes.len())
         .filter(|&at| nodes[at].waiting == 0)
         .collect();
     while let Some(at) = ready.pop() {
         breath.step().await;
-        let (node, span) = (&mut nodes[at], spans[at].span);
+        let node = &mut nodes[at];
         if node.is_ambiguous || node.height > pruning.max_parent_depth {
             continue;
         }
         let below = std::mem::take(&mut node.below);
-        let splits = |key: &str| {
-            pruning
-                .group_by
-                .as_ref()
-                .is_some_and(|keys| keys.is_match(key))
-        };
-        let attributes = span.attributes.iter().filter(|pair| splits(&pair.key));
-        let mut attributes: Vec<_> = attributes.map(|pair| pair.encode_to_vec()).collect();
-        attributes.sort_unstable();
         let shape = Shape {
-            service: services[spans[at].resource],
-            name: &span.name,
-            kind: span.kind,
-            status: span.status.as_ref().map_or(0, |status| status.code),
-            attributes,
+            look: spans[at].look,
             children: below.keys().copied().collect(),
         };
         let next = known.len();
@@ -162,16 +142,4 @@ async fn shapes(spans: &[Entry<'_>], nodes: &mut [Node], pruning: &Pruning) -> V
         }
     }
     levels
-}
-
-/// For each resource, a number that is the same for all resources of a service.
-fn services(spans: &[Entry<'_>]) -> Vec<usize> {
-    let (mut numbers, mut known) = (Vec::new(), HashMap::new());
-    for entry in spans {
-        if numbers.len() <= entry.resource {
-            let number = *known.entry(entry.service).or_insert(entry.resource);
-            numbers.resize(entry.resource + 1, number);
-        }
-    }
-    numbers
 }

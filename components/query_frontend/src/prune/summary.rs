@@ -2,16 +2,19 @@
 
 use vivace_protocol::tempopb::{Span, Value};
 
-use crate::spans::{array, attribute, key_value};
+use crate::by_id::Stub;
+use crate::spans::{array, key_value};
 
 const PREFIX: &str = "aggregation.";
-const IS_SUMMARY: &str = "aggregation.is_summary";
+pub const IS_SUMMARY: &str = "aggregation.is_summary";
 
 /// Upper bounds of the histogram of durations.
 const BOUNDS_MILLIS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 
 #[derive(Clone, Default)]
 pub struct Summary {
+    /// 0: none.
+    parent: u64,
     count: u64,
     end: u64,
     min: Option<u64>,
@@ -21,14 +24,17 @@ pub struct Summary {
     buckets: [u64; BOUNDS_MILLIS.len()],
 }
 
-pub fn is_summary(span: &Span) -> bool {
-    attribute(&span.attributes, IS_SUMMARY) == Some(&Value::Bool(true))
-}
-
 impl Summary {
-    pub fn add(&mut self, span: &Span) {
-        let end = span.end_time_unix_nano;
-        let duration = end.saturating_sub(span.start_time_unix_nano);
+    pub fn below(parent: u64) -> Self {
+        Self {
+            parent,
+            ..Self::default()
+        }
+    }
+
+    pub fn add(&mut self, stub: &Stub) {
+        let duration = stub.span.duration;
+        let end = stub.start.saturating_add(duration);
         self.count += 1;
         self.end = self.end.max(end);
         self.min = Some(self.min.map_or(duration, |min| min.min(duration)));
@@ -56,6 +62,10 @@ impl Summary {
             ("histogram_bucket_counts", array(counts)),
         ];
         span.end_time_unix_nano = self.end;
+        span.parent_span_id = match self.parent {
+            0 => Vec::new(),
+            parent => parent.to_be_bytes().into(),
+        };
         for (name, value) in added {
             let key = format!("{PREFIX}{name}");
             span.attributes.retain(|pair| pair.key != key);

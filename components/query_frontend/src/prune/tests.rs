@@ -1,22 +1,30 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 
+use prost::Message as _;
+use vivace_model::Partitions;
+use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_protocol::tempopb::{
-    PartialStatus, Resource, ResourceSpans, ScopeSpans, Span, Status, Value,
+    PartialStatus, Resource, ResourceSpans, ScopeSpans, Span, Status, Trace, TraceByIdResponse,
+    Value,
 };
+use vivace_protocol::trace::Fragment;
 use vivace_shards::BoxError;
 use vivace_shards::sim::{Ended, Sim};
 
 use super::*;
+use crate::by_id::stub::{Rank, describe};
 use crate::params::parse_pruning;
 use crate::query::pairs;
-use crate::spans::{SERVICE_NAME, array, attribute, key_value};
+use crate::spans::{SERVICE_NAME, array, attribute, entries, key_value};
+use crate::trace_filter::{SpanIds, add_reason};
 
 const MILLI: u64 = 1_000_000;
 
 /// It starts at `id` milliseconds and lasts as long. Parent 0 is none.
 fn span(id: u64, parent: u64, name: &str) -> Span {
     Span {
+        trace_id: vec![7; 16],
         span_id: id.to_be_bytes().into(),
         parent_span_id: if parent == 0 {
             Vec::new()
@@ -44,6 +52,48 @@ fn of_service(service: &str, spans: Vec<Span>) -> ResourceSpans {
             ..ScopeSpans::default()
         }],
         ..ResourceSpans::default()
+    }
+}
+
+/// Makes the changes in the trace as it is, with its order and its duplicates.
+async fn apply(answer: &mut TraceByIdResponse, pruning: &Pruning) {
+    let trace = answer.trace.as_mut().unwrap();
+    let options = ScanOptions {
+        max_attribute_bytes: 0,
+        partitions: Partitions::new(1),
+    };
+    let scanned = Scanner::new().scan("t", &trace.encode_to_vec(), &options);
+    let (looks, mut stubs) = (Looks::new(pruning), Vec::new());
+    for (_, batch) in scanned.unwrap().batches {
+        let rows = 0..batch.view().span_count();
+        let fragment = Fragment { batch, rows };
+        describe(
+            &fragment,
+            Rank::Stored,
+            &SpanIds::new(),
+            Some(&looks),
+            &mut stubs,
+        )
+        .await;
+    }
+    let (changes, reason) = changes(&stubs, pruning).await;
+    let mut changes = stubs.iter().zip(changes);
+    for scope in trace
+        .resource_spans
+        .iter_mut()
+        .flat_map(|all| &mut all.scope_spans)
+    {
+        scope.spans.retain_mut(|span| {
+            let (stub, change) = changes.next().unwrap();
+            assert_eq!(span.span_id, stub.id.to_be_bytes());
+            if let Change::Summary(summary) = &change {
+                summary.write_to(span);
+            }
+            !matches!(change, Change::Removed)
+        });
+    }
+    if let Some(reason) = reason {
+        add_reason(answer, reason);
     }
 }
 

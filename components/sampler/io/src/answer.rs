@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use vivace_engine::AnswerOptions;
 use vivace_model::{SpanBatchBuilder, TraceId};
+use vivace_protocol::internal::limits::{MESSAGE_BYTES, TRACE_PAGE_BYTES};
+use vivace_protocol::internal::wire::WireError;
 use vivace_protocol::internal::{
     self, Caller, JobOutput, QueryJob, SearchQuestion, Source, TraceSet,
 };
@@ -13,7 +15,7 @@ use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 
 use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES, OVERDUE_AFTER};
-use crate::message::{Question, Request, Response, Search};
+use crate::message::{Page, Question, Request, Response, Search};
 use crate::node::Context;
 use crate::pin;
 use crate::session::Partition;
@@ -62,6 +64,13 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             let id = id(trace)?;
             response.batches = find(&partition, &tenant, id).await?;
             if !response.batches.is_empty() {
+                pin::on_read(context, &partition, &tenant, id);
+            }
+        }
+        Question::FindPage(Page { trace, from }) => {
+            let id = id(trace)?;
+            (response.batches, response.next) = find_page(&partition, &tenant, id, from).await?;
+            if from == 0 && !response.batches.is_empty() {
                 pin::on_read(context, &partition, &tenant, id);
             }
         }
@@ -143,13 +152,41 @@ async fn wait_until(is_done: impl AsyncFn() -> bool) -> Result<(), impl std::err
     .await
 }
 
+/// Fails for a trace that is too large for a message.
 async fn find(
     partition: &Partition,
     tenant: &str,
     id: TraceId,
 ) -> Result<Vec<bytes::Bytes>, BoxError> {
+    // What else a response has.
+    const ROOM: usize = 1 << 20;
+    let (mut batches, mut bytes, mut next) = (Vec::new(), ROOM, Some(0));
+    while let Some(from) = next {
+        let page;
+        (page, next) = find_page(partition, tenant, id, from).await?;
+        bytes += page.iter().map(bytes::Bytes::len).sum::<usize>();
+        if bytes > MESSAGE_BYTES {
+            return Err(WireError::TooLarge { bytes }.into());
+        }
+        batches.extend(page);
+    }
+    Ok(batches)
+}
+
+/// Also returns the offset of the next page.
+async fn find_page(
+    partition: &Partition,
+    tenant: &str,
+    id: TraceId,
+    from: u64,
+) -> Result<(Vec<bytes::Bytes>, Option<u64>), BoxError> {
+    let (number, store) = (partition.recent.partition, &partition.recent.store);
+    let records = (number, from)..=(number, u64::MAX);
+    let page = store
+        .find_page(tenant, id, records, TRACE_PAGE_BYTES)
+        .await?;
     let mut batches = Vec::new();
-    for fragment in partition.recent.store.find_trace(tenant, id).await? {
+    for fragment in page.fragments {
         let view = fragment.batch.view();
         if fragment.rows.len() == view.span_count() {
             batches.push(fragment.batch.as_bytes().clone());
@@ -159,7 +196,7 @@ async fn find(
         builder.append_rows(&view, fragment.rows.clone())?;
         batches.extend(builder.finish().map(|batch| batch.as_bytes().clone()));
     }
-    Ok(batches)
+    Ok((batches, page.next.map(|(_, offset)| offset)))
 }
 
 async fn explain(partition: &Partition, tenant: &str, id: TraceId) -> Option<String> {

@@ -9,8 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, join_all, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use vivace_messages::{FragmentSink, Origin};
 use vivace_model::{Partitions, SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
+use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier_io::addresses_of;
 use vivace_query_frontend::TraceSourceError;
@@ -25,7 +26,7 @@ use crate::directory::Directory;
 use crate::limits::{
     ASKS_AT_ONCE, DIRECTORY_RETRY, DIRECTORY_TTL, LOOKUP_TIMEOUT, PROBE_TIMEOUT, SEARCH_TIMEOUT,
 };
-use crate::message::{self, Message, Question, Request, Response, Search};
+use crate::message::{self, Message, Page, Question, Request, Response, Search};
 use crate::shared::SamplingState;
 
 /// One for each shard.
@@ -94,6 +95,30 @@ impl SamplerClient {
             responses.extend(join_all(others.into_iter().map(ask)).await);
         }
         responses
+    }
+
+    /// Hands over what the sampler of a partition has of a large trace. A sampler that does not answer is a gap.
+    async fn find_pages(
+        &self,
+        (partition, tenant): (u32, &str),
+        trace: TraceId,
+        sink: &mut dyn FragmentSink,
+        gaps: &mut Gaps,
+    ) -> Result<(), TraceSourceError> {
+        let mut next = Some(0);
+        while let Some(from) = next.take() {
+            let trace = trace.0.to_vec();
+            let question = Question::FindPage(Page { trace, from });
+            let response = self.ask(partition, tenant, question, LOOKUP_TIMEOUT).await;
+            match response.and_then(|page| Ok((page.next, fragments(page)?))) {
+                Ok((then, fragments)) => {
+                    sink.take(Origin::Unsampled, fragments).await?;
+                    next = then.filter(|then| *then > from);
+                }
+                Err(error) => add_gap(gaps, partition, error),
+            }
+        }
+        Ok(())
     }
 
     /// Also those that gateways no longer write to, while they have a sampler.
@@ -238,9 +263,10 @@ impl Samplers for SamplerClient {
         &'a self,
         caller: &'a Caller,
         trace: TraceId,
-    ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Gaps, TraceSourceError>> {
         async move {
-            let (mut found, mut gaps) = (Vec::new(), Gaps::default());
+            let mut gaps = Gaps::default();
             let asked = self.ask_about(caller, trace, Question::Find);
             let responses = if self.may_have(&caller.tenant) {
                 asked.await
@@ -254,11 +280,15 @@ impl Samplers for SamplerClient {
             };
             for (partition, response) in responses {
                 match response.and_then(fragments) {
-                    Ok(fragments) => found.extend(fragments),
+                    Ok(fragments) => sink.take(Origin::Unsampled, fragments).await?,
+                    Err(error) if wire::says_too_large(&error.to_string()) => {
+                        let sampler = (partition, &*caller.tenant);
+                        self.find_pages(sampler, trace, sink, &mut gaps).await?;
+                    }
                     Err(error) => add_gap(&mut gaps, partition, error),
                 }
             }
-            (found, gaps)
+            Ok(gaps)
         }
         .boxed_local()
     }

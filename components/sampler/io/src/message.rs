@@ -42,7 +42,7 @@ pub struct Request {
     pub partition: u32,
     #[prost(string, tag = 2)]
     pub tenant: String,
-    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 10, 11, 15, 20, 21, 25, 31")]
+    #[prost(oneof = "Question", tags = "3, 4, 5, 6, 7, 10, 11, 15, 20, 21, 25, 31")]
     pub question: Option<Question>,
 }
 
@@ -51,6 +51,9 @@ pub enum Question {
     /// The spans of a trace.
     #[prost(bytes = "vec", tag = 3)]
     Find(Vec<u8>),
+    /// A page of them, for a trace that is too large for one message.
+    #[prost(message, tag = 7)]
+    FindPage(Page),
     /// The decision on a trace.
     #[prost(bytes = "vec", tag = 4)]
     Explain(Vec<u8>),
@@ -83,6 +86,15 @@ pub enum Question {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
+pub struct Page {
+    #[prost(bytes = "vec", tag = 1)]
+    pub trace: Vec<u8>,
+    /// An offset of the adaptive log.
+    #[prost(uint64, tag = 2)]
+    pub from: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
 pub struct Search {
     #[prost(string, tag = 1)]
     pub query: String,
@@ -96,9 +108,12 @@ pub struct Search {
 /// Empty where there is no sampler.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Response {
-    /// Of `Find`: batches with that trace only.
+    /// Of `Find` and `FindPage`: batches with that trace only.
     #[prost(bytes = "bytes", repeated, tag = 1)]
     pub batches: Vec<Bytes>,
+    /// Of `FindPage`: the offset of the next page.
+    #[prost(uint64, optional, tag = 7)]
+    pub next: Option<u64>,
     /// Of `Explain`: JSON.
     #[prost(string, optional, tag = 2)]
     pub decision: Option<String>,

@@ -19,6 +19,7 @@ const FIND: u8 = 2;
 const LIST_LIVE: u8 = 3;
 const GATHER_LIVE: u8 = 4;
 const FIND_LIVE: u8 = 5;
+const FIND_LIVE_PAGE: u8 = 6;
 
 #[derive(Archive, Serialize)]
 struct LiveForm {
@@ -59,6 +60,20 @@ struct GatheredForm {
     read_bytes: u64,
 }
 
+#[derive(Archive, Serialize)]
+struct FindPageForm {
+    tenant: String,
+    live: LiveForm,
+    trace: [u8; 16],
+    from: u64,
+}
+
+#[derive(Archive, Serialize)]
+struct PageForm {
+    batches: Vec<Bytes>,
+    next: Option<u64>,
+}
+
 /// What is asked, as bytes.
 pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
     match request {
@@ -88,6 +103,20 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             live,
             trace,
         } => encode_with(&TracesForm::new(caller, live, &[*trace])?, &[FIND_LIVE]),
+        Request::FindLivePage {
+            caller,
+            live,
+            trace,
+            from,
+        } => {
+            let form = FindPageForm {
+                tenant: caller.whole_tenant()?.to_string(),
+                live: live.into(),
+                trace: trace.0,
+                from: *from,
+            };
+            encode_with(&form, &[FIND_LIVE_PAGE])
+        }
         Request::ListLive { caller, live } => {
             encode_with(&TracesForm::new(caller, live, &[])?, &[LIST_LIVE])
         }
@@ -133,6 +162,15 @@ pub fn decode_request(message: &Bytes) -> Result<Request, WireError> {
             };
             let caller = Caller::unrestricted(form.tenant.as_str());
             Request::Find { caller, lookup }
+        }
+        FIND_LIVE_PAGE => {
+            let form: &ArchivedFindPageForm = form_of(&form)?;
+            Request::FindLivePage {
+                caller: Caller::unrestricted(form.tenant.as_str()),
+                live: form.live.read(),
+                trace: TraceId(form.trace),
+                from: form.from.to_native(),
+            }
         }
         LIST_LIVE | GATHER_LIVE | FIND_LIVE => {
             let form: &ArchivedTracesForm = form_of(&form)?;
@@ -188,6 +226,22 @@ pub fn decode_gathered(message: &Bytes) -> Result<Gathered, WireError> {
         reads: form.reads.to_native(),
         read_bytes: form.read_bytes.to_native(),
     })
+}
+
+/// Batches of one trace, and the offset at which its next page begins.
+pub fn encode_page(batches: &[SpanBatch], next: Option<u64>) -> Result<Bytes, WireError> {
+    let batches = batches.iter().map(|batch| batch.as_bytes().clone());
+    encode(&PageForm {
+        batches: batches.collect(),
+        next,
+    })
+}
+
+/// The batches share the message's memory.
+pub fn decode_page(message: &Bytes) -> Result<(Vec<SpanBatch>, Option<u64>), WireError> {
+    let form: &ArchivedPageForm = form_of(message)?;
+    let next = form.next.as_ref().map(|next| next.to_native());
+    Ok((read_batches(&form.batches, message)?, next))
 }
 
 impl From<&LiveData> for LiveForm {

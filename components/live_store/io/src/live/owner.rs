@@ -15,7 +15,8 @@ use vivace_live_store::{Admission, DiscardReason, Error as LiveError, Snapshot, 
 use vivace_messages::Message;
 use vivace_messages::{PushError, Pushed};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::LiveData;
+use vivace_protocol::internal::limits::TRACE_PAGE_BYTES;
+use vivace_protocol::internal::{LiveData, TracePage};
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
 use vivace_querier::dedup::Stored;
@@ -338,18 +339,23 @@ impl Owner {
                 caller,
                 trace_id,
                 known,
+                records,
                 mut reply,
             } => {
                 let find = async move {
                     // Whoever asks for a restricted reader has to mask what it gets, and asks without the policy.
                     let Ok(tenant) = caller.whole_tenant() else {
-                        return Ok(Vec::new());
+                        return Ok(TracePage::default());
                     };
+                    // It does nothing until it is awaited.
+                    let page = owner
+                        .store
+                        .find_page(tenant, trace_id, records, TRACE_PAGE_BYTES);
                     let Some(known) = known else {
-                        return owner.store.find_trace(tenant, trace_id).await;
+                        return page.await;
                     };
                     owner.has(&known, false).await?;
-                    let found = owner.store.find_trace(tenant, trace_id).await;
+                    let found = page.await;
                     owner.check_log(&known).and(found)
                 };
                 spawn(Class::Query, async move {

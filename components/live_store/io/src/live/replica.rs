@@ -16,6 +16,7 @@ use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
 use vivace_messages::Message;
 use vivace_messages::Shortfalls;
+use vivace_protocol::internal::TracePage;
 use vivace_querier::Querier;
 use vivace_querier::dedup::NothingStored;
 use vivace_querier::run_job;
@@ -316,7 +317,9 @@ impl Served {
             Message::LiveData { reply, .. } => {
                 drop(reply.send(nothing.map(|()| Snapshot::default())))
             }
-            Message::FindTrace { reply, .. } => drop(reply.send(nothing.map(|()| Vec::new()))),
+            Message::FindTrace { reply, .. } => {
+                drop(reply.send(nothing.map(|()| TracePage::default())))
+            }
             // Only a single process sends these.
             Message::Push { .. } | Message::Snapshot { .. } | Message::Erase { .. } => {}
         }

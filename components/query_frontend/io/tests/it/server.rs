@@ -21,12 +21,12 @@ use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_config::Config;
 use vivace_live_store::{LiveBatch, Snapshot};
-use vivace_messages::{Inboxes, Message};
+use vivace_messages::{FragmentSink, Inboxes, Message, Origin};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::{
-    Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, wire,
+    Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, TracePage, wire,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, Querier, QuerierCaches};
@@ -240,9 +240,14 @@ impl Samplers for Store {
         &'a self,
         caller: &'a Caller,
         trace: TraceId,
-    ) -> LocalBoxFuture<'a, (Vec<Fragment>, Gaps)> {
+        sink: &'a mut dyn FragmentSink,
+    ) -> LocalBoxFuture<'a, Result<Gaps, TraceSourceError>> {
         let found = fragments(&self.tenants[&*caller.tenant].unsampled, trace);
-        async { (found, self.gaps.clone()) }.boxed_local()
+        async move {
+            sink.take(Origin::Unsampled, found).await?;
+            Ok(self.gaps.clone())
+        }
+        .boxed_local()
     }
 
     fn overdue<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Gaps> {
@@ -341,7 +346,10 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
             ..
         } => {
             let live = &store.tenants[&*caller.tenant].live;
-            drop(reply.send(Ok(fragments(live, trace_id))));
+            drop(reply.send(Ok(TracePage {
+                fragments: fragments(live, trace_id),
+                next: None,
+            })));
         }
         _ => unreachable!("queries send no other message"),
     }

@@ -268,6 +268,10 @@ impl LiveStores {
             };
             match select(asked.next(), Box::pin(sleep(pause))).await {
                 Either::Left((Some(Ok(answer)), _)) => return Ok(answer),
+                // The others have the same spans.
+                Either::Left((Some(Err(error)), _)) if crate::traces::is_too_large(&error) => {
+                    return Err(error);
+                }
                 // One that began late may not have what others have.
                 Either::Left((Some(Err(error)), _)) => match last {
                     Some(TraceSourceError::Outdated(_)) => {}
