@@ -121,7 +121,7 @@ impl SamplerClient {
         Ok(())
     }
 
-    /// Also those that gateways no longer write to, while they have a sampler.
+    /// Also those of a former number, while they have a sampler or spans that one should answer for.
     pub(crate) async fn all_partitions(&self) -> Result<BTreeSet<u32>, BoxError> {
         let mut partitions: BTreeSet<u32> = (0..self.partitions()).collect();
         if let Some((directory, _)) = &self.remote {
@@ -129,10 +129,13 @@ impl SamplerClient {
                 .samplers(DIRECTORY_RETRY)
                 .await?
                 .unwrap_or_default();
-            let alive = samplers
-                .iter()
-                .filter(|(_, heartbeat)| !heartbeat.is_stale());
-            partitions.extend(alive.map(|(partition, _)| *partition));
+            let recent = self.shared.config.adaptive_traces.recent.as_std();
+            let former = samplers.range(self.partitions()..);
+            let former = former.map(|(&partition, last)| async move {
+                let counts = !last.is_stale() || directory.has_spans(partition, last, recent).await;
+                counts.then_some(partition)
+            });
+            partitions.extend(join_all(former).await.into_iter().flatten());
         }
         Ok(partitions)
     }

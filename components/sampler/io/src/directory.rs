@@ -16,6 +16,8 @@ use crate::limits::{HEARTBEAT_TIMEOUT, KAFKA_PATIENCE};
 pub struct Heartbeat {
     pub address: String,
     written: Duration,
+    /// The records from here on are not sampled yet.
+    offset: u64,
 }
 
 impl Heartbeat {
@@ -29,6 +31,7 @@ impl Heartbeat {
         Some(Self {
             address: fields.next()?.to_owned(),
             written: Duration::from_secs(fields.next()?.parse().ok()?),
+            offset: commit.offset,
         })
     }
 
@@ -68,6 +71,21 @@ impl Directory {
         };
         self.known.replace(Some((Instant::now(), samplers.clone())));
         Ok(samplers)
+    }
+
+    /// Whether a partition has records that its sampler has left undecided, or that are not older than `recent`. True if Kafka does
+    /// not say.
+    pub async fn has_spans(&self, partition: u32, last: &Heartbeat, recent: Duration) -> bool {
+        let since = Duration::from_nanos(unix_nanos()).saturating_sub(recent);
+        let asked = async {
+            let (kafka, own) = (&self.kafka, [partition]);
+            let recent = kafka.offset_at(partition, since.as_millis() as i64).await?;
+            let start = kafka.starts(&own).await?.get(&partition).copied();
+            let first = recent.min(last.offset).max(start.unwrap_or(0));
+            let end = kafka.ends(&own).await?.get(&partition).copied();
+            Ok::<_, Error>(end.is_none_or(|end| first < end))
+        };
+        !matches!(timeout(KAFKA_PATIENCE, asked).await, Ok(Ok(false)))
     }
 
     async fn read(&self) -> Result<Option<Samplers>, BoxError> {
