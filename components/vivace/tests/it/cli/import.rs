@@ -262,7 +262,7 @@ fn what_no_retry_can_help_is_reported() -> Result {
     let large = request(
         "shop",
         (1..=60)
-            .map(|id| span(1, id, 0, "large", at))
+            .map(|id| span(1, id, 99, "large", at))
             .chain([span(2, 1, 0, "small", at)]),
     );
     import(&server, &["--tenant", "a"], &large.to_string())?.expect(
