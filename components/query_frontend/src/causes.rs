@@ -70,19 +70,6 @@ async fn by_size<T: Send + 'static>(
     })
 }
 
-/// Processes of earlier releases cannot parse these jobs, and say only that.
-fn explained(error: QueryError) -> QueryError {
-    match error {
-        QueryError::Source(TraceSourceError::Failed(text))
-            if text.contains("malformed message") =>
-        {
-            let hint = "/api/causes needs queriers, live stores and samplers of this release; retry after the upgrade";
-            TraceSourceError::Unavailable(format!("{text}; {hint}")).into()
-        }
-        error => error,
-    }
-}
-
 fn count(status: Status) {
     let label = match status {
         Status::Changed => "changed",
@@ -105,7 +92,7 @@ impl Api {
             let sides = plan_causes(&question.pairs, config.search.max_query_bytes, bounds)?;
             let running = self.metrics.begin(&joined, Op::Metrics);
             let compared = self.anew(async || self.rank_causes(callers, &sides).await);
-            let (mut found, progress) = compared.await.map_err(explained)?;
+            let (mut found, progress) = compared.await?;
             if form(question.request.header("accept")) == Form::Llm {
                 found.report.critical_path.truncate(ROWS_FOR_MODELS);
             }

@@ -39,10 +39,24 @@ pub enum QueryError {
     Timeout,
     /// A job failed.
     #[error(transparent)]
-    Source(#[from] TraceSourceError),
+    Source(TraceSourceError),
     /// The client has gone.
     #[error("context canceled")]
     Gone,
+}
+
+impl From<TraceSourceError> for QueryError {
+    fn from(error: TraceSourceError) -> Self {
+        Self::Source(match error {
+            // Processes of earlier releases cannot parse the jobs of newer queries, and say only that.
+            TraceSourceError::Failed(text) if text.contains("malformed message") => {
+                TraceSourceError::Unavailable(format!(
+                    "{text}; this query needs queriers, live stores and samplers of this release; retry after the upgrade"
+                ))
+            }
+            error => error,
+        })
+    }
 }
 
 impl From<BadMetrics> for QueryError {
@@ -121,5 +135,20 @@ impl QueryError {
             Self::Gone => Code::Cancelled,
         };
         Status::new(code, self.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_that_an_earlier_release_cannot_parse_can_be_retried() {
+        let failed = |text: String| QueryError::from(TraceSourceError::Failed(text));
+        let unknown = vivace_protocol::internal::wire::decode_job(&vec![1, 9, 0].into());
+        let error = failed(unknown.err().unwrap().to_string());
+        assert_eq!(error.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert!(error.to_string().ends_with("retry after the upgrade"));
+        assert!(!failed("division by zero".into()).is_retryable());
     }
 }
