@@ -138,6 +138,9 @@ impl<'a> Parser<'a> {
             Token::End => "the query ends here".to_owned(),
             Token::Word(word) if !words::is_keyword(word) => {
                 let suggestion = match words::nearest(word) {
+                    _ if words::scoped_intrinsic("span", word).is_some() => {
+                        format!(", did you mean `span:{word}`?")
+                    }
                     Some(known) => format!(", did you mean `{known}`?"),
                     None => String::new(),
                 };

@@ -120,7 +120,7 @@ impl Checker {
 fn supported(field: &Field) -> Result<(), ValidationError> {
     if *field == Field::Intrinsic(Intrinsic::Parent) {
         return Err(ValidationError::NotYetSupported(format!(
-            "{} (the parent span) is",
+            "{} on its own (`parent:name = nil` finds spans without a parent) is",
             text(field)
         )));
     }

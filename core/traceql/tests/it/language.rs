@@ -583,6 +583,7 @@ fn errors_say_where_and_what() {
             &["line 1, col 3", "did you mean `name`?"][..],
         ),
         ("{ Status = error }", &["did you mean `status`?"]),
+        ("{ selfTime > 1ms }", &["did you mean `span:selfTime`?"]),
         (
             "{ span:childcount = 1 }",
             &["col 8", "did you mean `span:childCount`?"],
