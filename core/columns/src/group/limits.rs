@@ -27,3 +27,6 @@ pub(super) const SPANS_PER_SELECTED: u32 = 8;
 
 /// Columns of larger chunks are packed for the cache from so many cells on.
 pub(super) const PACKED_CELLS: usize = 8192;
+
+/// A column chunk of more bytes before compression does not count against a chunk's own limit. Only Tempo and earlier releases write one.
+pub(super) const OVERSIZED_CHUNK_BYTES: u32 = 128 << 20;

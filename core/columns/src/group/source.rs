@@ -12,7 +12,7 @@ use vivace_block_reader::{
 use vivace_pause::Pause;
 
 use super::error::LoadError;
-use super::limits::{BYTES_PER_SLOT, SLOTS_PER_PAUSE};
+use super::limits::{BYTES_PER_SLOT, OVERSIZED_CHUNK_BYTES, SLOTS_PER_PAUSE};
 use super::parts::LeafRows;
 use super::room::Room;
 
@@ -54,6 +54,10 @@ impl<'r> Source<'r> {
         (limit, room): (usize, Rc<dyn Room>),
         pause: Pause,
     ) -> Result<Self, LoadError> {
+        // Fewer rows would not make such a dictionary smaller: whether it fits is for the room to say.
+        let chunks = block.row_groups().get(group).map(|group| &group.chunks);
+        let oversized = chunks.into_iter().flatten().map(oversized_bytes);
+        let limit = oversized.fold(limit, |limit, bytes| limit.saturating_add(2 * bytes));
         let source = Self {
             file: block.file().into(),
             block,
@@ -243,6 +247,18 @@ impl<'r> Source<'r> {
         Ok(())
     }
 
+    /// Fails before an oversized dictionary is decompressed, unless there is room for it.
+    fn admit_dictionary(&self, leaf: usize) -> Result<(), LoadError> {
+        let group = self.block.row_groups().get(self.group);
+        let chunk = group.and_then(|group| group.chunks.get(leaf));
+        let bytes = chunk.map_or(0, oversized_bytes);
+        if bytes > 0 {
+            self.take(leaf, bytes)?;
+            self.room.give_back(bytes);
+        }
+        Ok(())
+    }
+
     /// After work on so many slots.
     pub async fn worked(&mut self, slots: usize) {
         self.slots += slots;
@@ -315,6 +331,7 @@ impl<'r> Source<'r> {
             let known = match self.dictionaries.get(&leaf) {
                 Some(known) => known.clone(),
                 None => {
+                    self.admit_dictionary(leaf)?;
                     let read = column.dictionary();
                     let read = read.map_err(|corrupt| self.corrupt_at(corrupt))?;
                     let none =
@@ -380,6 +397,7 @@ impl<'r> Source<'r> {
         let group = block.row_groups().get(self.group);
         let group = group.ok_or_else(|| self.no_rows())?;
         for &leaf in leaves {
+            self.admit_dictionary(leaf)?;
             let column = block.column(group, leaf, &self.fetched);
             let read = column.map_or(Ok(None), |column| column.dictionary());
             let read = read.map_err(|corrupt| self.corrupt_at(corrupt))?;
@@ -403,6 +421,14 @@ impl<'r> Source<'r> {
         self.read_dictionaries(&unread)?;
         let known = |leaf| self.dictionaries.get(leaf).cloned();
         Ok(leaves.iter().map(known).collect())
+    }
+}
+
+/// A column chunk as stored and as decompressed, if it is oversized; else 0.
+fn oversized_bytes(chunk: &vivace_block_reader::Chunk) -> usize {
+    match chunk.uncompressed > OVERSIZED_CHUNK_BYTES {
+        true => chunk.uncompressed as usize + chunk.bytes.min(u32::MAX.into()) as usize,
+        false => 0,
     }
 }
 
