@@ -28,8 +28,12 @@ pub struct SamplerGateway {
 impl SamplerGateway {
     /// `partitions`: of an embedded ingest log. A new adaptive log gets as many.
     pub fn new(shared: Arc<SamplingState>, destination: SpanDestination, partitions: u32) -> Self {
+        let ingest_log = match &destination {
+            SpanDestination::Log(sink) => Some(Rc::clone(sink)),
+            SpanDestination::Otlp(_) => None,
+        };
         let adaptive: Rc<dyn PartitionSink> = match &shared.topics {
-            Some(topics) => Rc::new(TopicSink::new(Arc::clone(&shared), topics.spans.clone())),
+            Some(topics) => Rc::new(TopicSink::new(Arc::clone(&shared), topics.spans.clone(), ingest_log)),
             None => Rc::new(EmbeddedSink::new(Arc::clone(&shared), partitions)),
         };
         Self {

@@ -1,5 +1,6 @@
 //! Writes to the adaptive log of a cluster, which is a Kafka topic.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -14,19 +15,21 @@ use vivace_model::Partitions;
 use vivace_sampler_io::SamplingState;
 use vivace_shards::metrics::counter_vec;
 
-use crate::limits::TOPIC_RECORD_BYTES;
+use crate::limits::{STAMP_BYTES, TOPIC_RECORD_BYTES};
 
 /// Counts the records of each partition, which tells when one has no sampler.
 pub struct TopicSink {
     shared: Arc<SamplingState>,
     topic: KafkaPartitions,
+    /// Where samplers write the spans that they keep, unless they forward them.
+    ingest_log: Option<Rc<dyn PartitionSink>>,
     records: IntCounterVec,
     /// Those of the configured partitions.
     configured: Vec<IntCounter>,
 }
 
 impl TopicSink {
-    pub fn new(shared: Arc<SamplingState>, kafka: Kafka) -> Self {
+    pub fn new(shared: Arc<SamplingState>, kafka: Kafka, ingest_log: Option<Rc<dyn PartitionSink>>) -> Self {
         let config = shared.config();
         let partitions = config.adaptive_traces.partitions;
         let configured_bytes = config.ingest.kafka.producer_max_record_size_bytes;
@@ -47,12 +50,30 @@ impl TopicSink {
         Self {
             shared,
             topic,
+            ingest_log,
             configured: configured.collect(),
             records,
         }
     }
 
+    /// The largest span that a sampler could keep.
+    fn max_span_bytes(&self) -> Option<usize> {
+        let of_record = self.ingest_log.as_ref()?.max_batch_bytes()?;
+        Some(of_record.saturating_sub(STAMP_BYTES))
+    }
+
     async fn write(&self, push: Push) -> Result<Pushed, PushError> {
+        // Now its client can be told. A sampler could only drop it.
+        let bytes = push.batch.as_bytes().len();
+        if let Some(most) = self.max_span_bytes()
+            && bytes > most
+            && push.batch.view().span_count() == 1
+        {
+            return Err(PushError::TooLarge(format!(
+                "a span of {bytes} bytes exceeds the {most} bytes that a record of the ingest topic has room for: \
+                 see its max.message.bytes and ingest.kafka.producer_max_record_size_bytes"
+            )));
+        }
         let partition = push.partition;
         let pushed = self.topic.push(push).await?;
         match self.configured.get(partition as usize) {
@@ -69,7 +90,8 @@ impl PartitionSink for TopicSink {
     }
 
     fn max_batch_bytes(&self) -> Option<usize> {
-        self.topic.max_batch_bytes()
+        let limits = [self.topic.max_batch_bytes(), self.max_span_bytes()];
+        limits.into_iter().flatten().min()
     }
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
