@@ -101,15 +101,18 @@ def main() -> None:
         wait_for("active partitions", lambda: distributor.send("t0", 1)[0] == 200)
         time.sleep(15)
 
+    def send(tenant: str, padding: int) -> None:
+        # Retries as an OTLP client does: on a small machine a write to Kafka can time out.
+        wait_for("the distributor", lambda: distributor.send(tenant, 8 * partitions, padding=padding)[0] == 200)
+
     def run(periods: int) -> None:
         # In each of four rounds a period, a tenant sends 8 traces for each partition.
         for _ in range(4 * periods):
             due = time.time() + period / 4
             for tenant in range(tenants):
-                status, _ = distributor.send(f"t{tenant}", 8 * partitions, padding=min(arguments.block_kib * 32, 1000))
-                assert status == 200, status
+                send(f"t{tenant}", padding=min(arguments.block_kib * 32, 1000))
                 for _ in range(arguments.block_kib // 32):
-                    distributor.send(f"t{tenant}", 8 * partitions, padding=1000)
+                    send(f"t{tenant}", padding=1000)
             time.sleep(max(0, due - time.time()))
 
     # Until blocks are published and compacted, and polls have found their pace.
