@@ -15,7 +15,8 @@ pub use crate::json::{
     to_json_llm, to_json_llm_pausing, to_json_v1, to_json_v1_pausing, to_json_v2,
     to_json_v2_pausing,
 };
-pub use combine::{combine, combine_pausing};
+pub use combine::{SpanEdit, WholeTrace, combine, combine_part, combine_pausing, find_originals};
+pub use shared_ids::SharedIds;
 
 use crate::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
 
