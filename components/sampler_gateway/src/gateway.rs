@@ -33,7 +33,11 @@ impl SamplerGateway {
             SpanDestination::Otlp(_) => None,
         };
         let adaptive: Rc<dyn PartitionSink> = match &shared.topics {
-            Some(topics) => Rc::new(TopicSink::new(Arc::clone(&shared), topics.spans.clone(), ingest_log)),
+            Some(topics) => Rc::new(TopicSink::new(
+                Arc::clone(&shared),
+                topics.spans.clone(),
+                ingest_log,
+            )),
             None => Rc::new(EmbeddedSink::new(Arc::clone(&shared), partitions)),
         };
         Self {

@@ -29,7 +29,11 @@ pub struct TopicSink {
 }
 
 impl TopicSink {
-    pub fn new(shared: Arc<SamplingState>, kafka: Kafka, ingest_log: Option<Rc<dyn PartitionSink>>) -> Self {
+    pub fn new(
+        shared: Arc<SamplingState>,
+        kafka: Kafka,
+        ingest_log: Option<Rc<dyn PartitionSink>>,
+    ) -> Self {
         let config = shared.config();
         let partitions = config.adaptive_traces.partitions;
         let configured_bytes = config.ingest.kafka.producer_max_record_size_bytes;

@@ -319,7 +319,7 @@ fn announce(resolver: &Resolver) {
     }
 }
 
-fn exported(limits: &TenantLimits) -> [(&'static str, f64); 9] {
+fn exported(limits: &TenantLimits) -> [(&'static str, f64); 11] {
     let all = &limits.limits;
     [
         (
@@ -331,6 +331,14 @@ fn exported(limits: &TenantLimits) -> [(&'static str, f64); 9] {
             all.ingestion.max_global_traces_per_user as f64,
         ),
         ("max_bytes_per_trace", limits.max_bytes_per_trace as f64),
+        (
+            "max_bytes_per_trace_response",
+            limits.max_bytes_per_trace_response as f64,
+        ),
+        (
+            "max_long_attribute_bytes",
+            all.ingestion.max_long_attribute_bytes as f64,
+        ),
         (
             "max_bytes_per_tag_values_query",
             all.read.max_bytes_per_tag_values_query as f64,

@@ -96,6 +96,10 @@ ingest:
 adaptiveTraces: {}
 
 overrides:
+  # The limits of all tenants. To keep long prompts, stack traces and SQL, and large traces:
+  #   ingestion: {max_long_attribute_bytes: 1048576}
+  #   global: {max_bytes_per_trace: 500000000}
+  #   read: {max_bytes_per_trace_response: 20000000}
   defaults: {}
 # By tenant. A change restarts no pod.
 per_tenant_overrides: {}

@@ -279,3 +279,56 @@ impl TracesForm {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::{VERSION, says_too_large};
+    use super::*;
+    use crate::expect::stored;
+
+    #[test]
+    fn pages_of_version_1_stay_readable() {
+        let range = LiveRange {
+            partition: 3,
+            from: 5,
+            to: 7,
+        };
+        let request = Request::FindLivePage {
+            caller: Caller::unrestricted("team-a"),
+            live: LiveData {
+                log: 77,
+                ranges: vec![range],
+            },
+            trace: TraceId([8; 16]),
+            from: 6,
+        };
+        let encoded = encode_request(&request).unwrap();
+        let message = stored(1, VERSION, "request-find-live-page", || encoded.clone());
+        assert_eq!(
+            encode_request(&decode_request(&message).unwrap()),
+            Ok(encoded)
+        );
+
+        let page = stored(1, VERSION, "page", || unreachable!("it is stored"));
+        let (batches, next) = decode_page(&page).unwrap();
+        assert_eq!((batches.len(), next), (1, Some(9)));
+        assert_eq!(encode_page(&batches, next).as_ref(), Ok(&page));
+        for at in 0..page.len() {
+            let mut flipped = page.to_vec();
+            flipped[at] ^= 0xff;
+            if let Ok((batches, next)) = decode_page(&flipped.into()) {
+                encode_page(&batches, next).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn a_message_that_is_too_large_is_told_by_its_text() {
+        assert!(says_too_large(
+            &WireError::TooLarge { bytes: 1 }.to_string()
+        ));
+        assert!(!says_too_large(
+            "request of 9 bytes exceeds the limit of 8 bytes"
+        ));
+    }
+}

@@ -103,3 +103,34 @@ fn case_17_parts_of_a_trace_meet_at_one_sampler_which_may_be_killed() -> Result 
     }
     Ok(())
 }
+
+#[test]
+fn a_trace_larger_than_a_message_is_fetched_from_samplers_live_stores_and_blocks() -> Result {
+    use crate::large_lookups::{self, CALLS};
+    let yaml = |id: &str| {
+        let set = format!("decision: {{wait: 1s}}, policies: [{ERRORS}]");
+        let overrides = large_lookups::overrides(0);
+        format!(
+            "{NO_CUTOFF}{overrides}adaptive_traces: {{partitions: 1, replicas: 1, instance_id: '{id}', {set}}}\n"
+        )
+    };
+    let size = Size {
+        zones: 1,
+        ..Size::SMALL
+    };
+    let Some(mut cluster) = Cluster::start(size, &yaml(""))? else {
+        return Ok(());
+    };
+    cluster.add("sampler-0", "sampler", &yaml("sampler-0"))?;
+    large_lookups::send(cluster.add_sampler_gateway("gateway-0")?)?;
+    let all = Vec::from_iter(1..=*CALLS.end());
+    wait_for_stored(&cluster.face, "", 69)?;
+    large_lookups::has_the_late_error(&cluster.face, "ingesters")?;
+    cluster.wait_for_blocks()?;
+    // Blocks are listed a moment after their commit.
+    eventually(PATIENCE, || {
+        let found = large_lookups::look_up(&cluster.face, &[("mode", "blocks")])?;
+        Ok(found == (all.clone(), String::new()))
+    })?;
+    Ok(())
+}
