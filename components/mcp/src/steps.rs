@@ -96,6 +96,12 @@ impl Step {
                     "An attribute with a size has that many bytes, and only its start is shown. get-span-attribute returns the rest.",
                 );
                 note(
+                    (spans.iter()).any(|span| {
+                        count(&span["nameSize"]) + count(&span["statusMessageSize"]) > 0
+                    }),
+                    "A name or status message with a size is cut. get-span-attribute returns the keys span:name and span:statusMessage.",
+                );
+                note(
                     spans.iter().any(|span| span["omitted"].is_object()),
                     "omitted counts what did not fit. Select attributes with keys, or read one with get-span-attribute.",
                 );

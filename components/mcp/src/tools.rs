@@ -237,7 +237,7 @@ pub static TOOLS: [Tool; 14] = [
             Values are cut at 1 KB; get-span-attribute reads a whole one.",
         parameters: &[
             TRACE_ID,
-            optional("spans", "Up to 100 refs or IDs of spans, separated by commas. Default: all that the filter selects."),
+            optional("spans", "Up to 200 refs or IDs of spans, separated by commas. Default: all that the filter selects."),
             optional("filter", "Instead of spans: only the calls of language models, or only errors.").one_of(&["llm", "error"]),
             optional("keys", "Only these attributes, separated by commas. A final * matches any ending, as in gen_ai.*."),
             optional("view", "brief leaves out attributes, events and links, so a page has more spans.").one_of(&["full", "brief"]),
@@ -256,7 +256,7 @@ pub static TOOLS: [Tool; 14] = [
         parameters: &[
             TRACE_ID,
             required("span", "The ref or ID of the span."),
-            required("key", "The attribute's key, without a scope, such as gen_ai.input.messages."),
+            required("key", "The attribute's key, without a scope, such as gen_ai.input.messages. Or span:name, span:statusMessage."),
             optional("scope", "span, resource, instrumentation, event:N or link:N, where N counts from 0. Default: span."),
             number("offset", "The first byte. Default: 0."),
             number("length", "The most bytes. Default: as many as fit."),

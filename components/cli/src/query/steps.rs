@@ -90,6 +90,8 @@ struct Span {
     kind: String,
     status: String,
     status_message: String,
+    name_size: Option<u64>,
+    status_message_size: Option<u64>,
     start_time_unix_nano: Nanos,
     duration_nanos: Nanos,
     self_nanos: Nanos,
@@ -285,6 +287,13 @@ fn details(span: &Span) -> Vec<String> {
     }
     let status = format!("status: {} {}", span.status, span.status_message);
     lines.push(status.trim_end().to_owned());
+    for (key, size) in [
+        ("name", span.name_size),
+        ("statusMessage", span.status_message_size),
+    ] {
+        lines
+            .extend(size.map(|size| format!("({size} bytes; --attribute span:{key} prints them)")));
+    }
     lines.extend(assignments("span.", &span.attributes));
     lines.extend(assignments("resource.", &span.resource.attributes));
     for (number, event) in span.events.iter().enumerate() {
