@@ -25,7 +25,7 @@ pub use kept::{KeptPage, KeptPages};
 pub use open::{Chunk, Leaf, OldColumn, OpenBlock, PageAt, Part, RowGroup};
 pub use page::{Codec, ColumnPage, DefLevels, RepLevels, Wanted};
 pub use ranges::Ranges;
-pub use row::Group;
+pub use row::{Group, Pick};
 pub use stretch::{Column, Slots, Stretch, Stretches};
 pub use traces::Traces;
 pub use values::{Budget, ByteArrays, BytesDictionary, Dictionary, Values};

@@ -11,6 +11,7 @@ use vivace_pause::Pause;
 use super::cursor::Cursor;
 use super::group::Group;
 use super::names::Names;
+use super::pick::Picks;
 use super::places::Places;
 use super::protobuf;
 use super::{RowColumn, RowColumns};
@@ -25,6 +26,8 @@ pub(crate) struct Assembler<'a> {
     pub(super) names: Names,
     /// Whether an attribute without any value is one.
     pub(super) keeps_empty: bool,
+    /// None: all spans.
+    pub(super) picks: Option<Picks>,
     trace_id: TraceId,
     spans: usize,
 }
@@ -56,6 +59,7 @@ impl<'a> Assembler<'a> {
             builder: SpanBatchBuilder::new(),
             names: Names::default(),
             keeps_empty: block.format != Format::VParquet5,
+            picks: None,
             trace_id: TraceId::default(),
             spans: 0,
         }
@@ -251,7 +255,9 @@ impl<'a> Assembler<'a> {
         }
         let mut rep = rep;
         loop {
-            self.span(resource, scope, rep)?;
+            if !self.skips_span(self.spans, rep)? {
+                self.span(resource, scope, rep)?;
+            }
             self.spans += 1;
             if self.spans.is_multiple_of(SPANS_PER_PAUSE) {
                 pause().await;

@@ -6,6 +6,7 @@ mod cursor;
 mod group;
 mod json;
 mod names;
+mod pick;
 mod places;
 mod protobuf;
 
@@ -17,6 +18,7 @@ use crate::values::{Dictionary, Values};
 
 pub(crate) use assemble::{Assembler, padded};
 pub use group::Group;
+pub use pick::Pick;
 pub(crate) use places::Places;
 
 /// What one leaf has of a row.
