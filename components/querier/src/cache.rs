@@ -19,6 +19,7 @@ use crate::limits::{
 };
 use crate::query::Derived;
 use crate::sidecar::{Cached, SidecarPart};
+use crate::skeleton::SkeletonCache;
 
 /// What a filter's part is known by: tenant, block, number.
 pub(crate) type FilterKey = (Arc<str>, Uuid, u32);
@@ -196,6 +197,8 @@ pub struct QuerierCaches {
     pub(crate) contained: Cache<(Uuid, Uuid), bool>,
     /// Earliest start and latest end of spans, in Unix nanoseconds, where a meta does not say.
     pub(crate) times: Cache<BlockKey, (u64, u64)>,
+    /// Not part of `bytes`: each skeleton is charged to a shard while it is there.
+    pub(crate) skeletons: SkeletonCache,
     bytes: u64,
 }
 
@@ -214,6 +217,7 @@ impl QuerierCaches {
             parts: cache(parts, PART_HOT_SHARE, PartBytes),
             contained: Cache::new(COMPARED_PAIRS),
             times: Cache::new(TIMED_BLOCKS),
+            skeletons: SkeletonCache::default(),
             bytes,
         })
     }

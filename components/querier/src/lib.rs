@@ -8,6 +8,7 @@ mod metrics;
 mod query;
 mod requests;
 mod sidecar;
+mod skeleton;
 mod source;
 mod trace_index;
 
@@ -17,6 +18,7 @@ pub use query::{Overlap, QueryPlan, ScanUnit, TenantView, matching_spans, run_jo
 pub use query::{block_of_sort_key, with_sort_keys};
 pub use requests::{QueryOperation, RequestMetrics, RequestTimer};
 pub use sidecar::Sidecar;
+pub use skeleton::{BuiltSkeleton, Collector, Picker, Place, SkeletonBuild};
 pub use source::{BlockSource, ObjectPart};
 pub use vivace_block_reader::limits::REQUEST_BYTES;
 pub use vivace_messages::{FoundMemory, JobAnswer, ObjectReadError, QuerierError as Error};

@@ -21,6 +21,7 @@ use crate::limits::RUNNING_JOBS;
 use crate::metrics::{Metrics, Objective};
 use crate::query::{self, Question};
 use crate::run::Queue;
+use crate::skeleton::SkeletonSource;
 use crate::source::{TraceSource, tenant_label};
 
 /// What the query API needs.
@@ -41,6 +42,8 @@ pub struct ApiDeps {
     pub log_headers: Vec<HeaderName>,
     /// Finds pieces of traces.
     pub traces: Rc<dyn TraceSource>,
+    /// None: summaries and pages of traces are not served.
+    pub skeletons: Option<Rc<dyn SkeletonSource>>,
     /// The limits of tenants.
     pub limits: Rc<ShardLimits>,
     /// Whether a tenant has or had sampling policies: metrics queries weight its spans unless they say otherwise.

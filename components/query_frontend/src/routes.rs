@@ -15,6 +15,7 @@ use crate::api::{Api, ApiDeps};
 use crate::execute::TagsOf;
 use crate::limits::DIFF_REQUEST_BYTES;
 use crate::query::Question;
+use crate::skeleton::Part;
 use crate::{jaeger, stream};
 
 /// The query API of a shard. HTTP and gRPC share its queue of jobs, so there should be one.
@@ -48,6 +49,11 @@ impl Frontend {
             )?,
         ];
         routes.push(self.diff()?);
+        if self.0.deps.skeletons.is_some() {
+            routes.push(self.part("/api/v2/traces/{traceID}/summary", Part::Summary)?);
+            routes.push(self.part("/api/v2/traces/{traceID}/children", Part::Children)?);
+            routes.push(self.part("/api/v2/traces/{traceID}/spans", Part::Spans)?);
+        }
         if self.0.deps.queries.is_some() {
             routes.push(self.route("/api/search", async |api, request, callers| {
                 api.answer_search(request, callers).await
@@ -84,6 +90,12 @@ impl Frontend {
     fn trace(&self, path: &str, v2: bool) -> Result<Route, TemplateError> {
         self.route(path, async move |api, request, callers| {
             api.trace_by_id(request, callers, v2).await
+        })
+    }
+
+    fn part(&self, path: &str, part: Part) -> Result<Route, TemplateError> {
+        self.route(path, async move |api, request, callers| {
+            api.answer_part(request, callers, part).await
         })
     }
 

@@ -33,6 +33,9 @@ pub static ENDPOINTS: &[Endpoint] = &[
 
     query(Api, ANY, "/api/traces/{traceID}"),
     query(Api, ANY, "/api/v2/traces/{traceID}"),
+    query(Api, ANY, "/api/v2/traces/{traceID}/summary"),
+    query(Api, ANY, "/api/v2/traces/{traceID}/children"),
+    query(Api, ANY, "/api/v2/traces/{traceID}/spans"),
     query(Api, POST, "/api/v2/traces/diff"),
     query(Api, ANY, "/api/search"),
     query(Api, ANY, "/api/search/tags"),

@@ -89,6 +89,7 @@ pub fn frontend(
             .map(HeaderName::try_from)
             .collect::<Result<_, _>>()?,
         traces: Rc::new(sources.clone()),
+        skeletons: Some(Rc::new(sources.clone())),
         limits: Rc::clone(limits),
         is_sampled: Box::new(is_sampled),
         external: external.transpose()?,

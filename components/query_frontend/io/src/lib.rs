@@ -5,6 +5,7 @@ mod deferred;
 mod frontend;
 mod queries;
 mod samplers;
+mod skeleton;
 #[cfg(test)]
 mod tests;
 mod timeout;

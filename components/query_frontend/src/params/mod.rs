@@ -8,6 +8,7 @@ mod moment;
 mod numbers;
 mod pruning;
 mod search;
+pub mod skeleton;
 mod strict;
 mod tags;
 #[cfg(test)]

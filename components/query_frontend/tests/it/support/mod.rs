@@ -424,6 +424,7 @@ pub fn deps(script: &Script, config: QueryConfig) -> ApiDeps {
         url_deny_list: vec![regex::Regex::new("denied").unwrap()],
         log_headers: Vec::new(),
         traces: Rc::new(script.clone()),
+        skeletons: None,
         limits: Rc::new(ShardLimits::new(Arc::clone(&state.limits.0))),
         is_sampled: Box::new(move |tenant| state.sampled.borrow().contains(tenant)),
         external: None,

@@ -1,0 +1,387 @@
+//! Goes through the sources of a trace in the order in which spans move: to build its skeleton, or to confirm a cached one.
+
+use std::cell::RefCell;
+use std::hash::{BuildHasher as _, Hash};
+use std::sync::Arc;
+
+use foldhash::quality::FixedState;
+use futures_util::future::{LocalBoxFuture, try_join_all};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use vivace_block::{BlockMeta, Countable};
+use vivace_messages::{FragmentSink, Origin, block_error};
+use vivace_model::SpanBatch;
+use vivace_protocol::internal::{BlockLookup, Caller, Gaps, LiveData, Request, wire};
+use vivace_protocol::trace::Fragment;
+use vivace_querier::{BuiltSkeleton, Collector, Place};
+use vivace_query_frontend::{
+    Coverage, LookupMode, Recent, RecordExtent, RequiredCoverage, TraceSource as _,
+    TraceSourceError,
+};
+use vivace_shards::breathe;
+
+use super::Lookup;
+use crate::cluster::LiveStores;
+use crate::queries::Workers;
+
+/// Blocks whose columns are in memory at once.
+const BLOCKS_AT_ONCE: usize = 4;
+
+const ROWS_PER_BREATH: usize = 8192;
+
+/// What the sources said.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub gaps: Gaps,
+    pub outage: Option<TraceSourceError>,
+    fingerprint: u64,
+    places: Vec<(usize, Place)>,
+    /// By caller.
+    logs: Vec<Vec<LiveData>>,
+    /// Live stores have other records than those of the cached skeleton.
+    has_other_records: bool,
+}
+
+impl Survey {
+    /// Whether the skeleton that it has built may be cached.
+    pub fn is_complete(&self, built: &BuiltSkeleton) -> bool {
+        let mut gaps = self.gaps.clone();
+        gaps.forget_limited();
+        gaps.is_empty() && built.skeleton.span_count() > 0
+    }
+
+    /// Adds to the fingerprint, in any order.
+    fn note(&mut self, what: impl Hash) {
+        self.fingerprint = (self.fingerprint).wrapping_add(FixedState::default().hash_one(what));
+    }
+
+    fn add_place(&mut self, caller: usize, place: Place) -> Result<u16, TraceSourceError> {
+        let number = u16::try_from(self.places.len()).map_err(|_| {
+            TraceSourceError::Failed(format!("the trace is in more than {} blocks", u16::MAX))
+        })?;
+        self.places.push((caller, place));
+        Ok(number)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Purpose<'p> {
+    Build(&'p Collector),
+    Confirm(&'p BuiltSkeleton),
+}
+
+/// Takes spans that have no offset or block to be known by, so that they are part of the fingerprint themselves.
+struct Loose<'l> {
+    survey: &'l mut Survey,
+    purpose: Purpose<'l>,
+    caller: usize,
+    /// Of live data, samplers and the external endpoint.
+    places: [Option<u16>; 3],
+}
+
+impl Loose<'_> {
+    async fn add(&mut self, place: Place, fragments: &[Fragment]) -> Result<(), TraceSourceError> {
+        let source = match place {
+            Place::Live => 0,
+            Place::Samplers => 1,
+            _ => 2,
+        };
+        for Fragment { batch, rows } in fragments {
+            let view = batch.view();
+            for first in rows.clone().step_by(ROWS_PER_BREATH) {
+                for row in first..rows.end.min(first + ROWS_PER_BREATH) {
+                    self.survey.note((self.caller, source, view.identity(row)));
+                }
+                breathe().await;
+            }
+        }
+        let (Purpose::Build(collector), false) = (self.purpose, fragments.is_empty()) else {
+            return Ok(());
+        };
+        let number = match self.places[source] {
+            Some(number) => number,
+            None => self.survey.add_place(self.caller, place)?,
+        };
+        self.places[source] = Some(number);
+        let added = collector.add_fragments(fragments, number, source > 0).await;
+        added.map_err(|error| block_error(&error))
+    }
+}
+
+impl FragmentSink for Loose<'_> {
+    fn take(
+        &mut self,
+        origin: Origin,
+        fragments: Vec<Fragment>,
+    ) -> LocalBoxFuture<'_, Result<(), TraceSourceError>> {
+        let place = match origin {
+            Origin::Stored => Place::Live,
+            Origin::Unsampled => Place::Samplers,
+        };
+        async move { self.add(place, &fragments).await }.boxed_local()
+    }
+}
+
+/// Whether a live store is of a release without pages of traces.
+pub(super) fn is_unknown_request(error: &TraceSourceError) -> bool {
+    matches!(error, TraceSourceError::Failed(why) if why.contains("unknown request type"))
+}
+
+/// The partition and the end of the one range that live stores are asked for.
+fn end_of(live: &LiveData) -> (u32, u64) {
+    live.ranges
+        .first()
+        .map_or((0, 0), |range| (range.partition, range.to))
+}
+
+impl Lookup {
+    /// `by_offsets`: live stores are asked for the records behind the commits.
+    pub(super) async fn build(
+        &self,
+        by_offsets: bool,
+    ) -> Result<(Arc<BuiltSkeleton>, Survey), TraceSourceError> {
+        let (mut collector, mut survey) = (Collector::default(), Survey::default());
+        for (number, caller) in self.callers.iter().enumerate() {
+            collector
+                .begin(caller)
+                .map_err(|error| block_error(&error))?;
+            let purpose = Purpose::Build(&collector);
+            self.survey(number, purpose, by_offsets, &mut survey)
+                .await?;
+        }
+        let (skeleton, memory) = collector
+            .finish()
+            .await
+            .map_err(|error| block_error(&error))?;
+        let built = BuiltSkeleton {
+            skeleton,
+            memory,
+            places: std::mem::take(&mut survey.places),
+            fingerprint: survey.fingerprint,
+            logs: by_offsets.then(|| std::mem::take(&mut survey.logs)),
+        };
+        Ok((Arc::new(built), survey))
+    }
+
+    /// None: the skeleton is stale.
+    pub(super) async fn confirm(
+        &self,
+        cached: &BuiltSkeleton,
+    ) -> Result<Option<Survey>, TraceSourceError> {
+        let (mut survey, by_offsets) = (Survey::default(), cached.logs.is_some());
+        for number in 0..self.callers.len() {
+            let purpose = Purpose::Confirm(cached);
+            self.survey(number, purpose, by_offsets, &mut survey)
+                .await?;
+        }
+        let is_same = survey.fingerprint == cached.fingerprint && !survey.has_other_records;
+        Ok(is_same.then_some(survey))
+    }
+
+    /// The sources of one tenant.
+    async fn survey(
+        &self,
+        number: usize,
+        purpose: Purpose<'_>,
+        by_offsets: bool,
+        survey: &mut Survey,
+    ) -> Result<(), TraceSourceError> {
+        let (caller, mode) = (self.callers[number].before_mask(), self.params.mode);
+        let is_hidden = self.is_hidden(&caller)?;
+        let has_recent = matches!(mode, LookupMode::All | LookupMode::Recent);
+        survey.note((number, is_hidden, has_recent));
+        survey.logs.push(Vec::new());
+        if is_hidden {
+            return Ok(());
+        }
+        let mut loose = Loose {
+            survey: &mut *survey,
+            purpose,
+            caller: number,
+            places: [None; 3],
+        };
+        loose.add(Place::External, &self.external[number]).await?;
+        let mut recent = Recent::default();
+        if has_recent && by_offsets {
+            recent.gaps = self.scan_samplers(&caller, &mut loose).await?;
+        } else if has_recent {
+            recent = self.scan_recent(&caller, &mut loose).await?;
+        }
+        // Live stores keep the records behind these commits for longer than the list is used.
+        let blocks = self.blocks(&caller)?;
+        if has_recent && by_offsets {
+            let commits = Arc::clone(&blocks.commits);
+            let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
+            self.survey_live_stores(number, purpose, &coverage, survey)
+                .await?;
+            recent.gaps.merge(&coverage.gaps().get());
+            recent.outage = coverage.take_outage();
+        }
+        if self.callers[number].policy.is_restricted() {
+            recent.gaps.forget_limited();
+        }
+        survey.gaps.merge(&recent.gaps);
+        survey.outage = survey.outage.take().or(recent.outage);
+        match mode {
+            LookupMode::All | LookupMode::Blocks => {
+                let read = self.survey_blocks(number, purpose, &blocks, survey);
+                self.traces.timeout.bound(read).await
+            }
+            LookupMode::Recent | LookupMode::External => Ok(()),
+        }
+    }
+
+    async fn survey_blocks(
+        &self,
+        number: usize,
+        purpose: Purpose<'_>,
+        blocks: &Countable,
+        survey: &mut Survey,
+    ) -> Result<(), TraceSourceError> {
+        let (querier, tenant) = (&self.traces.querier, &self.callers[number].tenant);
+        let lookup = BlockLookup {
+            trace_id: self.params.trace_id,
+            blocks: self.params.block_start..=self.params.block_end,
+            start_seconds: self.params.start_seconds,
+            end_seconds: self.params.end_seconds,
+        };
+        let unreadable = querier.unreadable(tenant, |id| lookup.blocks.contains(&id.as_u128()));
+        survey.gaps.merge(&unreadable);
+        let metas = querier.blocks_of_trace(tenant, blocks, &lookup).await;
+        let mut places: Vec<(Arc<BlockMeta>, u16)> = Vec::new();
+        for meta in metas.map_err(|error| block_error(&error))? {
+            survey.note((number, meta.block_id));
+            let place = survey.add_place(number, Place::Block(Arc::clone(&meta)))?;
+            places.push((meta, place));
+        }
+        let Purpose::Build(collector) = purpose else {
+            return Ok(());
+        };
+        let (trace, gaps) = (lookup.trace_id, RefCell::new(&mut survey.gaps));
+        let reads = stream::iter(places).map(async |(meta, place): (Arc<BlockMeta>, u16)| {
+            let read = querier
+                .collect_block(collector, tenant, &meta, trace, place)
+                .await;
+            read.or_else(|error| error.into_gap(&mut gaps.borrow_mut()).map(drop))
+        });
+        let read = reads
+            .buffer_unordered(BLOCKS_AT_ONCE)
+            .try_collect::<()>()
+            .await;
+        read.map_err(|error| block_error(&error))
+    }
+
+    async fn survey_live_stores(
+        &self,
+        number: usize,
+        purpose: Purpose<'_>,
+        coverage: &Coverage,
+        survey: &mut Survey,
+    ) -> Result<(), TraceSourceError> {
+        let Some(stores) = self.live_stores() else {
+            return Ok(());
+        };
+        let logs = stores.live_data(coverage, RecordExtent::All).await?;
+        logs.iter()
+            .for_each(|live| survey.note((number, end_of(live).0, live.log)));
+        let commit = |live: &LiveData| coverage.commits.live_from(end_of(live).0);
+        match purpose {
+            Purpose::Build(collector) => {
+                let survey = RefCell::new(&mut *survey);
+                let reads = logs.iter().map(async |live| {
+                    let mut next = Some(commit(live));
+                    while let Some(from) = next {
+                        let (fragments, then) = self.live_page(coverage, live, from).await?;
+                        next = then;
+                        if !fragments.is_empty() {
+                            let place = Place::Records(live.clone(), from);
+                            let place = survey.borrow_mut().add_place(number, place)?;
+                            let added = collector.add_fragments(&fragments, place, false).await;
+                            added.map_err(|error| block_error(&error))?;
+                        }
+                    }
+                    Ok::<_, TraceSourceError>(())
+                });
+                try_join_all(reads).await?;
+            }
+            Purpose::Confirm(cached) => {
+                // Records below a commit are in blocks, or have been redacted.
+                survey.has_other_records |= cached.places.iter().any(|(caller, place)| {
+                    matches!(place, Place::Records(live, from) if *caller == number && *from < commit(live))
+                });
+                let read = cached.logs.iter().flat_map(|all| &all[number]);
+                let ends: Vec<_> = read.map(end_of).collect();
+                let reads = logs.iter().map(async |live| {
+                    let end = ends.iter().find(|end| end.0 == end_of(live).0);
+                    let from = commit(live).max(end.map_or(0, |end| end.1));
+                    let (fragments, next) = self.live_page(coverage, live, from).await?;
+                    Ok::<_, TraceSourceError>(!fragments.is_empty() || next.is_some())
+                });
+                survey.has_other_records |= try_join_all(reads).await?.contains(&true);
+            }
+        }
+        survey.logs[number] = logs;
+        Ok(())
+    }
+
+    pub(super) fn live_stores(&self) -> Option<&LiveStores> {
+        match self.traces.queries.workers() {
+            Workers::Shards { .. } => None,
+            Workers::Others(others) => Some(&others.live_stores),
+        }
+    }
+
+    pub(super) fn blocks(&self, caller: &Caller) -> Result<Countable, TraceSourceError> {
+        let blocks = self.traces.querier.countable(&caller.tenant);
+        blocks.map_err(|error| block_error(&error))
+    }
+
+    /// Some spans from an offset on, and the offset of the next page. Nothing if the partition is a gap.
+    pub(super) async fn live_page(
+        &self,
+        coverage: &Coverage,
+        live: &LiveData,
+        from: u64,
+    ) -> Result<(Vec<Fragment>, Option<u64>), TraceSourceError> {
+        let request = Request::FindLivePage {
+            caller: coverage.caller.clone(),
+            live: live.clone(),
+            trace: self.params.trace_id,
+            from,
+        };
+        let answer = match self.live_stores() {
+            Some(stores) => stores.ask(coverage, live, &request).await?,
+            None => None,
+        };
+        let page = answer.as_ref().map(wire::decode_page).transpose();
+        let page = page.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
+        let (batches, next) = page.unwrap_or_default();
+        let own = |batch: SpanBatch| {
+            let rows = batch.view().find_trace(self.params.trace_id)?;
+            Some(Fragment { batch, rows })
+        };
+        let fragments = batches.into_iter().filter_map(own).collect();
+        Ok((fragments, next.filter(|next| *next > from)))
+    }
+
+    pub(super) async fn scan_samplers(
+        &self,
+        caller: &Caller,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<Gaps, TraceSourceError> {
+        match self.traces.queries.samplers() {
+            Some(samplers) => samplers.find(caller, self.params.trace_id, sink).await,
+            None => Ok(Gaps::default()),
+        }
+    }
+
+    /// Samplers, then all live data.
+    pub(super) async fn scan_recent(
+        &self,
+        caller: &Caller,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<Recent, TraceSourceError> {
+        self.traces
+            .scan_recent(caller, self.params.trace_id, sink)
+            .await
+    }
+}
