@@ -4,7 +4,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use vivace_shards::metrics::{counter, counter_vec, gauge};
 
 pub(crate) struct Metrics {
-    /// Role `bloom`, `parquet-footer`, `trace-id-index`, `trace-overlap` or `time-index`; outcome `hit` or `miss`.
+    /// Role `bloom`, `parquet-footer`, `trace-id-index`, `trace-overlap`, `time-index` or `skeleton`; outcome `hit` or `miss`.
     pub cache: IntCounterVec,
     pub cache_bytes: IntGauge,
     pub blocks_inspected: IntCounter,

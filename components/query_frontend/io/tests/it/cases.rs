@@ -92,7 +92,7 @@ fn spans_of(answer: &Answer) -> Vec<Value> {
     spans
 }
 
-fn with_outlines(allowed: &[&str]) -> Caller {
+pub fn with_outlines(allowed: &[&str]) -> Caller {
     let mut caller = cart();
     let Policy::Restricted(restriction) = &mut caller.policy else {
         unreachable!()

@@ -12,6 +12,7 @@ mod pruning;
 mod server;
 mod sidecar_faults;
 mod sidecars;
+mod skeleton;
 mod spans;
 mod strategies;
 mod timeouts;

@@ -24,7 +24,7 @@ const SEEDS: u64 = 50;
 const LARGE_VIEW_SEEDS: u64 = 6;
 const REQUESTS_PER_SEED: u64 = 20;
 
-fn reader(tenant: &str, policy: &[Vec<Condition>]) -> Caller {
+pub fn reader(tenant: &str, policy: &[Vec<Condition>]) -> Caller {
     let selector = |conditions: &Vec<Condition>| {
         let texts = conditions.iter().map(|one| format!("resource.{}", one.0));
         format!("{{ {} }}", texts.collect::<Vec<_>>().join(", "))
@@ -37,7 +37,7 @@ fn reader(tenant: &str, policy: &[Vec<Condition>]) -> Caller {
 }
 
 /// Spreads spans over some places. Returns whether each of them is one chunk.
-async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) -> bool {
+pub async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) -> bool {
     let (is_large, format) = (
         spans.len() > 500,
         pick(&[Format::VParquet4, Format::VParquet5]),

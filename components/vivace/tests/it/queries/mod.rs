@@ -5,6 +5,7 @@ mod canceled;
 mod cases;
 mod damaged;
 mod hostile;
+mod large_traces;
 mod long;
 mod refused;
 mod support;
