@@ -95,11 +95,14 @@ fn matches(pattern: &str, key: &str) -> bool {
     let rest = key
         .strip_prefix(first)
         .and_then(|rest| rest.strip_suffix(last));
-    let found = |rest| {
-        let mut parts = middle.split('*');
-        parts.try_fold(rest, |rest: &str, part| Some(rest.split_once(part)?.1))
-    };
-    rest.and_then(found).is_some()
+    let Some(mut rest) = rest else { return false };
+    for part in middle.split('*') {
+        match rest.split_once(part) {
+            Some((_, after)) => rest = after,
+            None => return false,
+        }
+    }
+    true
 }
 
 struct Writer<'w> {

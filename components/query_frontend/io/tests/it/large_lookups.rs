@@ -63,7 +63,10 @@ fn two_passes_answer_as_one() {
                     ..recent(1, id, 1 + below(id.min(7) - 1), service, name)
                 };
                 if below(10) == 0 {
-                    spans.push(Span { kind: 2, ..span.clone() });
+                    spans.push(Span {
+                        kind: 2,
+                        ..span.clone()
+                    });
                 }
                 spans.push(span);
             }
@@ -74,7 +77,9 @@ fn two_passes_answer_as_one() {
                     store.add(tenant, place, &some, None).await;
                 }
             }
-            store.add("large", SpanLocation::Live, &ballast(), None).await;
+            store
+                .add("large", SpanLocation::Live, &ballast(), None)
+                .await;
             let server = Server::start(store, 1 << 20, None).await?;
             for (small, large) in readers("small").into_iter().zip(readers("large")) {
                 let (small, large) = ([small], [large]);
@@ -106,10 +111,15 @@ fn the_filter_and_pruning_see_the_spans_beyond_the_limit() {
         spans.extend((2..500).map(|id| recent(1, id, 1, "open", "step")));
         for (id, service) in [(500, "open"), (501, "closed")] {
             let status = ERROR;
-            spans.push(Span { status, ..recent(1, id, 499, service, service) });
+            spans.push(Span {
+                status,
+                ..recent(1, id, 499, service, service)
+            });
         }
         store.add("t", BLOCK, &spans[..300], None).await;
-        store.add("t", SpanLocation::Live, &spans[300..], None).await;
+        store
+            .add("t", SpanLocation::Live, &spans[300..], None)
+            .await;
         let server = Server::start(store, 1 << 20, None).await?;
         let [all, open, _] = readers("t").map(|reader| [reader]);
         let names = |answer: &Answer| -> Vec<Value> {
@@ -126,7 +136,10 @@ fn the_filter_and_pruning_see_the_spans_beyond_the_limit() {
         let found = server.ask(&all, errors).await;
         assert_eq!(names(&found), ["root", "step", "open", "closed"]);
         assert!(!found.2.contains("maximum size"), "{found:?}");
-        assert_eq!(names(&server.ask(&open, errors).await), ["root", "step", "open"]);
+        assert_eq!(
+            names(&server.ask(&open, errors).await),
+            ["root", "step", "open"]
+        );
         let parents = "/api/v2/traces/1?q={ span:childCount = 2 }";
         assert_eq!(names(&server.ask(&all, parents).await), ["step"]);
 

@@ -5,6 +5,7 @@ mod causes;
 mod draw;
 mod external;
 mod jaeger;
+mod large_lookups;
 mod limited;
 mod non_interference;
 mod ordered;

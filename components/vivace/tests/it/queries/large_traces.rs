@@ -96,7 +96,7 @@ fn read(server: &Server, ids: Range<u64>, between: impl FnOnce() -> Result) -> R
 #[test]
 fn a_trace_of_half_the_memory_is_read_whole() -> Result {
     const MEMORY: u64 = 256 << 20;
-    let server = Server::with_yaml(format!("memory: {{limit: {MEMORY}}}\n{LIMITS}"))?;
+    let server = Server::with_yaml(format!("memory: {{limit: 256MiB}}\n{LIMITS}"))?;
     let start = unix_nanos() - 1_000_000_000;
     send(&server, start, 2..250)?;
     read(&server, 2..258, || {
