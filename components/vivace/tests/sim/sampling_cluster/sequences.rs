@@ -261,6 +261,31 @@ fn searches_are_partial_while_kept_traces_are_overdue() -> Result {
     world.verify().map(drop)
 }
 
+/// The query frontend has the lower number already, and the sampler of the former partition has been down for over ten minutes.
+#[test]
+fn a_former_partition_without_a_sampler_is_missed_while_it_has_spans() -> Result {
+    let cluster = SamplingCluster::start(1, Layout::Storing, Settings::USUAL)?;
+    let (world, processes) = (&cluster.world, &cluster.world.cluster);
+    for frontend in processes.named("query-frontend") {
+        let lowered = "partitions: 1, replicas: 1";
+        frontend.configure(|config| config.replace("partitions: 2, replicas: 2", lowered));
+        cluster.restart(frontend);
+    }
+    let sampler = cluster.samplers().last().ok_or("there is no sampler")?;
+    for traces in [12, 0] {
+        world.go_on(SETTLED)?;
+        processes.kill(sampler);
+        (0..traces).try_for_each(|_| world.begin(Kind::Error).map(drop))?;
+        world.go_on(Duration::from_secs(610))?;
+        let clients = world.clients.clone();
+        let is_whole = world.call(async move { clients.search_once().await })?;
+        assert_eq!(is_whole, traces == 0);
+        processes.start(sampler);
+        world.verify()?;
+    }
+    Ok(())
+}
+
 /// The frontend that is asked hears of them last.
 #[test]
 fn spans_are_found_right_after_the_first_policies() -> Result {
