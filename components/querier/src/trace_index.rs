@@ -77,18 +77,22 @@ impl Querier {
         Ok(admitted)
     }
 
-    /// For each block, those of some ascending traces that it may have. None: no index covers it, or bloom filters cost fewer requests.
+    /// For each block, those of some ascending traces that it may have. None: no index covers it, or the blocks themselves answer with fewer
+    /// requests, of which each takes at most `otherwise`.
     #[boxed]
     pub async fn indexed(
         &self,
         tenant: &Arc<str>,
         metas: &[Arc<BlockMeta>],
         ids: &[TraceId],
+        otherwise: fn(&BlockMeta) -> u64,
         cost: &mut Cost,
     ) -> Vec<Option<Vec<TraceId>>> {
         let reads = Reads::default();
         let blocks: Vec<&BlockMeta> = metas.iter().map(|meta| &**meta).collect();
-        let indexed = self.ask_indexes(tenant, &blocks, ids, &reads).await;
+        let indexed = self
+            .ask_cheaper_indexes(tenant, &blocks, ids, otherwise, &reads)
+            .await;
         add(cost, &reads);
         indexed
     }
@@ -132,12 +136,24 @@ impl Querier {
         objects
     }
 
-    #[boxed]
+    /// Asks those that take fewer requests than bloom filters.
     pub(crate) async fn ask_indexes(
         &self,
         tenant: &Arc<str>,
         metas: &[&BlockMeta],
         ids: &[TraceId],
+        reads: &Reads,
+    ) -> Answers {
+        (self.ask_cheaper_indexes(tenant, metas, ids, filter_parts, reads)).await
+    }
+
+    #[boxed]
+    async fn ask_cheaper_indexes(
+        &self,
+        tenant: &Arc<str>,
+        metas: &[&BlockMeta],
+        ids: &[TraceId],
+        otherwise: fn(&BlockMeta) -> u64,
         reads: &Reads,
     ) -> Answers {
         let mut answers: Answers = vec![None; metas.len()];
@@ -169,27 +185,27 @@ impl Querier {
         for (index, directory, within) in opened.into_iter().flatten() {
             // The position of each ordinal in `metas`.
             let mut positions = vec![None; directory.block_ids().len()];
-            let mut filter_reads = 0;
+            let mut other_reads = 0;
             for &(_, at) in within {
                 if !is_taken[at]
                     && let Some(ordinal) = directory.ordinal(metas[at])
                 {
                     (is_taken[at], positions[ordinal]) = (true, Some(at));
-                    filter_reads += ids.len().min(metas[at].bloom_shard_count() as usize);
+                    other_reads += ids.len().min(otherwise(metas[at]) as usize);
                 }
             }
-            if filter_reads > 0 {
-                searches.push((index, directory, positions, filter_reads));
+            if other_reads > 0 {
+                searches.push((index, directory, positions, other_reads));
             }
             breathe().await;
         }
         let searches = searches.into_iter().map(|search| async move {
-            let (index, directory, positions, filter_reads) = search;
+            let (index, directory, positions, other_reads) = search;
             // An upper bound of the memory of its searches.
             let bytes = 2 * ids.len() * size_of::<(TraceId, Cursor)>();
             let _charge = try_charge(bytes as u64, Kind::Query).ok()?;
             let joined = joined(&directory, ids).await;
-            if joined.len() > filter_reads {
+            if joined.len() > other_reads {
                 return None;
             }
             Some((positions, index.search(&directory, joined).await?))
@@ -211,6 +227,11 @@ impl Querier {
         }
         answers
     }
+}
+
+/// The objects of a block's bloom filter.
+pub(crate) fn filter_parts(meta: &BlockMeta) -> u64 {
+    meta.bloom_shard_count().into()
 }
 
 /// The reads that some traces need.

@@ -18,7 +18,7 @@ pub(crate) enum Derived {
     Matching(usize, Range<u32>, Arc<str>),
     /// The traces that are in more than one of these blocks.
     Overlap(Arc<[Uuid]>),
-    /// The answer to a `Source::Ids` without other traces.
+    /// The answer to a `Source::Ids`, without its other traces.
     Splits(Arc<[Uuid]>, IdRange, u32),
 }
 

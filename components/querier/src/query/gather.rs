@@ -20,7 +20,7 @@ use super::room::chunk_spans;
 use super::rows::row_ranges;
 use super::search::pipeline_plan;
 use super::view::TenantView;
-use super::walk::{VisitError, Visitor, live_error};
+use super::walk::{PARTIAL_GAP_BYTES, VisitError, Visitor, live_error};
 use crate::Error;
 use crate::FoundMemory;
 use crate::limits::{
@@ -260,6 +260,10 @@ struct Place<'g, 'i> {
 }
 
 impl Visitor for Place<'_, '_> {
+    fn request_bytes(&self, of_store: u64) -> u64 {
+        of_store.min(PARTIAL_GAP_BYTES)
+    }
+
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         self.gathering.add(self.place, chunk).await?;
         Ok(ControlFlow::Continue(()))

@@ -1,35 +1,31 @@
 //! Reads the trace IDs of a block, and nothing else of it.
 
 use std::ops::Range;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use vivace_block::schema::Column;
-use vivace_block::{BlockMeta, Format};
-use vivace_block_reader::{Budget, Fetched, OpenBlock, Part, ReadError, Values, Wanted};
+use vivace_block::BlockMeta;
+use vivace_block_reader::OpenBlock;
 use vivace_boxed::boxed;
-use vivace_columns::{Chunk as _, ChunkMemory, GroupChunk, NoParts, in_both, plan_rows, spans_in};
+use vivace_columns::{in_both, plan_rows};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, IdRange};
 use vivace_shards::breathe;
 
 use super::prune::row_groups_of;
 use super::room::chunk_spans;
-use super::walk::DataRanges;
 use crate::Error;
-use crate::limits::{CHUNK_BYTES, ID_RUN_ROWS, ID_RUNS_PER_BLOCK};
+use crate::limits::{ID_RUN_ROWS, ID_RUNS_PER_BLOCK};
 use crate::lookup::Querier;
 
 /// A row group, and some of its rows.
 pub(super) type Rows = (usize, Range<u32>);
 
-/// Appends a page to the rows that are read with one request, or begins the next.
+/// Extends the rows that are read with one request to a later page, or begins the next.
 pub(super) fn add_page(runs: &mut Vec<Rows>, (group, rows): Rows) {
+    let is_near = |run: &Range<u32>| (run.start..rows.start).len() < ID_RUN_ROWS;
     match runs.last_mut() {
-        Some((of, run)) if (*of, run.end) == (group, rows.start) && run.len() < ID_RUN_ROWS => {
-            run.end = rows.end;
-        }
+        Some((of, run)) if *of == group && is_near(run) => run.end = rows.end,
         _ => runs.push((group, rows)),
     }
 }
@@ -73,7 +69,7 @@ impl Querier {
         ids
     }
 
-    /// Those of some traces that a block has; both ascending. Only the pages that can have one are read.
+    /// Those of some traces that a block has; both ascending. Only the pages that can have one are read, and those between near ones.
     pub(super) async fn ids_among(
         &self,
         tenant: &Arc<str>,
@@ -162,79 +158,16 @@ impl Querier {
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         open: &OpenBlock,
-        rows: Rows,
+        (group, rows): Rows,
         cost: &mut Cost,
     ) -> Result<Vec<TraceId>, Error> {
         let ranges = self.rows(tenant, meta);
-        let ids = match plain_ids(open, rows.clone(), &ranges).await {
-            Ok(Some(ids)) => Ok(ids),
-            Ok(None) => Box::pin(self.ids_of_chunks(tenant, meta, rows, &ranges)).await,
-            Err(error) => Err(self.block_error(meta, error.into())),
-        };
+        let ids = open.trace_ids(&open.row_groups()[group], rows, &ranges, breathe);
+        let ids = (ids.await).map_err(|error| self.block_error(meta, error.into()));
         let (reads, bytes) = ranges.cost();
         cost.reads += reads;
         cost.read_bytes += bytes;
         breathe().await;
         self.judged(meta, ids).await
     }
-
-    async fn ids_of_chunks(
-        &self,
-        tenant: &Arc<str>,
-        meta: &Arc<BlockMeta>,
-        (group, rows): Rows,
-        ranges: &DataRanges<'_>,
-    ) -> Result<Vec<TraceId>, Error> {
-        let open = self.open_block(tenant, meta, ranges).await?;
-        let mut ids = Vec::new();
-        for chunk in plan_rows(&open, group, chunk_spans()) {
-            let rows = chunk.start.max(rows.start)..chunk.end.min(rows.end);
-            if rows.is_empty() {
-                continue;
-            }
-            let room = self.gate().enter(spans_in(&open, group, &rows)).await;
-            ranges.read_into(Some(Rc::clone(&room)));
-            let memory = ChunkMemory {
-                limit: CHUNK_BYTES,
-                room,
-                parts: Box::new(NoParts),
-            };
-            let chunk = GroupChunk::open(Arc::clone(&open), group, rows, ranges, memory, breathe);
-            let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
-            let loaded = chunk.load_trace_ids().await;
-            loaded.map_err(|error| self.block_error(meta, error))?;
-            ids.extend_from_slice(chunk.trace_ids().unwrap_or_default());
-            drop(chunk);
-            ranges.read_into(None);
-        }
-        Ok(ids)
-    }
-}
-
-/// The IDs of some rows, without decoding the layout of their spans as a chunk would. None: they are not stored as 16 plain bytes each.
-async fn plain_ids(
-    open: &OpenBlock,
-    (group, rows): Rows,
-    ranges: &DataRanges<'_>,
-) -> Result<Option<Vec<TraceId>>, ReadError> {
-    let leaf = open.find(Part::Column(Column::TraceId));
-    let leaf = leaf.filter(|_| open.format() != Format::VParquet3);
-    let (Some(leaf), Some(group)) = (leaf, open.row_groups().get(group)) else {
-        return Ok(None);
-    };
-    let (mut fetched, mut budget) = (Fetched::default(), Budget::new(CHUNK_BYTES));
-    open.fetch(group, &[leaf], rows.clone(), ranges, &mut fetched)
-        .await?;
-    let Some(column) = open.column(group, leaf, &fetched) else {
-        return Ok(None);
-    };
-    let count = rows.len();
-    let page = column.read_wanted(rows, Wanted::VALUES, &mut budget, breathe);
-    Ok(match page.await.map(|page| page.values) {
-        Ok(Values::Bytes(ids)) if ids.len() == count => {
-            let ids = ids.iter().map(|id| id.try_into().ok().map(TraceId));
-            ids.collect()
-        }
-        _ => None,
-    })
 }

@@ -2,6 +2,7 @@
 
 mod cause_spans;
 mod causes;
+mod cursor;
 mod derived;
 mod gather;
 mod ids;

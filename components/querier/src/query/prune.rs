@@ -18,12 +18,14 @@ use super::ids::Rows;
 use super::plan::{Kind, QueryPlan};
 use super::room::chunk_spans;
 use super::view::TenantView;
+use super::walk::PARTIAL_GAP_BYTES;
 use crate::limits::{
     FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_REQUEST_BYTES, PRUNED_TRACE_IDS,
     SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
 };
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
+use crate::trace_index::filter_parts;
 
 /// What the block jobs of a query look up before they read anything else.
 #[derive(Default)]
@@ -96,6 +98,7 @@ impl Candidates<'_> {
         let is_few = |rows: &Vec<_>| rows.len() <= UNSPLIT_GRANULES;
         match self.are_rare && self.rows.as_ref().is_none_or(is_few) {
             true => of_store.min(PRUNED_REQUEST_BYTES),
+            false if self.slice.is_some() => of_store.min(PARTIAL_GAP_BYTES),
             false => of_store,
         }
     }
@@ -227,7 +230,7 @@ impl Querier {
         let mut ids = ids.filter(|ids| ids.len() <= PRUNED_TRACE_IDS)?.clone();
         ids.dedup();
         let mut cost = Cost::default();
-        let indexed = self.indexed(&view.tenant, &view.blocks, &ids, &mut cost);
+        let indexed = self.indexed(&view.tenant, &view.blocks, &ids, filter_parts, &mut cost);
         let blocks = view.blocks.iter().zip(indexed.await).enumerate();
         let kept = blocks
             .filter(|(at, (_, own))| *at == 0 || own.as_ref().is_none_or(|own| !own.is_empty()));

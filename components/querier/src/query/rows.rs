@@ -21,6 +21,11 @@ use crate::JobAnswer;
 use crate::limits::{ROW_RANGES_AT_ONCE, SPARSE_ROWS_SHARE, UNSPLIT_CHUNK_SPANS};
 use crate::lookup::Querier;
 
+/// Pages of trace IDs with at most so many spans between them are read together: the pages of span columns are larger, and would be
+/// fetched and decoded for each. Up to `RUN_SPANS`, the columns of such a run are cached.
+const GAP_SPANS: u64 = 8192;
+const RUN_SPANS: u64 = 65_536;
+
 impl Querier {
     /// The block's footer and indexes.
     pub(super) async fn opened(
@@ -75,8 +80,8 @@ impl Querier {
     }
 }
 
-/// Row group and rows of the chunks that may have some traces, these ascending. A chunk is one page of trace IDs. Where many of these are
-/// needed it is that of a scan, whose columns are likely to be cached.
+/// Row group and rows of the chunks that may have some traces, these ascending. A chunk is some neighboring pages of trace IDs. Where
+/// many of these are needed it is that of a scan, whose columns are likely to be cached.
 pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range<u32>)> {
     let mut ranges = Vec::new();
     for (number, group) in open.row_groups().iter().enumerate() {
@@ -91,11 +96,32 @@ pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range
             let is_small = spans_in(open, number, &chunk) <= UNSPLIT_CHUNK_SPANS;
             match rows > 0 && (is_small || rows * SPARSE_ROWS_SHARE > chunk.len()) {
                 true => ranges.push((number, chunk)),
-                false => ranges.extend(inside.map(|rows| (number, rows))),
+                false => {
+                    let runs = runs_of(inside, |rows| spans_in(open, number, &rows));
+                    ranges.extend(runs.into_iter().map(|rows| (number, rows)));
+                }
             }
         }
     }
     ranges
+}
+
+/// Joins those of some ascending pages that are near each other.
+fn runs_of(
+    pages: impl Iterator<Item = Range<u32>>,
+    spans: impl Fn(Range<u32>) -> u64,
+) -> Vec<Range<u32>> {
+    let mut runs: Vec<Range<u32>> = Vec::new();
+    for rows in pages {
+        let is_near = |run: &Range<u32>| {
+            spans(run.end..rows.start) <= GAP_SPANS && spans(run.start..rows.end) <= RUN_SPANS
+        };
+        match runs.last_mut() {
+            Some(run) if is_near(run) => run.end = rows.end,
+            _ => runs.push(rows),
+        }
+    }
+    runs
 }
 
 /// Evaluates a search on some traces of a chunk.

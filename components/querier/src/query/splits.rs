@@ -1,102 +1,48 @@
 //! Finds split traces in bounded memory: blocks are sorted by trace ID, so a cursor on each of them goes through a range of IDs.
 //!
 //! Each step reads the pages with the lowest IDs, whichever blocks they are of. All IDs below the first unread one can then be compared;
-//! what is left over is at most a page of each block. Every page is read once.
+//! what is left over is at most a page of each block. If that is too much for the memory, the highest IDs are read again later.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
-use vivace_block_reader::{OpenBlock, RowGroup};
+use vivace_block_reader::OpenBlock;
 use vivace_boxed::boxed;
 use vivace_columns::in_both;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, IdRange, JobOutput, Partial, Splits};
-use vivace_shards::breathe;
+use vivace_shards::{breathe, memory};
 
+use super::cursor::{Cursor, border, next_pages};
 use super::derived::Derived;
-use super::ids::{Rows, add_page};
+use super::ids::Rows;
 use super::overlap::{repeated, take_before};
 use super::view::TenantView;
 use crate::limits::{
-    BLOCKS_AT_ONCE, ID_RUNS_AT_ONCE, SAMPLED_BLOCKS, SAMPLED_PAGES, SHARE_BYTES_PER_ID, STEP_IDS,
-    STEP_IDS_PER_PART,
+    BLOCKS_AT_ONCE, ID_RUN_ROWS, ID_RUNS_AT_ONCE, SAMPLED_BLOCKS, SAMPLED_PAGES,
+    SHARE_BYTES_PER_ID, STEP_IDS, STEP_IDS_PER_PART,
 };
 use crate::lookup::Querier;
 use crate::{Error, FoundMemory, JobAnswer};
 
 const ID_BYTES: usize = size_of::<TraceId>();
 
-/// The unread pages of a block within a range.
-struct Cursor {
-    /// The block's position in the job.
-    block: usize,
-    /// With no other column than the IDs.
-    open: OpenBlock,
-    /// Each with a lower bound of its IDs.
-    pages: VecDeque<(Rows, TraceId)>,
-    /// The highest ID that has been read.
-    last: TraceId,
-}
+/// The IDs that are left over after a step take at most one in so many bytes of a shard's memory, and so do the open blocks.
+const HELD_SHARE: u64 = 8;
 
-impl Cursor {
-    /// None: the block has nothing in the range.
-    fn new(block: usize, open: &OpenBlock, range: &IdRange) -> Option<Self> {
-        let touches = |ids: &IdRange| ids.start() <= range.end() && range.start() <= ids.end();
-        let of_group = |(number, group): (usize, &RowGroup)| {
-            let pages = group.id_pages();
-            let pages = pages.filter(|(rows, ids)| !rows.is_empty() && touches(ids));
-            Vec::from_iter(pages.map(|(rows, ids)| ((number, rows), *ids.start())))
-        };
-        let groups = open.row_groups().iter().enumerate();
-        let pages: VecDeque<(Rows, TraceId)> = groups.flat_map(of_group).collect();
-        let groups = pages.front()?.0.0..=pages.back()?.0.0;
-        Some(Self {
-            block,
-            open: open.only_ids(&|group| groups.contains(&group)),
-            pages,
-            last: TraceId::default(),
-        })
-    }
-
-    /// No unread ID is lower. None: all have been read.
-    fn floor(&self) -> Option<TraceId> {
-        self.pages.front().map(|(_, first)| self.last.max(*first))
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.open.memory_bytes() + self.pages.capacity() * size_of::<(Rows, TraceId)>()
-    }
-}
-
-/// Takes the pages with the lowest IDs, about `most` rows of them: for each cursor, what is to be read.
-fn next_pages(cursors: &mut [Cursor], most: usize) -> Vec<Vec<Rows>> {
-    let floors = cursors.iter().enumerate();
-    let floors = floors.filter_map(|(at, cursor)| Some(Reverse((cursor.floor()?, at))));
-    let mut lowest: BinaryHeap<_> = floors.collect();
-    let (mut runs, mut rows) = (vec![Vec::new(); cursors.len()], 0);
-    while rows < most
-        && let Some(Reverse((floor, at))) = lowest.pop()
-        && let Some((page, _)) = cursors[at].pages.pop_front()
-    {
-        rows += page.1.len();
-        add_page(&mut runs[at], page);
-        match cursors[at].floor() {
-            Some(next) if next > floor => lowest.push(Reverse((next, at))),
-            // Its pages have no bounds: where the next one begins is known when this one has been read.
-            Some(_) => break,
-            None => {}
-        }
-    }
-    runs
-}
+/// Traces by the position of their block; both ascending.
+type ByBlock = BTreeMap<u32, Vec<TraceId>>;
 
 /// Split traces, as they are found in ascending order.
+#[derive(Default)]
 struct Found {
-    by_block: BTreeMap<u32, Vec<TraceId>>,
+    /// Those that are in several blocks.
+    by_block: ByBlock,
+    /// What blocks have of the other traces. They have no influence on the rest, which can so be cached.
+    of_others: ByBlock,
     /// IDs so far, and those of them that are parts of split traces.
     compared: usize,
     parts: usize,
@@ -116,25 +62,36 @@ impl Found {
     async fn add(
         &mut self,
         blocks: &[(usize, &[TraceId])],
-        others: &[TraceId],
+        mut others: &[TraceId],
     ) -> Result<Option<TraceId>, Error> {
-        let lists = blocks.iter().map(|(_, ids)| *ids).chain([others]);
+        let lists = blocks.iter().map(|(_, ids)| *ids);
         let (mut split, _memory) = repeated(lists.collect(), &[]).await?;
         // Most split traces have two parts. A job finds at least one, so that the next gets further.
         let room = (self.most.saturating_sub(self.parts) / 2).max(usize::from(self.parts == 0));
         let next = split.get(room).copied();
         split.truncate(room);
+        let others = take_before(&mut others, next);
         for (block, ids) in blocks {
-            let own = self.by_block.entry(*block as u32).or_default();
-            let before = own.len();
-            own.extend(in_both(&split, ids).map(|(at, _)| split[at as usize]));
-            self.parts += own.len() - before;
+            let add = |by_block: &mut ByBlock, traces: &[TraceId]| {
+                let own = by_block.entry(*block as u32).or_default();
+                let before = own.len();
+                own.extend(in_both(traces, ids).map(|(at, _)| traces[at as usize]));
+                own.len() - before
+            };
+            let parts = add(&mut self.by_block, &split);
+            let of_others = add(&mut self.of_others, others);
+            self.memory.grows((parts + of_others) * ID_BYTES)?;
+            self.parts += parts;
             self.compared += ids.len();
             breathe().await;
         }
-        self.memory.is_now(self.parts * ID_BYTES)?;
         Ok(next)
     }
+}
+
+fn bytes_of(splits: &Splits) -> usize {
+    let bytes = (splits.by_block.iter()).map(|one| size_of_val(one) + one.1.len() * ID_BYTES);
+    bytes.sum()
 }
 
 impl Querier {
@@ -177,28 +134,41 @@ impl Querier {
         &self,
         tenant: &Arc<str>,
         (range, blocks): (IdRange, &[Arc<BlockMeta>]),
-        others: &[TraceId],
+        mut others: &[TraceId],
         most: u32,
     ) -> Result<JobAnswer, Error> {
         let ids = blocks.iter().map(|meta| meta.block_id).collect();
         let key = Derived::Splits(ids, range.clone(), most).of(tenant, Uuid::nil());
         let known = self.caches().derived::<Splits>(&key);
-        let known = known.filter(|_| others.is_empty());
         self.count_cache("trace-overlap", known.is_some());
         let (mut cost, mut memory) = (Cost::default(), FoundMemory::default());
-        let splits = match &known {
-            Some(known) => Splits::clone(known),
+        let (stored, mut of_others) = match known {
+            Some(known) => {
+                let others = take_before(&mut others, known.next);
+                let found = self.find_others(tenant, blocks, &known, others, &mut cost);
+                let found = found.await?;
+                (known, found)
+            }
             None => {
                 let found = self.find_splits(tenant, (&range, blocks), others, most, &mut cost);
-                found.await?
+                let (splits, of_others) = found.await?;
+                let bytes = bytes_of(&splits) + blocks.len() * size_of::<Uuid>();
+                let splits = Arc::new(splits);
+                self.caches().put_derived(key, Arc::clone(&splits), bytes);
+                (splits, of_others)
             }
         };
-        let bytes = (splits.by_block.iter()).map(|one| size_of_val(one) + one.1.len() * ID_BYTES);
-        let bytes: usize = bytes.sum();
-        memory.grows(bytes)?;
-        if known.is_none() && others.is_empty() {
-            let bytes = bytes + blocks.len() * size_of::<Uuid>();
-            (self.caches()).put_derived(key, Arc::new(splits.clone()), bytes);
+        let more: usize = of_others.values().map(Vec::len).sum();
+        memory.grows(bytes_of(&stored) + more * ID_BYTES)?;
+        let mut splits = Arc::unwrap_or_clone(stored);
+        for (block, ids) in &mut splits.by_block {
+            if let Some(more) = of_others.remove(&*block).filter(|more| !more.is_empty()) {
+                ids.extend(more);
+                // It merges the two runs.
+                ids.sort();
+                ids.dedup();
+                breathe().await;
+            }
         }
         let partial = Partial {
             found: JobOutput::Splits(splits),
@@ -208,6 +178,42 @@ impl Querier {
         Ok(JobAnswer { partial, memory })
     }
 
+    /// What the blocks that are in `splits` have of some traces, or by a trace index may have.
+    async fn find_others(
+        &self,
+        tenant: &Arc<str>,
+        blocks: &[Arc<BlockMeta>],
+        splits: &Splits,
+        others: &[TraceId],
+        cost: &mut Cost,
+    ) -> Result<ByBlock, Error> {
+        let (mut by_block, mut memory) = (ByBlock::new(), FoundMemory::default());
+        if others.is_empty() {
+            return Ok(by_block);
+        }
+        let runs = |meta: &BlockMeta| meta.total_objects.div_ceil(ID_RUN_ROWS as u64);
+        let mut indexed = self.indexed(tenant, blocks, others, runs, cost).await;
+        let unknown = splits.by_block.iter().map(|(at, _)| *at);
+        let unknown = unknown.map(|at| (at, indexed[at as usize].take()));
+        let found = stream::iter(unknown).map(|(at, indexed)| async move {
+            let (meta, mut cost) = (&blocks[at as usize], Cost::default());
+            let ids = match indexed {
+                Some(ids) => ids,
+                None => self.ids_among(tenant, meta, others, &mut cost).await?,
+            };
+            Ok::<_, Error>((at, ids, cost))
+        });
+        let mut found = found.buffered(BLOCKS_AT_ONCE);
+        while let Some((at, ids, of_block)) = found.try_next().await? {
+            memory.grows(ids.len() * ID_BYTES)?;
+            by_block.insert(at, ids);
+            cost.add(of_block);
+            breathe().await;
+        }
+        Ok(by_block)
+    }
+
+    /// The traces that are in several blocks, and what blocks have of the others.
     async fn find_splits(
         &self,
         tenant: &Arc<str>,
@@ -215,22 +221,21 @@ impl Querier {
         mut others: &[TraceId],
         most: u32,
         cost: &mut Cost,
-    ) -> Result<Splits, Error> {
-        let (mut cursors, _of_cursors) = self.cursors(tenant, blocks, range, cost).await?;
-        let step = (vivace_shards::memory::limit() / SHARE_BYTES_PER_ID).min(STEP_IDS);
+    ) -> Result<(Splits, ByBlock), Error> {
+        let room = (memory::limit() / HELD_SHARE) as usize;
+        let (mut cursors, _of_cursors) = self.cursors(tenant, blocks, range, room, cost).await?;
+        let step = (memory::limit() / SHARE_BYTES_PER_ID).min(STEP_IDS);
         let step = step.min(u64::from(most) * STEP_IDS_PER_PART) as usize;
         let mut found = Found {
-            by_block: BTreeMap::new(),
-            compared: 0,
-            parts: 0,
             most: most as usize,
-            memory: FoundMemory::default(),
+            ..Found::default()
         };
         // By cursor: read, and not compared yet.
         let mut held: Vec<Vec<TraceId>> = vec![Vec::new(); cursors.len()];
         let mut of_held = FoundMemory::default();
         let next = loop {
-            let runs = next_pages(&mut cursors, step.min(found.wanted_ids()).max(1));
+            let wanted = step.min(found.wanted_ids()).max(1);
+            let runs = next_pages(&mut cursors, *range.end(), wanted);
             let rows = |runs: &Vec<Rows>| runs.iter().map(|(_, rows)| rows.len()).sum::<usize>();
             let ids = held.iter().map(Vec::len).chain(runs.iter().map(rows));
             of_held.is_now(ids.sum::<usize>() * ID_BYTES)?;
@@ -240,7 +245,7 @@ impl Querier {
             self.read_runs(tenant, blocks, (&cursors, runs), &mut held, cost)
                 .await?;
             for (cursor, held) in cursors.iter_mut().zip(&held) {
-                cursor.last = held.last().copied().unwrap_or(cursor.last);
+                cursor.has_read(held);
             }
             let unread = cursors.iter().filter_map(Cursor::floor).min();
             let unread = unread.filter(|id| id <= range.end());
@@ -252,24 +257,34 @@ impl Querier {
                 ready.extend((!ids.is_empty()).then_some((cursor.block, ids)));
             }
             let full = found.add(&ready, take_before(&mut others, unread)).await?;
-            if full.is_some() || unread.is_none() {
+            let (None, Some(unread)) = (full, unread) else {
                 break full;
-            }
+            };
             for held in &mut held {
-                let mut left = &held[..];
-                take_before(&mut left, unread);
-                *held = left.to_vec();
+                let compared = held.partition_point(|id| *id < unread);
+                held.drain(..compared);
+            }
+            let last = border(&held, room / ID_BYTES).map(|last| last.max(unread));
+            for (cursor, held) in cursors.iter_mut().zip(&mut held) {
+                if let Some(kept) = last.and_then(|last| held.iter().position(|id| *id > last)) {
+                    cursor.give_back(&held[kept..]);
+                    held.truncate(kept);
+                }
+                held.shrink_to_fit();
+                breathe().await;
             }
         };
         let by_block = found.by_block.into_iter().collect();
-        Ok(Splits { by_block, next })
+        Ok((Splits { by_block, next }, found.of_others))
     }
 
+    /// They keep their blocks open while they take less than `room` bytes.
     async fn cursors(
         &self,
         tenant: &Arc<str>,
         blocks: &[Arc<BlockMeta>],
         range: &IdRange,
+        mut room: usize,
         cost: &mut Cost,
     ) -> Result<(Vec<Cursor>, FoundMemory), Error> {
         let opened = stream::iter(0..blocks.len()).map(async |block| {
@@ -280,8 +295,14 @@ impl Querier {
         let mut opened = opened.buffered(BLOCKS_AT_ONCE);
         let (mut cursors, mut memory) = (Vec::new(), FoundMemory::default());
         while let Some((cursor, of_block)) = opened.try_next().await? {
-            memory.grows(cursor.as_ref().map_or(0, Cursor::memory_bytes))?;
-            cursors.extend(cursor);
+            if let Some(mut cursor) = cursor {
+                if cursor.memory_bytes() > room {
+                    cursor.open = None;
+                }
+                room = room.saturating_sub(cursor.memory_bytes());
+                memory.grows(cursor.memory_bytes())?;
+                cursors.push(cursor);
+            }
             cost.add(of_block);
             breathe().await;
         }
@@ -300,8 +321,16 @@ impl Querier {
         let runs = runs.into_iter().enumerate();
         let runs = runs.flat_map(|(at, runs)| runs.into_iter().map(move |rows| (at, rows)));
         let read = stream::iter(runs).map(async |(at, rows): (usize, Rows)| {
-            let (Cursor { block, open, .. }, mut cost) = (&cursors[at], Cost::default());
-            let ids = self.ids_of_rows(tenant, &blocks[*block], open, rows, &mut cost);
+            let (meta, mut cost) = (&blocks[cursors[at].block], Cost::default());
+            let reopened;
+            let open: &OpenBlock = match &cursors[at].open {
+                Some(open) => open,
+                None => {
+                    reopened = self.opened(tenant, meta, &mut cost).await?;
+                    &reopened
+                }
+            };
+            let ids = self.ids_of_rows(tenant, meta, open, rows, &mut cost);
             let ids = ids.await?;
             Ok::<_, Error>((at, ids, cost))
         });

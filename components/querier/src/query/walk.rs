@@ -27,6 +27,10 @@ use crate::limits::CHUNK_BYTES;
 use crate::lookup::{Querier, total};
 use crate::{ObjectPart, ObjectReadError};
 
+/// The widest gap that is bridged by the reads of a job that takes a block in several visits. Wider ones would fetch the whole of a small
+/// block each time. A request costs about as much CPU time as these bytes.
+pub(super) const PARTIAL_GAP_BYTES: u64 = 128 << 10;
+
 /// Why a chunk could not be visited.
 pub(crate) enum VisitError {
     Engine(EngineError),
@@ -62,6 +66,11 @@ pub(crate) trait Visitor {
     /// first. It has enough after such a probe, or keeps nothing of it.
     fn next_probe(&mut self, _chunk_spans: u64) -> Option<u32> {
         None
+    }
+
+    /// Of [`Querier::walk_range`]: the widest gap that a read should bridge, given the store's.
+    fn request_bytes(&self, of_store: u64) -> u64 {
+        of_store
     }
 
     /// `Break`: it has enough.
@@ -178,7 +187,8 @@ impl Querier {
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
-        let rows = self.rows(tenant, meta);
+        let mut rows = self.rows(tenant, meta);
+        rows.request_bytes = visitor.request_bytes(rows.request_bytes);
         let outcome = async {
             let open = self.open_block(tenant, meta, &rows).await?;
             self.visit_rows(&rows, &open, (group, range), visitor, cost)

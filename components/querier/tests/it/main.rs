@@ -6,4 +6,5 @@ mod limited;
 mod lookup;
 mod pruning;
 mod rollups;
+mod splits;
 mod support;
