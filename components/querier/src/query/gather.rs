@@ -151,9 +151,12 @@ impl Querier {
             }
             breathe().await;
         }
-        let (mut cost, mut blocks) = (Cost::default(), Vec::new());
-        let holders = self.blocks_with(&view.tenant, &view.blocks, ids, &mut cost);
-        for (at, own) in holders.await? {
+        let holders = async || {
+            let mut cost = Cost::default();
+            (self.blocks_with(&view.tenant, &view.blocks, ids, &mut cost)).await
+        };
+        let mut blocks = Vec::new();
+        for (at, own) in self.gate().with_room(holders).await? {
             for (number, _) in in_both(ids, &own) {
                 places[number as usize] += 1;
             }

@@ -1,7 +1,7 @@
 //! Memory of the chunks that are looked at on a shard: taken before a chunk is opened, waited for when others have it.
 //!
 //! What a chunk needs is known when it has been looked at. What is taken beforehand is what the last ones needed by span; what a chunk
-//! needs beyond that it takes on the way, and fails, to be tried again, if there is none.
+//! needs beyond that it takes on the way. If there is none, its job runs again while fewer chunks are open, and at last one at a time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,9 +12,18 @@ use std::task::{Context, Poll, Waker};
 use vivace_columns::Room;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 
+use crate::Error;
 use crate::limits::{
     BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST, SHARE_BYTES_PER_SPAN,
 };
+
+/// Chunks that may be open while a job runs for the second time, and for the third.
+const OPEN_DURING_RERUN: [usize; 2] = [4, 1];
+
+/// A further chunk must leave one in so many bytes of a shard's memory, up to `HEADROOM_BYTES`, for what grows without waiting: open
+/// chunks, and the results of jobs.
+const HEADROOM_SHARE: u64 = 16;
+const HEADROOM_BYTES: u64 = 64 << 20;
 
 /// Lets chunks in; one for each shard.
 pub(crate) struct Gate {
@@ -25,6 +34,10 @@ pub(crate) struct Gate {
     next: Cell<u64>,
     /// What recent chunks took by span.
     bytes_per_span: Cell<u64>,
+    /// Chunks so far that were let in beside others.
+    crowded: Cell<u64>,
+    /// Jobs that run again, by their place in `OPEN_DURING_RERUN`.
+    reruns: [Cell<usize>; 2],
 }
 
 impl Default for Gate {
@@ -34,6 +47,8 @@ impl Default for Gate {
             waiting: RefCell::default(),
             next: Cell::new(0),
             bytes_per_span: Cell::new(BYTES_PER_SPAN_AT_FIRST),
+            crowded: Cell::new(0),
+            reruns: Default::default(),
         }
     }
 }
@@ -55,7 +70,8 @@ impl Gate {
             number: None,
         };
         let charge = poll_fn(|context| turn.poll(spans, context)).await;
-        self.open.set(self.open.get() + 1);
+        let others = self.open.replace(self.open.get() + 1);
+        self.crowded.update(|count| count + u64::from(others > 0));
         Rc::new(ChunkRoom {
             gate: Rc::clone(self),
             spans,
@@ -63,6 +79,32 @@ impl Gate {
             used: Cell::new(0),
             most: Cell::new(0),
         })
+    }
+
+    /// Runs a job, and again with fewer open chunks if it has found no memory while several were open.
+    pub(crate) async fn with_room<T>(
+        self: &Rc<Self>,
+        job: impl AsyncFn() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut reruns = Vec::new();
+        loop {
+            let (open, crowded) = (self.open.get(), self.crowded.get());
+            let outcome = job().await;
+            let lacks_room = matches!(outcome, Err(Error::Memory { .. } | Error::JobOutput { .. }));
+            let was_crowded = open > 0 || self.open.get() > 0 || self.crowded.get() > crowded;
+            match self.reruns.get(reruns.len()) {
+                Some(count) if lacks_room && was_crowded => reruns.push(Rerun::new(self, count)),
+                _ => return outcome,
+            }
+            // What a job reads before its first chunk needs room too.
+            drop(self.enter(0).await);
+        }
+    }
+
+    /// Whether as many chunks are open as the jobs that run again allow.
+    fn is_full(&self) -> bool {
+        let mut limits = self.reruns.iter().zip(OPEN_DURING_RERUN);
+        limits.any(|(count, most)| count.get() > 0 && self.open.get() >= most)
     }
 
     fn wake_next(&self) {
@@ -79,6 +121,26 @@ impl Gate {
     }
 }
 
+/// Counts a job that runs again.
+struct Rerun<'g> {
+    gate: &'g Gate,
+    count: &'g Cell<usize>,
+}
+
+impl<'g> Rerun<'g> {
+    fn new(gate: &'g Gate, count: &'g Cell<usize>) -> Self {
+        count.update(|count| count + 1);
+        Self { gate, count }
+    }
+}
+
+impl Drop for Rerun<'_> {
+    fn drop(&mut self) {
+        self.count.update(|count| count - 1);
+        self.gate.wake_next();
+    }
+}
+
 /// A place among those who wait.
 struct Turn<'g> {
     gate: &'g Gate,
@@ -89,13 +151,18 @@ impl Turn<'_> {
     fn poll(&mut self, spans: u64, context: &mut Context<'_>) -> Poll<Charge> {
         let mut waiting = self.gate.waiting.borrow_mut();
         let first = waiting.front().map(|(number, _)| *number);
-        if first.is_none() || first == self.number {
+        if (first.is_none() || first == self.number) && !self.gate.is_full() {
             let wanted = spans.saturating_mul(self.gate.bytes_per_span.get());
-            let taken = match try_charge(wanted, Kind::Query) {
+            let headroom = match self.gate.open.get() {
+                0 => 0,
+                _ => (vivace_shards::memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES),
+            };
+            let taken = match try_charge(wanted.saturating_add(headroom), Kind::Query) {
                 Err(_) if self.gate.open.get() == 0 => Ok(charge(0, Kind::Query)),
                 other => other,
             };
-            if let Ok(taken) = taken {
+            if let Ok(mut taken) = taken {
+                taken.shrink_to(wanted);
                 if self.number.take().is_some() {
                     waiting.pop_front();
                 }
@@ -167,11 +234,8 @@ impl Drop for ChunkRoom {
         self.gate.learn(self.spans, self.most.get());
         let open = self.gate.open.get();
         self.gate.open.set(open.saturating_sub(1));
-        let given_back = self.charge.get_mut().bytes();
         self.charge.get_mut().shrink_to(0);
-        if given_back > 0 || open == 1 {
-            self.gate.wake_next();
-        }
+        self.gate.wake_next();
     }
 }
 
@@ -187,6 +251,7 @@ mod tests {
     use std::cell::RefCell;
     use std::rc::Rc;
 
+    use futures_util::future::try_join_all;
     use vivace_shards::memory::{Kind, try_charge, used};
     use vivace_shards::runtime::{Config, run};
     use vivace_shards::{Class, spawn};
@@ -247,6 +312,36 @@ mod tests {
             assert!(!alone.grow(1));
             drop(others);
             assert!(alone.grow(1));
+        });
+    }
+
+    #[test]
+    fn jobs_that_fit_alone_do_not_fail_for_each_other() {
+        on_a_shard(|| async {
+            let (gate, tries) = (Rc::new(Gate::default()), Cell::new(0));
+            // Far more than a chunk of its size is expected to need.
+            let chunk = async |bytes: u64| {
+                let room = gate.enter(0).await;
+                vivace_shards::yield_now().await;
+                let has_room = room.grow(bytes);
+                vivace_shards::yield_now().await;
+                let why = "no room".to_owned();
+                has_room.then_some(()).ok_or(Error::JobOutput { why })
+            };
+            let job = async |chunks: usize, bytes: u64| {
+                let attempt = async || {
+                    tries.update(|count| count + 1);
+                    try_join_all((0..chunks).map(|_| chunk(bytes))).await
+                };
+                gate.with_room(attempt).await
+            };
+            let jobs = (0..12).map(|number| job(1 + number % 3, LIMIT / 2));
+            assert!(try_join_all(jobs).await.is_ok());
+            assert!(tries.take() > 12);
+            // Another try would not help.
+            assert!(job(1, LIMIT).await.is_err());
+            assert_eq!((tries.get(), used()), (1, 0));
+            assert!(gate.reruns.iter().all(|count| count.get() == 0));
         });
     }
 

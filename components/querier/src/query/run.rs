@@ -41,6 +41,11 @@ impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
+        let once = async || self.run_once(job, source.clone()).await;
+        self.gate().with_room(once).await
+    }
+
+    async fn run_once(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
         if let Source::Ids {
             range,
             blocks,
