@@ -13,6 +13,7 @@ pub const SERVICE_NAME: &str = "service.name";
 pub struct Entry<'t> {
     /// The position of its resource in the trace.
     pub resource: usize,
+    pub service: Option<&'t str>,
     pub scope: Option<&'t InstrumentationScope>,
     pub span: &'t Span,
 }
@@ -21,9 +22,12 @@ pub struct Entry<'t> {
 pub fn entries(trace: &Trace) -> impl Iterator<Item = Entry<'_>> {
     let resources = trace.resource_spans.iter().enumerate();
     resources.flat_map(|(resource, spans)| {
+        let service = spans.resource.as_ref();
+        let service = service.and_then(|resource| text(&resource.attributes, SERVICE_NAME));
         spans.scope_spans.iter().flat_map(move |scope| {
             scope.spans.iter().map(move |span| Entry {
                 resource,
+                service,
                 scope: scope.scope.as_ref(),
                 span,
             })
