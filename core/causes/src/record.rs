@@ -393,6 +393,7 @@ impl Recorder {
             timing.logs.add(&product(weight, log));
             timing.log_squares.add(&product(weight, log * log));
             timing.failed.add(&failed.into());
+            timing.failed_squares.add(&product(weight, failed));
             timing.request_time.add(&product(weight, request_time));
             timing.histogram.observe(open.largest, weight);
             timing.slowest.offer(open.largest, trace);

@@ -10,6 +10,8 @@ use crate::sums::{Examples, Sum, ratio};
 use crate::{breakdown, describe, score};
 
 const SECOND: f64 = 1e9;
+/// Without a cause, the message still says if requests take so many times as long.
+const LONGER: f64 = 1.25;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -161,6 +163,12 @@ fn report(compared: &Compared<'_>, truncated: bool) -> Report {
             ),
         ),
     };
+    if has_enough && causes.is_empty() && durations[1] > LONGER * durations[0] {
+        let [before, after] = durations.map(describe::duration);
+        message += &format!(
+            " But the average request takes {after} instead of {before}. The mix of requests, the order of calls or new operations may explain that; see the critical path."
+        );
+    }
     let [before, after] = compared.incomplete;
     if before > 0 || after > 0 {
         message += &format!(" Left out {after} incomplete traces and {before} of the baseline.");

@@ -9,6 +9,8 @@ use crate::sums::{Calls, Requests, Sum, Timing, UNIT, Weights, ratio};
 const USUAL_ROOTLESS: f64 = 0.1;
 /// If less of the observed traffic has a root operation of the baseline, root operations are ignored.
 const LEAST_COMMON: f64 = 0.1;
+/// A stratum with fewer traces on a side says little.
+const FEW_TRACES: u64 = 5;
 /// Traces with a higher typical weight are a sample.
 const SAMPLED: f64 = 1.5 * UNIT;
 
@@ -29,6 +31,7 @@ impl<'s, K, V> Row<'s, K, V> {
 /// Two summaries side by side, without the strata of incomplete traces. Rows are sorted by key.
 pub(crate) struct Compared<'s> {
     pub summaries: [&'s Summary; 2],
+    strata: Vec<&'s Stratum>,
     pub requests: Vec<[Requests; 2]>,
     pub timings: Vec<Row<'s, Group, Timing>>,
     pub calls: Vec<Row<'s, Link, Calls>>,
@@ -95,6 +98,7 @@ impl<'s> Compared<'s> {
         }
         Self {
             summaries,
+            strata: strata.keys().copied().collect(),
             requests,
             timings: rows(Table::pair(summaries.map(|one| &one.timings)), &strata),
             calls: rows(Table::pair(summaries.map(|one| &one.calls)), &strata),
@@ -103,17 +107,26 @@ impl<'s> Compared<'s> {
         }
     }
 
-    /// Summaries with one stratum, if the sides have hardly any in common: a query compares two endpoints, or a root was renamed.
+    /// Summaries in which strata have become one: all, if the sides have hardly any in common, as when a query compares two endpoints;
+    /// or else the rare ones, if they are much of both sides, as when the names of roots contain free text.
     pub fn pooled(&self) -> Option<[Summary; 2]> {
-        let mut common = 0_u128;
-        for [baseline, observed] in &self.requests {
-            if baseline.weights.sum > 0 {
-                common.add(&observed.weights.sum);
+        let is_few = |requests: &Requests| requests.weights.traces < FEW_TRACES;
+        let share = |side: usize, is_chosen: &dyn Fn(&[Requests; 2]) -> bool| {
+            let mut sum = 0_u128;
+            for sides in self.requests.iter().filter(|sides| is_chosen(sides)) {
+                sum.add(&sides[side].weights.sum);
             }
-        }
-        if ratio(common, self.totals[1].weights.sum) >= LEAST_COMMON {
+            ratio(sum, self.totals[side].weights.sum)
+        };
+        let is_rare = |sides: &[Requests; 2]| sides.iter().all(is_few);
+        let pools_all = share(1, &|sides| !is_few(&sides[0])) < LEAST_COMMON;
+        if !pools_all && share(0, &is_rare).min(share(1, &is_rare)) < LEAST_COMMON {
             return None;
         }
+        let stratum = |at: usize| match pools_all || is_rare(&self.requests[at]) {
+            true => Stratum::default(),
+            false => self.strata[at].clone(),
+        };
         // The sides may have lost different rows, which would look like other numbers of calls.
         let has_all_calls = !self.summaries.iter().any(|summary| summary.is_cut());
         Some([0, 1].map(|side| {
@@ -122,19 +135,19 @@ impl<'s> Compared<'s> {
                 sites: self.summaries[side].sites.clone(),
                 ..Summary::default()
             };
-            pooled.requests.add(Stratum::default(), &self.totals[side]);
+            for (at, sides) in self.requests.iter().enumerate() {
+                pooled.requests.add(stratum(at), &sides[side]);
+            }
             for row in &self.timings {
                 if let Some(timing) = row.sides[side] {
-                    pooled
-                        .timings
-                        .add((row.key.clone(), Stratum::default()), timing);
+                    let key = (row.key.clone(), stratum(row.stratum));
+                    pooled.timings.add(key, timing);
                 }
             }
             for row in self.calls.iter().filter(|_| has_all_calls) {
                 if let Some(calls) = row.sides[side] {
-                    pooled
-                        .calls
-                        .add((row.key.clone(), Stratum::default()), calls);
+                    let key = (row.key.clone(), stratum(row.stratum));
+                    pooled.calls.add(key, calls);
                 }
             }
             pooled

@@ -102,6 +102,8 @@ sums! {
         log_squares: u128,
         /// Of the share of each trace's spans in which an error begins.
         failed: u128,
+        /// The same with the squares of the weights.
+        failed_squares: u128,
         /// Of the durations of the traces.
         request_time: u128,
         /// Of each trace's largest value.

@@ -1,14 +1,15 @@
 //! Tests each group for more time, each operation for more errors, and each parent for more calls.
 
+mod counts;
 mod new_calls;
 
 use std::collections::BTreeMap;
 
 use crate::report::FindingType;
-use crate::statistics::{Events, Sample, difference_of_counts, difference_of_logs, p_value};
+use crate::statistics::{Events, Sample, difference_of_logs, p_value};
 use crate::strata::{Compared, Row};
-use crate::summary::{CLIENT, Group, Link, Operation, Role};
-use crate::sums::{BUCKETS, Calls, Examples, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio};
+use crate::summary::{CLIENT, Group, Operation, Role};
+use crate::sums::{BUCKETS, Examples, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio};
 
 /// The probability of reporting a change where there is none, over all tests.
 const FALSE_ALARMS: f64 = 0.025;
@@ -16,6 +17,8 @@ const FALSE_ALARMS: f64 = 0.025;
 const NOTABLE_Z: f64 = 2.5;
 /// About 10 %.
 const LEAST_SHIFT: f64 = 0.1;
+/// The standard deviation by which the logarithm of a healthy latency differs between two ranges, however many traces they have.
+const DRIFT: f64 = 0.035;
 /// Of the duration of the requests that have the operation.
 const LEAST_ADDED_SHARE: f64 = 0.02;
 const LEAST_ADDED_ERRORS: f64 = 0.005;
@@ -102,15 +105,7 @@ pub(crate) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
         .timings
         .chunk_by(|a, b| a.key.operation == b.key.operation);
     all.extend(operations.filter_map(|rows| errors(compared, rows)));
-    let mut spans = SpanCounts::new();
-    for row in &compared.calls {
-        let sums = spans.entry((&row.key.child, row.stratum)).or_default();
-        for (sum, side) in sums.iter_mut().zip(row.sides) {
-            sum.add(&side.map_or(0, |calls| calls.calls));
-        }
-    }
-    let links = compared.calls.chunk_by(|a, b| a.key == b.key);
-    all.extend(links.filter_map(|rows| calls(compared, rows, &spans)));
+    all.extend(counts::gather(compared));
     all
 }
 
@@ -239,6 +234,9 @@ fn time<'s>(
             shift = shift.max(of_tail);
         }
     }
+    if !is_tail {
+        cautious_z *= difference.error / difference.error.hypot(DRIFT);
+    }
     // An outlier in the baseline can hide the change from the arithmetic means.
     let values = match means[1] - means[0] < (typicals[1] - typicals[0]) / 2.0 {
         true => typicals,
@@ -279,6 +277,7 @@ fn time<'s>(
 struct Failures {
     weights: [Weights; 2],
     failed: [u128; 2],
+    failed_squares: [u128; 2],
 }
 
 impl Failures {
@@ -287,12 +286,24 @@ impl Failures {
             if let Some(timing) = timing {
                 self.weights[side].add(&timing.weights);
                 self.failed[side].add(&timing.failed);
+                self.failed_squares[side].add(&timing.failed_squares);
             }
         }
     }
 
     fn share(&self, side: usize) -> f64 {
         ratio(self.failed[side], self.weights[side].sum)
+    }
+
+    /// A sampler that keeps all failed traces tells their share better than `size` says. That counts only for the observed side,
+    /// where failures that a sample has missed cannot raise a false alarm.
+    fn observed_size(&self, size: f64) -> f64 {
+        let (weight, share) = (self.weights[1].sum as f64, self.share(1));
+        let of_failed = ratio(self.failed_squares[1], self.failed[1]);
+        match of_failed >= 1.0 {
+            true => size.max(weight / ((1.0 - share).max(0.0) * of_failed + share * weight / size)),
+            false => size,
+        }
     }
 }
 
@@ -320,7 +331,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
                 [stratum.share(0), stratum.share(1)],
                 stratum.weights[1].sum as f64,
             );
-            events.add(sizes, shares);
+            events.add([sizes[0], stratum.observed_size(sizes[1])], shares);
             failed = [0, 1].map(|side| failed[side] + shares[side] * weight);
             calls += weight;
         }
@@ -370,88 +381,6 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         z,
         cautious_z: z,
         is_relevant: rise >= LEAST_ADDED_ERRORS,
-        excess: 0.0,
-    })
-}
-
-/// The weight of an operation's spans in a stratum, on each side.
-type SpanCounts<'s> = BTreeMap<(&'s Operation, usize), [u128; 2]>;
-
-/// Calls count only as far as they outgrow those of their parent, so an N+1 is found where it begins, and not in all spans below.
-fn calls<'s>(
-    compared: &Compared<'s>,
-    rows: &[Row<'s, Link, Calls>],
-    spans: &SpanCounts<'s>,
-) -> Option<Evidence<'s>> {
-    let link = rows.first()?.key;
-    let parent = link.parent.as_ref()?;
-    let (mut samples, mut examples, none) = (Vec::new(), Examples::default(), Calls::default());
-    let (mut counts, mut requests) = ([0.0_f64; 2], 0.0_f64);
-    let (mut added, mut request_time) = (0.0_f64, 0.0);
-    for row in rows {
-        let stratum = &compared.requests[row.stratum];
-        let weights = stratum.each_ref().map(|side| &side.weights);
-        let parents = spans
-            .get(&(parent, row.stratum))
-            .copied()
-            .unwrap_or_default();
-        let Some(sizes) = compared.sizes(weights).filter(|_| !parents.contains(&0)) else {
-            continue;
-        };
-        let growth = ratio(parents[1], weights[1].sum) / ratio(parents[0], weights[0].sum);
-        let growth = if *parent == link.child {
-            1.0
-        } else {
-            growth.max(1.0)
-        };
-        let sides = row.sides.map(|side| side.unwrap_or(&none));
-        let pair = [(0_usize, 1.0), (1, growth)].map(|(side, scale)| {
-            let mean = ratio(sides[side].calls, weights[side].sum) / scale;
-            let squares = ratio(sides[side].squares, weights[side].sum) / (scale * scale);
-            Sample::new(sizes[side], mean, squares)
-        });
-        let weight = weights[1].sum as f64;
-        let duration = ratio(sides[1].time, sides[1].calls);
-        added += (pair[1].mean - pair[0].mean) * growth * weight * duration;
-        request_time += weight * ratio(stratum[0].time, weights[0].sum);
-        counts = [0, 1].map(|side| counts[side] + pair[side].mean * weight);
-        requests += weight;
-        examples.add(&sides[1].most);
-        samples.push(pair);
-    }
-    let is_constant =
-        |[a, b]: &[Sample; 2]| a.variance + b.variance + (a.mean - b.mean).abs() < 1e-9;
-    let size = |side: usize| samples.iter().map(|pair| pair[side].size).sum::<f64>();
-    if size(0).min(size(1)) < 5.0 || samples.iter().all(is_constant) {
-        return None;
-    }
-    let difference = difference_of_counts(&samples);
-    let values = counts.map(|count| count / requests);
-    let certain = 1.0 - 2.0 * difference.error / difference.value.max(2.0 * difference.error);
-    let shift = ((0.5 + values[1]) / (0.5 + values[0])).ln().max(0.0) * certain;
-    let (z, cautious_z) = match shift >= LEAST_SHIFT {
-        true => (difference.z, difference.cautious_z),
-        false => (0.0, 0.0),
-    };
-    let per_request = compared.per_request(1, added.max(0.0));
-    Some(Evidence {
-        kind: FindingType::CallCount,
-        operation: &link.child,
-        group: None,
-        parent: Some(parent),
-        peer: "",
-        blamed: &parent.service,
-        shift,
-        values,
-        added: per_request,
-        impact: per_request,
-        calls: counts[1],
-        is_tail: false,
-        is_new: false,
-        examples,
-        z,
-        cautious_z,
-        is_relevant: added > LEAST_ADDED_SHARE * request_time,
         excess: 0.0,
     })
 }

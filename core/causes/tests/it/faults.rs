@@ -272,3 +272,37 @@ fn traces_that_always_lack_a_span_are_compared() {
     assert_eq!((report.traces, report.incomplete_traces), (500, 0));
     assert_eq!(first(&report), Some(("bank", Errors)));
 }
+
+#[test]
+fn a_renamed_operation_is_a_cause_only_if_it_is_slower() {
+    let traffic = Traffic::of(1000);
+    let renamed = Traffic {
+        renamed: "bank",
+        ..traffic.clone()
+    };
+    let report = compare(&traffic, &renamed, 1);
+    assert_eq!(report.status, Status::Unchanged, "{:?}", report.causes);
+    let report = compare(&traffic, &renamed.with(&[Fault::Slow("bank", 80.0)]), 1);
+    assert_eq!(first(&report), Some(("bank", CallCount)), "{report:?}");
+    let added = report.causes[0].findings[0].added_seconds;
+    assert!((0.02..0.028).contains(&added), "{report:?}");
+}
+
+#[test]
+fn roots_that_each_have_a_name_of_their_own_are_compared_together() {
+    let traffic = Traffic {
+        has_slugs: true,
+        ..Traffic::of(500)
+    };
+    assert_eq!(compare(&traffic, &traffic, 1).status, Status::Unchanged);
+    let report = compare(&traffic, &traffic.with(&[Fault::Slow("bank", 80.0)]), 1);
+    assert_eq!(first(&report), Some(("bank", SelfTime)), "{report:?}");
+}
+
+#[test]
+fn errors_are_found_in_a_small_sample_that_has_all_of_them() {
+    let failing = sampled(1500).with(&[Fault::Errors("bank")]);
+    let reports = (0..5).map(|seed| compare(&sampled(5000), &failing, seed));
+    let found = reports.filter(|report| first(report) == Some(("bank", Errors)));
+    assert!(found.count() >= 4);
+}

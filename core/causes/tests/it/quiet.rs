@@ -85,6 +85,21 @@ fn a_recovery_is_no_change() {
 }
 
 #[test]
+fn longer_requests_without_a_cause_are_mentioned() {
+    let mixed = |mix| Traffic {
+        mix,
+        ..Traffic::of(500)
+    };
+    let [carts, payments] = [[0.8, 0.1, 0.1], [0.1, 0.1, 0.8]].map(mixed);
+    let is_mentioned = |baseline: &Traffic, observed: &Traffic| {
+        let report = compare(baseline, observed, 1);
+        assert_eq!(report.status, Status::Unchanged, "{:?}", report.causes);
+        report.message.contains("But the average request takes")
+    };
+    assert!(is_mentioned(&carts, &payments) && !is_mentioned(&payments, &carts));
+}
+
+#[test]
 fn cut_traces_are_left_out_and_counted() {
     let report = compare(
         &Traffic::of(300),

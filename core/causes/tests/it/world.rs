@@ -63,6 +63,10 @@ pub struct Traffic {
     pub cut: f64,
     /// Beside its call the root has a span "filter", which ends last and so has all critical time.
     pub has_filter: bool,
+    /// The server span of this service has another name.
+    pub renamed: &'static str,
+    /// The name of the root of a payment has a random word in it.
+    pub has_slugs: bool,
     /// Only traces that last so many nanoseconds are recorded.
     pub durations: Range<u64>,
 }
@@ -77,6 +81,8 @@ impl Traffic {
             noise: 0.01,
             cut: 0.0,
             has_filter: false,
+            renamed: "",
+            has_slugs: false,
             durations: 0..u64::MAX,
         }
     }
@@ -296,7 +302,16 @@ impl Trace<'_> {
             time += 100.0;
         }
         let (root, first) = ENTRIES[self.entry];
-        let name = if service == "web" { root } else { "handle" };
+        let slug;
+        let name = match service {
+            "web" if self.traffic.has_slugs && self.entry == 2 => {
+                slug = format!("{root}/{}", self.random.u32(..));
+                slug.as_str()
+            }
+            "web" => root,
+            _ if service == self.traffic.renamed => "serve",
+            _ => "handle",
+        };
         let own = self.begin(process, parent, (name, SERVER), time);
         let failures = if self.has(Fault::Errors(service)) {
             0.2
