@@ -85,11 +85,15 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
   const long = limits.filter(Boolean).join(' and ')
   const middle = Math.round((found.start + found.end) / 2)
   const halves = writeBox({ from: middle, to: found.end, low: 0, high: 0 })
+  // The heading and the list say the rest.
+  const remarks = found.message
+    .replace(/^Compared .*? baseline\./, '')
+    .replace(`The most likely cause is ${found.causes[0]?.service}.`, '')
   return (
     <section class="card verdict">
       <div role="status">
         <h2>{headline(found)}</h2>
-        <p class="muted">{found.message}</p>
+        <p class="muted">{remarks}</p>
       </div>
       <dl>
         <dt>

@@ -12,7 +12,9 @@ export function Coverage(): VNode | null {
     restricted.value && 'Your access policy shows only some spans of this tenant; all figures cover those.',
     unsampled && 'Before sampling: every span of the last minutes, whether it is kept or dropped.',
     weighted &&
-      'Counts, rates and percentiles are estimates: each stored span counts by its sampling weight.',
+      (route.value.view === 'causes' && sampled.value
+        ? 'Recent traces are read before sampling; older ones count by their sampling weight.'
+        : 'Counts, rates and percentiles are estimates: each stored span counts by its sampling weight.'),
     estimated && !weighted && 'Counts, rates and percentiles are estimated from a sample of the spans.',
     sampled.value && !unsampled && !weighted && 'This tenant is sampled, and counts cover stored spans only.',
     ((sampled.value && !unsampled) || weighted) &&

@@ -81,6 +81,9 @@ export interface Spans<T> extends Answer {
 
 type Detailed = Omit<OtlpSpan, 'status'> & {
   statusMessage?: string
+  /** Only if the answer has cut them. */
+  statusMessageSize?: number
+  nameSize?: number
   resource?: { attributes?: OtlpAttribute[] }
   scope?: { name?: string; version?: string; attributes?: OtlpAttribute[] }
   omitted?: Record<string, number>
@@ -104,8 +107,18 @@ function readDetails(
   traceId: string,
   { status, resource = {}, scope = {}, ...row }: Row & Detailed,
 ): SpanDetails[] {
+  // The server gives their ranges under these keys. They are no text that a search for an attribute would find.
+  const long = [
+    { key: 'span:name', value: { bytesValue: row.name }, size: row.nameSize ?? 0 },
+    {
+      key: 'span:statusMessage',
+      value: { bytesValue: row.statusMessage ?? '' },
+      size: row.statusMessageSize ?? 0,
+    },
+  ].filter(({ size }) => size > 0)
   const span: OtlpSpan = {
     ...row,
+    attributes: [...long, ...(row.attributes ?? [])],
     traceId,
     status: { code: `STATUS_CODE_${status.toUpperCase()}`, message: row.statusMessage ?? '' },
   }
