@@ -147,7 +147,7 @@ test('a long conversation shows each message once, from a small part of its byte
   expect(said).toEqual(['Be brief.', ...turns.flat()])
   // The prompts have 4 MB.
   expect((await Promise.all(bodies)).reduce((a, b) => a + b)).toBeLessThan(800_000)
-  await page.getByRole('button', { name: '2. chat model-x' }).click()
+  await page.getByRole('button', { name: '2. chat model-x', exact: true }).click()
   await side(page).getByText('Answer 2.').waitFor()
 })
 
