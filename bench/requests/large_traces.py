@@ -87,6 +87,7 @@ def export(service: str, spans: Iterable[bytes]) -> bytes:
 class Client:
     def __init__(self, otlp: str, query: str, tenant: str) -> None:
         self.otlp, self.query, self.tenant = otlp, query, tenant
+        self.sent = 0
 
     def call(self, url: str, body: bytes | None = None) -> bytes:
         """Retries after 429 and 503, for up to two minutes."""
@@ -106,6 +107,7 @@ class Client:
     def send(self, body: bytes) -> None:
         answer = self.call(f"{self.otlp}/v1/traces", body)
         check(len(answer) <= 2, f"spans were rejected: {answer!r}")
+        self.sent += 1
 
     def get(self, trace: bytes, route: str, **parameters: object) -> Any:
         answer = json.loads(self.call(f"{self.query}/api/v2/traces/{trace.hex()}{route}?{urllib.parse.urlencode(parameters)}"))
@@ -138,13 +140,14 @@ def start(arguments: argparse.Namespace, tenant: str, config: Config) -> tuple[V
     return server, Client(f"http://127.0.0.1:{server.otlp_port}", f"http://127.0.0.1:{server.port}", tenant)
 
 
-def wait_for_blocks(server: Vivace) -> None:
+def wait_for_blocks(server: Vivace, client: Client) -> None:
     def is_flushed() -> bool:
         metrics = server.call("/metrics")[1]
-        ends, commits = (dict(re.findall(rf'vivace_ingest_log_{name}_offset{{.*partition="(\d+)".*}} (\S+)', metrics)) for name in ("end", "committed"))
-        return all(end in ("0", commits.get(partition)) for partition, end in ends.items()) and not any(BLOCKS.glob("*/*/meta.fresh.json"))
+        samples = (r"end_offset{.*}", r'committed_offset{.*group="live-store".*}')
+        ends, commits = (sum(map(float, re.findall(rf"vivace_ingest_log_{sample} (\S+)", metrics))) for sample in samples)
+        # Each request is at least one record. The gauges lag.
+        return commits == ends >= client.sent and not any(BLOCKS.glob("*/*/meta.fresh.json"))
 
-    time.sleep(1)
     wait_for("blocks", is_flushed)
 
 
@@ -179,7 +182,7 @@ def job(arguments: argparse.Namespace) -> None:
     spans = job_spans(trace, arguments.spans)
     for _ in range(arguments.blocks):
         client.send(export("importer", itertools.islice(spans, -(-arguments.spans // arguments.blocks))))
-        wait_for_blocks(server)
+        wait_for_blocks(server, client)
     server.stop()
     server, client = start(arguments, "job", config)
     before = server.rss()
@@ -221,7 +224,7 @@ def conversation(arguments: argparse.Namespace) -> None:
         rest = named("chat large") + attribute("gen_ai.request.model", "large") + attribute("gen_ai.input.messages", prompt)
         client.send(export("agent", [span(trace, turn + 2, 1, turn * 1000, 900, rest)]))
     client.send(export("agent", [span(trace, 1, 0, 0, arguments.turns * 1000, named("conversation"))]))
-    wait_for_blocks(server)
+    wait_for_blocks(server, client)
     sent, blocks = sum(map(len, prompts.values())), blocks_of("conversation")
     stored = sum(file.stat().st_size for block in blocks for file in block.iterdir())
     row(f"{arguments.turns} turns, {sent / 1e6:.1f} MB: all objects of its {len(blocks)} blocks", f"{stored / 1e6:.2f} MB, 1/{sent / stored:.1f}")
