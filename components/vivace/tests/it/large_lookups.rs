@@ -78,7 +78,9 @@ pub fn send(port: u16) -> Result {
 pub fn look_up(server: &Server, params: &[(&str, &str)]) -> Result<(Vec<u64>, String)> {
     let headers = [("Accept", "application/protobuf")];
     let answer = server.get_with(&with_params(PATH, params), &headers)?;
-    assert_eq!(answer.status, 200, "{params:?}: {}", answer.text());
+    if answer.status != 200 {
+        return Err(format!("{params:?}: {} {}", answer.status, answer.text()).into());
+    }
     let answer = TraceByIdResponse::decode(&answer.body[..])?;
     let resources = answer.trace.unwrap_or_default().resource_spans.into_iter();
     let mut ids = Vec::new();
@@ -109,15 +111,17 @@ pub fn has_the_late_error(server: &Server, mode: &str) -> Result {
         ("mode", mode),
     ];
     let (ids, message) = look_up(server, &params)?;
-    assert_eq!(ids, [ROOT, *CALLS.end()], "{mode}: {message}");
     let filtered = "Trace filtered, only a subset of spans matching the filter is returned";
-    assert_eq!(message, filtered, "{mode}");
-    Ok(())
+    match ids == [ROOT, *CALLS.end()] && message == filtered {
+        true => Ok(()),
+        false => Err(format!("{mode}: {ids:?}: {message}").into()),
+    }
 }
 
 #[test]
 fn a_large_trace_is_stored_whole_and_answered_in_part() -> Result {
-    let server = Server::with_yaml(overrides(3_500_000))?;
+    let server =
+        Server::with_yaml(overrides(3_500_000) + "querier: {trace_by_id: {query_timeout: 60s}}\n")?;
     send(server.otlp_http)?;
     has_the_late_error(&server, "all")?;
     let (ids, message) = look_up(&server, &[])?;

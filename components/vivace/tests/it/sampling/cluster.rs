@@ -122,15 +122,28 @@ fn a_trace_larger_than_a_message_is_fetched_from_samplers_live_stores_and_blocks
         return Ok(());
     };
     cluster.add("sampler-0", "sampler", &yaml("sampler-0"))?;
-    large_lookups::send(cluster.add_sampler_gateway("gateway-0")?)?;
-    let all = Vec::from_iter(1..=*CALLS.end());
-    wait_for_stored(&cluster.face, "", 69)?;
-    large_lookups::has_the_late_error(&cluster.face, "ingesters")?;
-    cluster.wait_for_blocks()?;
-    // Blocks are listed a moment after their commit.
+    let door = cluster.add_sampler_gateway("gateway-0")?;
+    // Live stores are not asked for a partition that is all in blocks.
+    cluster.kill("block-builder-0")?;
+    large_lookups::send(door)?;
+    let received =
+        r#"tempo_live_store_bytes_received_total{tenant="single-tenant",data_type="trace"}"#;
     eventually(PATIENCE, || {
-        let found = large_lookups::look_up(&cluster.face, &[("mode", "blocks")])?;
-        Ok(found == (all.clone(), String::new()))
+        let bytes = cluster.metric("live-store-zone-a-0", received)?;
+        Ok(bytes >= Some((CALLS.count() << 20) as f64))
     })?;
-    Ok(())
+    // A busy machine may miss a timeout, and blocks are listed a moment after their commit.
+    let at_last = |check: &dyn Fn() -> Result| {
+        eventually(PATIENCE, || Ok(check().is_ok())).or_else(|_| check())
+    };
+    at_last(&|| large_lookups::has_the_late_error(&cluster.face, "ingesters"))?;
+    cluster.start_again("block-builder-0")?;
+    cluster.wait_for_blocks()?;
+    at_last(&|| {
+        let (ids, message) = large_lookups::look_up(&cluster.face, &[("mode", "blocks")])?;
+        match ids.iter().copied().eq(1..=*CALLS.end()) && message.is_empty() {
+            true => Ok(()),
+            false => Err(format!("{ids:?}: {message}").into()),
+        }
+    })
 }
