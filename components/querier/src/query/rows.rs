@@ -26,6 +26,9 @@ use crate::lookup::Querier;
 const GAP_SPANS: u64 = 8192;
 const RUN_SPANS: u64 = 65_536;
 
+/// With no more traces, no page between theirs is read.
+const FEW_TRACES: usize = 8;
+
 impl Querier {
     /// The block's footer and indexes.
     pub(super) async fn opened(
@@ -84,6 +87,7 @@ impl Querier {
 /// many of these are needed it is that of a scan, whose columns are likely to be cached.
 pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range<u32>)> {
     let mut ranges = Vec::new();
+    let gap = if ids.len() > FEW_TRACES { GAP_SPANS } else { 0 };
     for (number, group) in open.row_groups().iter().enumerate() {
         let pages = group.rows_with_any(ids);
         if pages.is_empty() {
@@ -97,7 +101,7 @@ pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range
             match rows > 0 && (is_small || rows * SPARSE_ROWS_SHARE > chunk.len()) {
                 true => ranges.push((number, chunk)),
                 false => {
-                    let runs = runs_of(inside, |rows| spans_in(open, number, &rows));
+                    let runs = runs_of(inside, gap, |rows| spans_in(open, number, &rows));
                     ranges.extend(runs.into_iter().map(|rows| (number, rows)));
                 }
             }
@@ -106,15 +110,16 @@ pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range
     ranges
 }
 
-/// Joins those of some ascending pages that are near each other.
+/// Joins those of some ascending pages that have at most `gap` spans between them.
 fn runs_of(
     pages: impl Iterator<Item = Range<u32>>,
+    gap: u64,
     spans: impl Fn(Range<u32>) -> u64,
 ) -> Vec<Range<u32>> {
     let mut runs: Vec<Range<u32>> = Vec::new();
     for rows in pages {
         let is_near = |run: &Range<u32>| {
-            spans(run.end..rows.start) <= GAP_SPANS && spans(run.start..rows.end) <= RUN_SPANS
+            spans(run.end..rows.start) <= gap && spans(run.start..rows.end) <= RUN_SPANS
         };
         match runs.last_mut() {
             Some(run) if is_near(run) => run.end = rows.end,

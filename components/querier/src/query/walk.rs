@@ -31,6 +31,9 @@ use crate::{ObjectPart, ObjectReadError};
 /// block each time. A request costs about as much CPU time as these bytes.
 pub(super) const PARTIAL_GAP_BYTES: u64 = 128 << 10;
 
+/// About the spans of one page. A chunk with fewer takes room for as many, since it fetches and decodes whole pages.
+const PAGE_SPANS: u64 = 16_384;
+
 /// Why a chunk could not be visited.
 pub(crate) enum VisitError {
     Engine(EngineError),
@@ -217,7 +220,10 @@ impl Querier {
             group: group as u32,
             rows: range.clone(),
         };
-        let room = self.gate().enter(spans_in(open, group, &range)).await;
+        let all = 0..open.row_groups().get(group).map_or(0, |group| group.rows);
+        let page = spans_in(open, group, &all).min(PAGE_SPANS);
+        let spans = spans_in(open, group, &range).max(page);
+        let room = self.gate().enter(spans).await;
         rows.read_into(Some(Rc::clone(&room)));
         let memory = ChunkMemory {
             limit: CHUNK_BYTES,
