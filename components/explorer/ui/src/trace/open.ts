@@ -55,7 +55,9 @@ export async function openTrace(
   })
   const whole = lookUp(LARGE_BYTES).then(
     async (found) => (found.large ? ((await summarize()) ?? lookUp()) : found),
-    async (error: unknown) => (await asked) ?? Promise.reject(error),
+    // A lookup that the server has given up may be too large for it.
+    async (error: unknown) =>
+      (error instanceof ApiError && error.status > 0 && (await asked)) || Promise.reject(error),
   )
   return Promise.race([whole, large]).finally(() => clearTimeout(timer))
 }
