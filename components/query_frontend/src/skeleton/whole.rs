@@ -5,15 +5,16 @@ use std::collections::HashMap;
 use vivace_model::SpanBatch;
 use vivace_protocol::trace::Fragment;
 use vivace_shards::breathe;
-use vivace_shards::memory::{Charge, Kind, try_charge};
+use vivace_shards::memory::{self, Charge, Kind, try_charge};
 use vivace_skeleton::{Node, SpanKey};
 
 use super::{Picked, Refusal, Trace};
 use crate::mask::Redactor;
 use crate::source::TraceSourceError;
 
-/// Whole spans that are held at once: about so many bytes, and twice that at most, or else one span.
-const HELD_BYTES: usize = 16 << 20;
+/// Whole spans that are held at once: at least one, and about so many bytes or this share of the shard's memory.
+const HELD_BYTES: u64 = 16 << 20;
+const MEMORY_SHARE: u64 = 32;
 
 /// How much is read at once decides nothing about a page, so the sizes of hidden spans do not show in its length.
 #[derive(Default)]
@@ -68,13 +69,13 @@ impl WholeSpans {
                 None => places.push((row.place, row.key.into_iter().collect())),
             }
         }
-        let mut bytes = 0;
+        let mut room = HELD_BYTES.min(memory::limit() / MEMORY_SHARE).max(1) as usize;
         for (place, keys) in places {
-            if bytes >= HELD_BYTES {
+            if room == 0 {
                 break;
             }
-            let picked = trace.spans.pick(place, &keys, HELD_BYTES).await?;
-            bytes += picked.memory.bytes() as usize;
+            let picked = trace.spans.pick(place, &keys, room).await?;
+            room = room.saturating_sub(picked.memory.bytes() as usize);
             self.add(trace, picked, &keys).await?;
         }
         Ok(())

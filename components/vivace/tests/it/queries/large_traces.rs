@@ -96,7 +96,11 @@ fn read(server: &Server, ids: Range<u64>, between: impl FnOnce() -> Result) -> R
 #[test]
 fn a_trace_of_half_the_memory_is_read_whole() -> Result {
     const MEMORY: u64 = 256 << 20;
-    let server = Server::with_yaml(format!("memory: {{limit: 256MiB}}\n{LIMITS}"))?;
+    let settings = "memory: {limit: 256MiB}
+live_store: {flush_check_period: 500ms, max_trace_idle: 200ms, max_block_duration: 1s}";
+    // What is in which block would depend on timing.
+    let uncompacted = "    compaction: {compaction_disabled: true}";
+    let server = Server::with_yaml(format!("{settings}\n{LIMITS}{uncompacted}\n"))?;
     let start = unix_nanos() - 1_000_000_000;
     send(&server, start, 2..250)?;
     read(&server, 2..258, || {
