@@ -15,7 +15,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_shards::breathe;
 use vivace_traceql::{Intrinsic, Query};
 
-use super::plan::QueryPlan;
+use super::plan::{Kind, QueryPlan};
 use super::room::chunk_spans;
 use super::rows::row_ranges;
 use super::search::pipeline_plan;
@@ -45,6 +45,8 @@ impl Querier {
         let looked = plan.looked();
         // Each range finds the columns that the first has decoded, if they can stay until then.
         let for_all = ids.len() >= LISTED_TRACES && self.caches().has_room_for(view.block_bytes());
+        // Causes scan every chunk. Their many columns, cached once more page by page, would evict those of the scan.
+        let has_scanned = matches!(plan.kind, Kind::Causes(_));
         let (mut rest, mut count) = (&ids[..], FIRST_JOINED_TRACES);
         while let Some(ids) = rest
             .split_off(..count.min(rest.len()))
@@ -52,7 +54,7 @@ impl Querier {
         {
             let gathering = Gathering::new(ids, &looked, for_all, plan.mask.as_ref());
             gathering.add_live(view.live.iter()).await?;
-            self.add_blocks(view, &gathering, cost).await?;
+            self.add_blocks(view, &gathering, has_scanned, cost).await?;
             match gathering.show(visitor, cost).await? {
                 ControlFlow::Continue(next) => count = next,
                 ControlFlow::Break(()) => break,
@@ -65,6 +67,7 @@ impl Querier {
         &self,
         view: &TenantView,
         gathering: &Gathering<'_>,
+        has_scanned: bool,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let tenant = &view.tenant;
@@ -74,7 +77,12 @@ impl Querier {
             .map(async |(at, ids): (usize, Vec<TraceId>)| {
                 let (meta, mut cost) = (&view.blocks[at], Cost::default());
                 let open = self.opened(tenant, meta, &mut cost).await?;
-                Ok::<_, Error>((at as u32 + 1, meta, row_ranges(&open, &ids), cost))
+                Ok::<_, Error>((
+                    at as u32 + 1,
+                    meta,
+                    row_ranges(&open, &ids, has_scanned),
+                    cost,
+                ))
             })
             .buffer_unordered(BLOCKS_AT_ONCE);
         let blocks: Vec<_> = blocks.try_collect().await?;

@@ -58,7 +58,7 @@ impl Querier {
         let (mut cost, mut memory) = (Cost::default(), FoundMemory::default());
         let open = self.opened(tenant, meta, &mut cost).await?;
         let ids = &ids[..];
-        let mut found = stream::iter(row_ranges(&open, ids))
+        let mut found = stream::iter(row_ranges(&open, ids, false))
             .map(async |(group, rows)| {
                 let (traces, mut cost) = (Vec::new(), Cost::default());
                 let mut results = Results { plan, ids, traces };
@@ -84,8 +84,12 @@ impl Querier {
 }
 
 /// Row group and rows of the chunks that may have some traces, these ascending. A chunk is some neighboring pages of trace IDs. Where
-/// many of these are needed it is that of a scan, whose columns are likely to be cached.
-pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range<u32>)> {
+/// many of these are needed, or if the query `has_scanned` the block, it is that of a scan, whose columns are likely to be cached.
+pub(super) fn row_ranges(
+    open: &OpenBlock,
+    ids: &[TraceId],
+    has_scanned: bool,
+) -> Vec<(usize, Range<u32>)> {
     let mut ranges = Vec::new();
     let gap = if ids.len() > FEW_TRACES { GAP_SPANS } else { 0 };
     for (number, group) in open.row_groups().iter().enumerate() {
@@ -98,7 +102,7 @@ pub(super) fn row_ranges(open: &OpenBlock, ids: &[TraceId]) -> Vec<(usize, Range
             let inside = pages.iter().map(clip).filter(|rows| !rows.is_empty());
             let rows: usize = inside.clone().map(|rows| rows.len()).sum();
             let is_small = spans_in(open, number, &chunk) <= UNSPLIT_CHUNK_SPANS;
-            match rows > 0 && (is_small || rows * SPARSE_ROWS_SHARE > chunk.len()) {
+            match rows > 0 && (has_scanned || is_small || rows * SPARSE_ROWS_SHARE > chunk.len()) {
                 true => ranges.push((number, chunk)),
                 false => {
                     let runs = runs_of(inside, gap, |rows| spans_in(open, number, &rows));
