@@ -55,9 +55,15 @@ fn of_service(service: &str, spans: Vec<Span>) -> ResourceSpans {
     }
 }
 
-/// Makes the changes in the trace as it is, with its order and its duplicates.
+/// Makes the changes in the trace as it is, with its duplicates.
 async fn apply(answer: &mut TraceByIdResponse, pruning: &Pruning) {
     let trace = answer.trace.as_mut().unwrap();
+    // The order of a batch.
+    for resource in &mut trace.resource_spans {
+        for scope in &mut resource.scope_spans {
+            scope.spans.sort_by_key(|span| span.start_time_unix_nano);
+        }
+    }
     let options = ScanOptions {
         max_attribute_bytes: 0,
         partitions: Partitions::new(1),
