@@ -167,7 +167,7 @@ pub fn write_summary(answer: &Answer, screen: Screen, out: &mut dyn Write) -> io
     if write_title("Models", answer.models.len(), answer.model_count, out)? {
         let columns = [
             Column::Text("MODEL"),
-            Column::Number("CALLS"),
+            Column::Number("SPANS"),
             Column::Number("INPUT TOKENS"),
             Column::Number("OUTPUT TOKENS"),
         ];
