@@ -70,6 +70,9 @@ pub const SHARE_BYTES_PER_SPAN: u64 = 2048;
 /// What columns of a chunk may take in memory, of a shard that has as much.
 pub const CHUNK_BYTES: usize = 256 << 20;
 
+/// The columns of a row group are not cached if one trace in it has texts of more than one in so many bytes of a shard's memory.
+pub const UNSHARED_TRACE_SHARE: u64 = 8;
+
 /// Taken for a chunk, by span, before any chunk has told what it needs.
 pub const BYTES_PER_SPAN_AT_FIRST: u64 = 100;
 

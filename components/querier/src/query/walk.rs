@@ -12,7 +12,8 @@ use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
 use vivace_columns::{
-    BatchChunk, Chunk, ChunkMemory, Column, GroupChunk, LoadError, first_rows, spans_in,
+    BatchChunk, Chunk, ChunkMemory, Column, GroupChunk, LoadError, NoParts, SharedParts,
+    first_rows, spans_in,
 };
 use vivace_engine::EngineError;
 use vivace_model::{SpanBatch, TraceId};
@@ -23,7 +24,7 @@ use super::prune::{Candidates, row_groups_of};
 use super::room::ChunkRoom;
 use crate::Error;
 use crate::cache::{BlockPages, ChunkParts};
-use crate::limits::CHUNK_BYTES;
+use crate::limits::{CHUNK_BYTES, UNSHARED_TRACE_SHARE};
 use crate::lookup::{Querier, total};
 use crate::{ObjectPart, ObjectReadError};
 
@@ -78,6 +79,14 @@ pub(crate) trait Visitor {
 
     /// `Break`: it has enough.
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError>;
+}
+
+/// Whether a row group has a trace whose texts are too large to copy, as sharing a column of them would.
+fn is_too_wide_to_share(meta: &BlockMeta, open: &OpenBlock, group: usize) -> bool {
+    let most = vivace_shards::memory::limit() / UNSHARED_TRACE_SHARE;
+    let is_wide = |chunk: &vivace_block_reader::Chunk| u64::from(chunk.uncompressed) > most;
+    let group = open.row_groups().get(group);
+    meta.decoded.row_bytes > most && group.is_some_and(|group| group.chunks.iter().any(is_wide))
 }
 
 impl Querier {
@@ -213,12 +222,15 @@ impl Querier {
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
         let meta = rows.meta;
-        let parts = ChunkParts {
-            caches: self.shared_caches(),
-            tenant: Arc::clone(&rows.tenant),
-            block: meta.block_id,
-            group: group as u32,
-            rows: range.clone(),
+        let parts: Box<dyn SharedParts> = match is_too_wide_to_share(meta, open, group) {
+            true => Box::new(NoParts),
+            false => Box::new(ChunkParts {
+                caches: self.shared_caches(),
+                tenant: Arc::clone(&rows.tenant),
+                block: meta.block_id,
+                group: group as u32,
+                rows: range.clone(),
+            }),
         };
         let all = 0..open.row_groups().get(group).map_or(0, |group| group.rows);
         let page = spans_in(open, group, &all).min(PAGE_SPANS);
@@ -228,7 +240,7 @@ impl Querier {
         let memory = ChunkMemory {
             limit: CHUNK_BYTES,
             room,
-            parts: Box::new(parts),
+            parts,
         };
         let (open, pause) = (Arc::clone(open), vivace_shards::breathe);
         let chunk = GroupChunk::open_for(
