@@ -16,9 +16,6 @@ pub const FAILED_SIDECARS: usize = 256;
 /// Blocks that are read at once for one lookup.
 pub const BLOCKS_AT_ONCE: usize = 8;
 
-/// A shard decodes one block at a time, for all lookups, of those whose largest trace has more than one in so many bytes of its memory.
-pub const LARGE_ROW_SHARE: u64 = 32;
-
 /// A block from which a lookup reads more than this in one step is read alone.
 pub const SIDE_BY_SIDE_READ_BYTES: u64 = 16 << 20;
 

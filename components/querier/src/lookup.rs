@@ -30,8 +30,8 @@ use self::turn::Turn;
 use crate::Error;
 use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
-    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LARGE_ROW_SHARE,
-    LISTS_AT_MOST, SIDE_BY_SIDE_READ_BYTES,
+    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
+    SIDE_BY_SIDE_READ_BYTES,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
@@ -50,8 +50,6 @@ struct Inner {
     metrics: Metrics,
     lines: RefCell<Throttle>,
     gate: Rc<Gate>,
-    /// For blocks with a very large trace, in place of their lookup's own.
-    large_rows: Turn,
     plans: Plans,
     failed_sidecars: FailedSidecars,
 }
@@ -65,7 +63,6 @@ impl Querier {
                 metrics: Metrics::register(),
                 lines: RefCell::new(Throttle::per_second(BLOCK_LINES_PER_SECOND)),
                 gate: Rc::default(),
-                large_rows: Turn::default(),
                 plans: Plans::default(),
                 failed_sidecars: FailedSidecars::default(),
             }),
@@ -497,15 +494,9 @@ impl Block<'_> {
     /// The trace's rows, if the block really has it.
     async fn find(&self, trace_id: TraceId, turn: &Turn) -> Result<Option<Fragment>, Error> {
         self.inner.metrics.blocks_inspected.inc();
-        let most = vivace_shards::memory::limit() / LARGE_ROW_SHARE;
-        let turn = match self.meta.decoded.row_bytes > most {
-            true => &self.inner.large_rows,
-            false => turn,
-        };
         let rows = Rows {
             block: self,
             turn,
-            ticket: turn.ticket(),
             pages: BlockPages::new(&self.inner.caches, self.tenant, self.meta),
             charges: RefCell::default(),
         };
@@ -522,7 +513,7 @@ impl Block<'_> {
             })
             .await?;
         self.inner.count("parquet-footer", !missed.get());
-        turn.take(rows.ticket).await;
+        turn.take(self.meta.block_id).await;
         let found = open
             .find_trace(trace_id, &rows, vivace_shards::breathe)
             .await
@@ -556,25 +547,25 @@ pub(crate) fn total(ranges: &[Range<u64>]) -> u64 {
 struct Rows<'l, 'b> {
     block: &'b Block<'l>,
     turn: &'b Turn,
-    ticket: u64,
     pages: BlockPages<'l>,
     charges: RefCell<Vec<Charge>>,
 }
 
 impl Drop for Rows<'_, '_> {
     fn drop(&mut self) {
-        self.turn.give_up(self.ticket);
+        self.turn.give_up(self.block.meta.block_id);
     }
 }
 
 impl Rows<'_, '_> {
     /// Other blocks go on during a small read. During a large one they don't, so that few large ones are in memory.
     async fn in_turn<T>(&self, bytes: u64, read: impl Future<Output = T>) -> T {
+        let id = self.block.meta.block_id;
         if bytes <= SIDE_BY_SIDE_READ_BYTES {
-            self.turn.give_up(self.ticket);
+            self.turn.give_up(id);
         }
         let read = read.await;
-        self.turn.take(self.ticket).await;
+        self.turn.take(id).await;
         read
     }
 
