@@ -162,3 +162,6 @@ pub const EXEMPLAR_WINDOWS: usize = 12;
 /// the columns of a repeated query are evicted before their second use.
 pub const PART_HOT_SHARE: f64 = 0.5;
 pub const ID_HOT_SHARE: f64 = 0.97;
+
+/// A trace is large if its part in a block takes more than one in so many bytes of a shard's memory.
+pub const LARGE_ROW_SHARE: u64 = 32;

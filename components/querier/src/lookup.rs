@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::lock::{Mutex, MutexGuard};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
@@ -30,8 +31,8 @@ use self::turn::Turn;
 use crate::Error;
 use crate::cache::{BlockPages, QuerierCaches};
 use crate::limits::{
-    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LISTS_AT_MOST,
-    SIDE_BY_SIDE_READ_BYTES,
+    BLOCK_LINES_PER_SECOND, BLOCKS_AT_ONCE, FILTER_BYTES, FILTERS_AT_ONCE, LARGE_ROW_SHARE,
+    LISTS_AT_MOST, SIDE_BY_SIDE_READ_BYTES,
 };
 use crate::metrics::Metrics;
 use crate::query::{Gate, Plans, has_inverted_times};
@@ -50,6 +51,7 @@ struct Inner {
     metrics: Metrics,
     lines: RefCell<Throttle>,
     gate: Rc<Gate>,
+    large_row: Mutex<()>,
     plans: Plans,
     failed_sidecars: FailedSidecars,
 }
@@ -63,6 +65,7 @@ impl Querier {
                 metrics: Metrics::register(),
                 lines: RefCell::new(Throttle::per_second(BLOCK_LINES_PER_SECOND)),
                 gate: Rc::default(),
+                large_row: Mutex::new(()),
                 plans: Plans::default(),
                 failed_sidecars: FailedSidecars::default(),
             }),
@@ -214,6 +217,10 @@ impl Querier {
         &self.inner.plans
     }
 
+    pub(crate) async fn large_row_guard(&self, meta: &BlockMeta) -> Option<MutexGuard<'_, ()>> {
+        self.inner.large_row_guard(meta).await
+    }
+
     pub(crate) fn gate(&self) -> &Rc<Gate> {
         &self.inner.gate
     }
@@ -347,6 +354,14 @@ impl Querier {
 }
 
 impl Inner {
+    /// The dictionaries of a row are decoded without a charge, so a shard decodes only one large row at a time.
+    async fn large_row_guard(&self, meta: &BlockMeta) -> Option<MutexGuard<'_, ()>> {
+        if meta.decoded.row_bytes <= vivace_shards::memory::limit() / LARGE_ROW_SHARE {
+            return None;
+        }
+        Some(self.large_row.lock().await)
+    }
+
     fn count(&self, role: &str, hit: bool) {
         let outcome = if hit { "hit" } else { "miss" };
         let labels = [role, outcome];
@@ -513,6 +528,7 @@ impl Block<'_> {
             })
             .await?;
         self.inner.count("parquet-footer", !missed.get());
+        let _guard = self.inner.large_row_guard(self.meta).await;
         turn.take(self.meta.block_id).await;
         let found = open
             .find_trace(trace_id, &rows, vivace_shards::breathe)

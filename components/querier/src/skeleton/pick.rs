@@ -144,6 +144,7 @@ impl Querier {
         };
         let found = async {
             let open = self.open_block(tenant, meta, &ranges).await?;
+            let _guard = self.large_row_guard(meta).await;
             let found = open.pick_spans(trace, &pick, &ranges, breathe).await;
             found.map_err(|error| self.block_error(meta, error.into()))
         };
