@@ -135,7 +135,9 @@ fn without_a_snapshot_duplicates_reach_another_partition() {
         cluster.go_on(Duration::from_secs(1))?;
         cluster.topic.expire_group("live-store-zone-a");
         cluster.topic.expire_group("live-store-zone-b");
-        restart(cluster)
+        // A query may count such a duplicate meanwhile, which ends the load.
+        let restarted = restart(cluster);
+        no_span_is_in_two_partitions(cluster).and(restarted)
     });
     let error = outcome.unwrap_err().to_string();
     assert!(error.contains("a span is in partitions 0 and 1"), "{error}");
