@@ -60,7 +60,10 @@ async fn a_restart_between_two_requests_costs_nothing() -> Result {
     for n in 0..20 {
         caches.put(ROLE, &n.to_string(), value.clone());
     }
-    arrives(&caches, "19", &value).await?;
+    // Writes run concurrently, and none may be in flight when the server dies.
+    for n in 0..20 {
+        arrives(&caches, &n.to_string(), &value).await?;
+    }
     server.kill();
     server.restart()?;
     assert_eq!(caches.get(ROLE, "19").await, None);
