@@ -30,7 +30,7 @@ ingest:
     topic: vivace
     # Each has a block builder, and a live store in both zones.
     auto_create_topic_default_partitions: 2
-# Everything is stored until a tenant has policies, here or through the API (docs/sampling.md).
+# Everything is stored until a tenant has policies, here or through the API (docs/concepts/sampling.md).
 adaptive_traces:
   partitions: 4
   replicas: 2

@@ -108,7 +108,7 @@ OVERVIEW = Dashboard("Overview", "Whether spans are accepted, stored and returne
     ],
     "Service": [SPANS, WRITE_LATENCY, NOT_IN_BLOCKS, QUERIES, QUERY_LATENCY, MEMORY],
     "Health": [
-        Panel("Firing alerts", "none", "Each has a runbook in docs/troubleshooting.md.", [or_zero(gauge('ALERTS{alertname=~"Vivace.*", alertstate="firing"}', "alertname"))], stacked=True),
+        Panel("Firing alerts", "none", "Each has a runbook in docs/operate/troubleshooting.md.", [or_zero(gauge('ALERTS{alertname=~"Vivace.*", alertstate="firing"}', "alertname"))], stacked=True),
         Panel("Lost records", "cps", "Records that were deleted from Kafka before they were stored, or are corrupt. Anything above 0 needs attention.", [
             or_zero(rate('vivace_kafka_records_lost_total{consumer=~"block-builder|sampler"}', name="deleted from Kafka")),
             rate("vivace_ingest_log_corrupt_records_total", name="corrupt on disk"),

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-const TRACEQL: &str = include_str!("../../../docs/traceql.md");
-const CONFIGURATION: &str = include_str!("../../../docs/configuration.md");
-const REFERENCE: &str = include_str!("../../../docs/configuration-reference.md");
+const TRACEQL: &str = include_str!("../../../docs/reference/traceql.md");
+const CONFIGURATION: &str = include_str!("../../../docs/operate/configuration.md");
+const REFERENCE: &str = include_str!("../../../docs/reference/configuration-reference.md");
 
 /// A URI, its title, its page, and the headings of its sections: none for the whole page.
 type Resource = (

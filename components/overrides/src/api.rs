@@ -1,4 +1,4 @@
-//! `/api/overrides`; docs/overrides-api.md describes it.
+//! `/api/overrides`; docs/reference/overrides-api.md describes it.
 
 use std::sync::Arc;
 

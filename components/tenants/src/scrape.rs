@@ -1,4 +1,4 @@
-//! The text of `/metrics`. With many tenants, it leaves out the series that say nothing (docs/monitoring.md).
+//! The text of `/metrics`. With many tenants, it leaves out the series that say nothing (docs/operate/monitoring.md).
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};

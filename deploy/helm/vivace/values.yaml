@@ -1,5 +1,5 @@
 # These defaults run one process with a volume. Layer values-distributed.yaml on them for microservices, and
-# values-pinned.yaml on either for pinned CPUs. The manual is docs/kubernetes.md.
+# values-pinned.yaml on either for pinned CPUs. The manual is docs/operate/kubernetes.md.
 
 # monolithic or distributed.
 mode: monolithic
@@ -52,7 +52,7 @@ pinning:
   # A profile that allows io_uring, below the kubelet's seccomp directory. Empty: the runtime's default.
   seccompProfile: ""
 
-# ---- Configuration. Keys in snake_case are those of docs/configuration-reference.md.
+# ---- Configuration. Keys in snake_case are those of docs/reference/configuration-reference.md.
 
 multitenancyEnabled: false
 streamOverHTTPEnabled: true
@@ -73,7 +73,7 @@ traces:
     thriftCompact: {enabled: false, port: 6831, receiverConfig: {}}
     thriftBinary: {enabled: false, port: 6832, receiverConfig: {}}
   zipkin: {enabled: false, port: 9411, receiverConfig: {}}
-  # The block `distributor.receivers.kafka`; see docs/kafka-receiver.md. With the gateway it needs access_policy too.
+  # The block `distributor.receivers.kafka`; see docs/operate/kafka-receiver.md. With the gateway it needs access_policy too.
   kafka: {}
 
 # The block `query_frontend.mcp_server`: serves /api/mcp on the query port.
@@ -267,7 +267,7 @@ distributor:
 liveStore:
   # The number of partitions. Each has one live store in each zone.
   replicas: 3
-  # Lowering `replicas` fails unless the partitions that go are listed here. Drain them first: see docs/kubernetes.md.
+  # Lowering `replicas` fails unless the partitions that go are listed here. Drain them first: see docs/operate/kubernetes.md.
   drainedPartitions: []
   persistence: {enabled: true, size: 20Gi}
   zoneAwareReplication:
@@ -344,7 +344,7 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# Writes traces, reads them back, and exports what is missing; see docs/vulture.md. serviceMonitor.enabled scrapes it.
+# Writes traces, reads them back, and exports what is missing; see docs/operate/vulture.md. serviceMonitor.enabled scrapes it.
 vulture:
   enabled: false
   # Used with multi-tenancy.

@@ -26,7 +26,7 @@ def test_everything_carries_the_version_of_the_workspace(packages):
     chart = yaml.safe_load((REPO / "deploy/helm/vivace/Chart.yaml").read_text())
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
     assert json.loads((REPO / "components/explorer/ui/package.json").read_text())["version"] == VERSION
-    for file in [*REPO.glob("deploy/*/compose.yaml"), *REPO.glob("docs/*.md"), REPO / "README.md"]:
+    for file in [*REPO.glob("deploy/*/compose.yaml"), *REPO.glob("docs/**/*.md"), REPO / "README.md"]:
         assert set(re.findall(r"\bvivace[:_-](\d+\.\d+\.\d+)", file.read_text())) <= {VERSION.split("-")[0]}, file
 
 

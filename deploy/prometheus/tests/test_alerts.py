@@ -83,19 +83,19 @@ def test_the_file_is_valid():
 def test_annotations(rule):
     assert rule["labels"]["severity"] in ("critical", "warning")
     annotations = rule["annotations"]
-    assert annotations["runbook"] == f"docs/troubleshooting.md#{rule['alert'].lower()}"
+    assert annotations["runbook"] == f"docs/operate/troubleshooting.md#{rule['alert'].lower()}"
     named = set(re.findall(r"\{\{ \$labels\.(\w+)", annotations["summary"] + annotations["description"]))
     for case in CASES[rule["alert"]]:
         assert case.fires is None or named <= set(parse(case.labels)), case.why
 
 
 def test_each_alert_has_a_runbook_and_each_runbook_an_alert():
-    runbooks = re.findall(r"^### (Vivace\w+)\n\n[^#\n]", (ROOT / "docs/troubleshooting.md").read_text(), re.MULTILINE)
+    runbooks = re.findall(r"^### (Vivace\w+)\n\n[^#\n]", (ROOT / "docs/operate/troubleshooting.md").read_text(), re.MULTILINE)
     assert runbooks == NAMES
 
 
 def test_the_manual_lists_each_alert_with_its_severity():
-    rows = re.findall(r"^\| \[(Vivace\w+)\]\(troubleshooting\.md#(\w+)\) \| (\w+) \|", (ROOT / "docs/monitoring.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| \[(Vivace\w+)\]\(troubleshooting\.md#(\w+)\) \| (\w+) \|", (ROOT / "docs/operate/monitoring.md").read_text(), re.MULTILINE)
     assert rows == [(rule["alert"], rule["alert"].lower(), rule["labels"]["severity"]) for rule in RULES]
 
 

@@ -22,7 +22,7 @@ pub const SAMPLING_CPU: f64 = 7.22;
 /// "Queries": 83 of them take 1,764 ms over 630,000 spans. For each query and span in its range.
 pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
 
-// The others are those of docs/sizing.md and docs/sampling.md.
+// The others are those of docs/operate/sizing.md and docs/concepts/sampling.md.
 
 /// A span is compacted about four times, at up to 2.4 each.
 pub const COMPACTION_CPU: f64 = 4.0 * 2.4;

@@ -1,4 +1,4 @@
-//! The metrics of a receiver; docs/kafka-receiver.md lists them.
+//! The metrics of a receiver; docs/operate/kafka-receiver.md lists them.
 
 use prometheus::{GaugeVec, IntCounter, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{counter_vec, float_gauge_vec, gauge_vec};

@@ -1,4 +1,4 @@
-//! The gateway's own routes; docs/gateway.md describes them.
+//! The gateway's own routes; docs/operate/gateway.md describes them.
 
 mod admin;
 

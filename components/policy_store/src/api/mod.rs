@@ -1,4 +1,4 @@
-//! The HTTP API of policies; docs/sampling-api.md describes it.
+//! The HTTP API of policies; docs/reference/sampling-api.md describes it.
 
 pub(crate) mod request;
 mod response;

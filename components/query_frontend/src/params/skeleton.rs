@@ -1,4 +1,4 @@
-//! Parameters of a trace's summary, children and spans (docs/large-traces.md).
+//! Parameters of a trace's summary, children and spans (docs/concepts/large-traces.md).
 
 use std::fmt;
 use std::ops::RangeInclusive;

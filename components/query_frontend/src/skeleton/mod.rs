@@ -1,4 +1,4 @@
-//! The summary, the children and the spans of a trace of any size (docs/large-traces.md).
+//! The summary, the children and the spans of a trace of any size (docs/concepts/large-traces.md).
 
 mod details;
 mod json;

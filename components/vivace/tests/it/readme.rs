@@ -72,7 +72,7 @@ fn run_shell_examples(folder: &Path) -> Result {
 
 /// The example prints the URL of the trace that it has sent.
 fn run_python_example(clients: &Path) -> Result {
-    for example in code_blocks("docs/sending-traces.md", "python")? {
+    for example in code_blocks("docs/get-started/sending-traces.md", "python")? {
         let mut python = Command::new(clients.join("python/bin/python"));
         let url = output_of(python.args(["-c", &example]))?;
         let trace = send("GET", url.trim(), &[])?.text();

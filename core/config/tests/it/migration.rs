@@ -1,4 +1,4 @@
-//! Generates the tables of keys without effect in `docs/migrating-from-tempo.md`, and checks that they are up to date.
+//! Generates the tables of keys without effect in `docs/get-started/migrating-from-tempo.md`, and checks that they are up to date.
 
 use std::path::Path;
 
@@ -68,7 +68,8 @@ fn the_migration_page_lists_every_key_without_effect() {
         reasons(&all, "Rejected", "Reason"),
         reasons(&all, "No effect", "Reason"),
     );
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/migrating-from-tempo.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../docs/get-started/migrating-from-tempo.md");
     let page = std::fs::read_to_string(&path).expect("the page can be read");
     let (before, rest) = page.split_once(&start).expect("the start marker");
     let (committed, after) = rest.split_once(END).expect("the end marker");
@@ -78,6 +79,6 @@ fn the_migration_page_lists_every_key_without_effect() {
     }
     assert!(
         committed == tables,
-        "docs/migrating-from-tempo.md is out of date; run: {REGENERATE}"
+        "docs/get-started/migrating-from-tempo.md is out of date; run: {REGENERATE}"
     );
 }

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration-reference.md` from the declarations, and checks that it is up to date.
+//! Generates `docs/reference/configuration-reference.md` from the declarations, and checks that it is up to date.
 
 use std::path::Path;
 
@@ -146,14 +146,15 @@ fn reference() -> String {
 
 #[test]
 fn the_reference_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration-reference.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../docs/reference/configuration-reference.md");
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         std::fs::write(&path, reference()).expect("the reference can be written");
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == reference(),
-        "docs/configuration-reference.md is out of date; run: {REGENERATE}"
+        "docs/reference/configuration-reference.md is out of date; run: {REGENERATE}"
     );
 }
 

@@ -151,7 +151,7 @@ def test_a_cluster_serves_through_an_upgrade_and_a_scale_down(tmp_path, next_cha
         node.wait("the traces that were sent during the upgrade", lambda: traces <= gateway.search(), 120)
         assert sent
 
-        # The steps of "Remove a partition" in docs/kubernetes.md.
+        # The steps of "Remove a partition" in docs/operate/kubernetes.md.
         with pytest.raises(Refused, match="removes partition 1"):
             namespace.install(*values, "liveStore: {replicas: 1}", chart=next_chart)
         stores = [node.pod(f"tempo-live-store-zone-{zone}-1").address for zone in "ab"]

@@ -1,4 +1,4 @@
-# Alerts for a single process and for clusters. Load the file with `rule_files` in Prometheus; docs/monitoring.md has the setup.
+# Alerts for a single process and for clusters. Load the file with `rule_files` in Prometheus; docs/operate/monitoring.md has the setup.
 #
 # - An installation is a pair of the target labels `cluster` and `namespace`. Both are optional, and job names do not matter.
 # - Every process exports vivace_memory_limit_bytes. Rules on names that Tempo or Prometheus also export use it to select Vivace.
@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: Records of partition {{ $labels.partition }} were deleted or skipped before they were in blocks.
           description: Acknowledged spans are lost; the consumer's log has the offsets and the cause.
-          runbook: docs/troubleshooting.md#vivacekafkarecordslost
+          runbook: docs/operate/troubleshooting.md#vivacekafkarecordslost
       - alert: VivaceKafkaLogTruncated
         expr: |
           increase(vivace_kafka_log_resets_total[15m]) > 0
@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: Kafka partition {{ $labels.partition }} was truncated, or its topic was recreated.
           description: Spans that were not in blocks may be lost. Check replication and unclean leader election.
-          runbook: docs/troubleshooting.md#vivacekafkalogtruncated
+          runbook: docs/operate/troubleshooting.md#vivacekafkalogtruncated
       # The log of a process that consumes from Kafka is only a copy.
       - alert: VivaceRecordsCorrupt
         expr: |
@@ -45,7 +45,7 @@ groups:
         annotations:
           summary: Corrupt records of the ingest log were skipped on {{ $labels.instance }}.
           description: Acknowledged spans may be lost. Check the disk.
-          runbook: docs/troubleshooting.md#vivacerecordscorrupt
+          runbook: docs/operate/troubleshooting.md#vivacerecordscorrupt
       # The offset up to which a partition is in blocks has the group live-store, also in block builders.
       # A single process does not export it before its first commit.
       - alert: VivacePartitionStuck
@@ -65,7 +65,7 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} has had records waiting and no commit for 20 minutes.
           description: Its spans are not reaching the bucket. Ingestion stops when the ingest log is full, and Kafka's retention deletes them.
-          runbook: docs/troubleshooting.md#vivacepartitionstuck
+          runbook: docs/operate/troubleshooting.md#vivacepartitionstuck
       # The offsets cover a single process, which exports no lag. They go back when a log is truncated.
       - alert: VivaceBlockBuilderLagging
         expr: |
@@ -83,7 +83,7 @@ groups:
         annotations:
           summary: Spans of partition {{ $labels.partition }} take more than 15 minutes to reach the bucket.
           description: Blocks are built or uploaded more slowly than spans arrive.
-          runbook: docs/troubleshooting.md#vivaceblockbuilderlagging
+          runbook: docs/operate/troubleshooting.md#vivaceblockbuilderlagging
       - alert: VivaceBlockBuilderMissing
         expr: max by (cluster, namespace, partition) (vivace_live_store_block_builder_missing) == 1
         for: 10m
@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: No block builder commits partition {{ $labels.partition }}.
           description: Its spans are lost when Kafka's retention deletes them. Start the block builder, or check its log.
-          runbook: docs/troubleshooting.md#vivaceblockbuildermissing
+          runbook: docs/operate/troubleshooting.md#vivaceblockbuildermissing
       - alert: VivaceBlockBuilderDuplicate
         expr: increase(vivace_block_builder_conflicts_total[5m]) > 0
         for: 10m
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: Two block builders consume partition {{ $labels.partition }}.
           description: Their logs name each other. Stop one of them.
-          runbook: docs/troubleshooting.md#vivaceblockbuilderduplicate
+          runbook: docs/operate/troubleshooting.md#vivaceblockbuilderduplicate
       - alert: VivaceVultureTracesLost
         expr: |
           sum by (cluster, namespace) (rate(tempo_vulture_trace_error_total{error=~"notfound_byid|missingspans|incorrectresult"}[10m])) > 0
@@ -109,7 +109,7 @@ groups:
         annotations:
           summary: The vulture keeps missing traces or spans that it has written.
           description: Acknowledged spans may be lost. Its log has the trace IDs.
-          runbook: docs/troubleshooting.md#vivacevulturetraceslost
+          runbook: docs/operate/troubleshooting.md#vivacevulturetraceslost
 
   - name: vivace-writes
     rules:
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of spans are refused because they cannot be stored."
           description: Clients drop spans when their retries run out. Check Kafka, the ring and the ingest log's disk.
-          runbook: docs/troubleshooting.md#vivacewritesfailing
+          runbook: docs/operate/troubleshooting.md#vivacewritesfailing
       # A shard that is short of memory refuses requests unread, so their spans are in no counter.
       - alert: VivaceLoadShedding
         expr: |
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is short of memory, and refuses {{ $value | humanizePercentage }} of writes."
           description: Clients drop spans when their retries run out. Raise memory.limit, or add replicas.
-          runbook: docs/troubleshooting.md#vivaceloadshedding
+          runbook: docs/operate/troubleshooting.md#vivaceloadshedding
       - alert: VivaceDiskFull
         expr: vivace_ingest_log_disk_full > 0
         for: 2m
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: The ingest log on {{ $labels.instance }} has no room for its next segment.
           description: The disk is full, or the log has reached max_bytes. Enlarge the volume, and do not delete files of the ingest log.
-          runbook: docs/troubleshooting.md#vivacediskfull
+          runbook: docs/operate/troubleshooting.md#vivacediskfull
       - alert: VivaceSpansDiscarded
         expr: |
           sum by (cluster, namespace, tenant, reason) (rate(tempo_discarded_spans_total[5m]))
@@ -160,7 +160,7 @@ groups:
         annotations:
           summary: Tenant {{ $labels.tenant }} has {{ $value | humanize }} spans per second discarded as {{ $labels.reason }}.
           description: The tenant is over a limit, or sends invalid spans.
-          runbook: docs/troubleshooting.md#vivacespansdiscarded
+          runbook: docs/operate/troubleshooting.md#vivacespansdiscarded
       - alert: VivaceKafkaErrors
         expr: max by (cluster, namespace) (sum by (cluster, namespace, job, instance) (rate(vivace_kafka_errors_total[5m]))) > 0.2
         for: 10m
@@ -168,7 +168,7 @@ groups:
         annotations:
           summary: Kafka clients keep retrying errors.
           description: A broker is unreachable, or denies requests. Consumer lag is not updated while Kafka is unreachable.
-          runbook: docs/troubleshooting.md#vivacekafkaerrors
+          runbook: docs/operate/troubleshooting.md#vivacekafkaerrors
       - alert: VivaceUDPPacketsDropped
         expr: |
           sum by (cluster, namespace, reason) (rate(vivace_receiver_udp_packets_dropped_total[5m]))
@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} Jaeger UDP packets per second are dropped as {{ $labels.reason }}."
           description: Their spans are lost, because UDP clients do not retry.
-          runbook: docs/troubleshooting.md#vivaceudppacketsdropped
+          runbook: docs/operate/troubleshooting.md#vivaceudppacketsdropped
       - alert: VivaceKafkaReceiverStuck
         expr: |
           max by (cluster, namespace, receiver) (vivace_kafka_receiver_oldest_pending_seconds) > 300
@@ -191,7 +191,7 @@ groups:
         annotations:
           summary: The receiver {{ $labels.receiver }} is not consuming some or all of its Kafka partitions.
           description: Spans are delayed, and are lost when Kafka's retention deletes them.
-          runbook: docs/troubleshooting.md#vivacekafkareceiverstuck
+          runbook: docs/operate/troubleshooting.md#vivacekafkareceiverstuck
       - alert: VivaceKafkaReceiverSkipping
         expr: |
           increase(vivace_kafka_receiver_skipped_records_total[15m]) > 0
@@ -203,7 +203,7 @@ groups:
         annotations:
           summary: Records of the Kafka topic {{ $labels.topic }} were skipped as {{ $labels.reason }}.
           description: Their spans are not stored. The log has the offsets and the cause.
-          runbook: docs/troubleshooting.md#vivacekafkareceiverskipping
+          runbook: docs/operate/troubleshooting.md#vivacekafkareceiverskipping
       - alert: VivaceMetricsGeneratorLagging
         expr: |
           max by (cluster, namespace, partition) (tempo_ingest_group_partition_lag_seconds{group="metrics-generator"}) > 120
@@ -213,7 +213,7 @@ groups:
         annotations:
           summary: The metrics generator is {{ $value | humanizeDuration }} behind on partition {{ $labels.partition }}.
           description: Span metrics and service graphs are delayed.
-          runbook: docs/troubleshooting.md#vivacemetricsgeneratorlagging
+          runbook: docs/operate/troubleshooting.md#vivacemetricsgeneratorlagging
       - alert: VivaceRemoteWriteFailing
         expr: |
           (
@@ -225,7 +225,7 @@ groups:
         annotations:
           summary: Generated metrics of tenant {{ $labels.tenant }} are not reaching {{ $labels.url }}.
           description: The endpoint is down, or rejects samples. The log has its response.
-          runbook: docs/troubleshooting.md#vivaceremotewritefailing
+          runbook: docs/operate/troubleshooting.md#vivaceremotewritefailing
 
   - name: vivace-reads
     rules:
@@ -241,7 +241,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of queries fail."
           description: The query frontend's log has the errors. Check the bucket, the live stores and Kafka.
-          runbook: docs/troubleshooting.md#vivacequeriesfailing
+          runbook: docs/operate/troubleshooting.md#vivacequeriesfailing
       - alert: VivaceQueriesSlow
         expr: |
           histogram_quantile(0.9, sum by (cluster, namespace, le) (
@@ -253,7 +253,7 @@ groups:
         annotations:
           summary: One query in ten takes more than {{ $value | humanizeDuration }}.
           description: Check the queue of jobs, the compaction backlog and the latency of the bucket.
-          runbook: docs/troubleshooting.md#vivacequeriesslow
+          runbook: docs/operate/troubleshooting.md#vivacequeriesslow
       - alert: VivacePartialResults
         expr: |
           sum by (cluster, namespace, missing) (rate(vivace_query_frontend_partial_results_total[5m]))
@@ -263,7 +263,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of query results are partial (missing: {{ $labels.missing }})."
           description: Users get incomplete results. The responses name the blocks or partitions.
-          runbook: docs/troubleshooting.md#vivacepartialresults
+          runbook: docs/operate/troubleshooting.md#vivacepartialresults
       - alert: VivaceQueriersMissing
         expr: |
           max by (cluster, namespace) (tempo_query_frontend_connected_clients) == 0
@@ -273,7 +273,7 @@ groups:
         annotations:
           summary: No querier is connected to a query frontend.
           description: Queries that read blocks fail.
-          runbook: docs/troubleshooting.md#vivacequeriersmissing
+          runbook: docs/operate/troubleshooting.md#vivacequeriersmissing
       - alert: VivaceLiveStoreMissing
         expr: |
           max by (cluster, namespace) (tempo_partition_ring_partitions{state="Active"}) > 0
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: An active partition has no live store in any zone.
           description: Queries of recent spans fail. The page /live-store/ring shows which live stores are missing.
-          runbook: docs/troubleshooting.md#vivacelivestoremissing
+          runbook: docs/operate/troubleshooting.md#vivacelivestoremissing
       # A live store that cannot reach Kafka reports no lag, but its copy ends before those of other consumers.
       - alert: VivaceLiveStoreLagging
         expr: |
@@ -300,7 +300,7 @@ groups:
         annotations:
           summary: The live store {{ $labels.instance }} is more than 2 minutes behind on partition {{ $labels.partition }}.
           description: Queries of recent spans depend on the other zones.
-          runbook: docs/troubleshooting.md#vivacelivestorelagging
+          runbook: docs/operate/troubleshooting.md#vivacelivestorelagging
       - alert: VivaceAllLiveStoresLagging
         expr: |
           group by (cluster, namespace, partition) (vivace_live_store_block_builder_missing)
@@ -317,7 +317,7 @@ groups:
         annotations:
           summary: Every live store of partition {{ $labels.partition }} is more than 2 minutes behind.
           description: Queries of recent spans fail or are partial.
-          runbook: docs/troubleshooting.md#vivacealllivestoreslagging
+          runbook: docs/operate/troubleshooting.md#vivacealllivestoreslagging
       # With the defaults, polls are 5 minutes apart, and a cluster's queries fail when the last one is 20 minutes old.
       - alert: VivaceBlocklistStale
         expr: |
@@ -330,7 +330,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not completed a blocklist poll for 15 minutes."
           description: Queries fail once the blocklist is older than the spans that live stores keep.
-          runbook: docs/troubleshooting.md#vivaceblockliststale
+          runbook: docs/operate/troubleshooting.md#vivaceblockliststale
       - alert: VivaceCacheErrors
         expr: |
           sum by (cluster, namespace) (rate(tempodb_cache_requests_total{outcome=~"error|skipped|damaged"}[5m]))
@@ -341,7 +341,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests to memcached or Redis fail."
           description: Queries are slower, and read more from the bucket.
-          runbook: docs/troubleshooting.md#vivacecacheerrors
+          runbook: docs/operate/troubleshooting.md#vivacecacheerrors
 
   - name: vivace-backend
     rules:
@@ -355,7 +355,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests to the object store fail."
           description: Queries fail, and new spans wait in the ingest log.
-          runbook: docs/troubleshooting.md#vivaceobjectstorefailing
+          runbook: docs/operate/troubleshooting.md#vivaceobjectstorefailing
       - alert: VivaceBlocksUnreadable
         expr: max by (cluster, namespace, tenant) (vivace_blocklist_unreadable_blocks) > 0
         for: 15m
@@ -363,7 +363,7 @@ groups:
         annotations:
           summary: Tenant {{ $labels.tenant }} has blocks with a damaged meta.json.
           description: Queries, compaction, retention and redaction skip them.
-          runbook: docs/troubleshooting.md#vivaceblocksunreadable
+          runbook: docs/operate/troubleshooting.md#vivaceblocksunreadable
       - alert: VivaceBackendWorkStopped
         expr: |
           max by (cluster, namespace) (vivace_backend_scheduler_active) == 0
@@ -377,7 +377,7 @@ groups:
         annotations:
           summary: No scheduler holds the lease, or no worker asks it for jobs.
           description: Compaction, retention and redaction have stopped.
-          runbook: docs/troubleshooting.md#vivacebackendworkstopped
+          runbook: docs/operate/troubleshooting.md#vivacebackendworkstopped
       # Retention runs once an hour.
       - alert: VivaceBackendJobsFailing
         expr: |
@@ -390,7 +390,7 @@ groups:
         annotations:
           summary: More jobs of the type {{ $labels.job_type }} fail than complete.
           description: The page /status/backendscheduler has the errors.
-          runbook: docs/troubleshooting.md#vivacebackendjobsfailing
+          runbook: docs/operate/troubleshooting.md#vivacebackendjobsfailing
       - alert: VivaceCompactionJobsDead
         expr: max by (cluster, namespace) (vivace_backend_scheduler_dead_jobs) > 0
         for: 15m
@@ -398,7 +398,7 @@ groups:
         annotations:
           summary: Compaction jobs have failed eight times, and are no longer retried.
           description: Their blocks are still queried. The page /status/backendscheduler has the errors.
-          runbook: docs/troubleshooting.md#vivacecompactionjobsdead
+          runbook: docs/operate/troubleshooting.md#vivacecompactionjobsdead
       - alert: VivaceCompactionBehind
         expr: |
           max by (cluster, namespace, tenant) (max_over_time(tempodb_compaction_outstanding_blocks[15m])) > 100
@@ -409,7 +409,7 @@ groups:
         annotations:
           summary: Tenant {{ $labels.tenant }} has {{ $value }} blocks waiting for compaction, and the backlog is not shrinking.
           description: Many small blocks slow queries down. Add compactors or CPU.
-          runbook: docs/troubleshooting.md#vivacecompactionbehind
+          runbook: docs/operate/troubleshooting.md#vivacecompactionbehind
 
   - name: vivace-sampling
     rules:
@@ -420,7 +420,7 @@ groups:
         annotations:
           summary: The sampler of partition {{ $labels.partition }} is {{ $value | humanizeDuration }} behind.
           description: Its traces are not found by search until they are decided. The sampler's log says what it is retrying.
-          runbook: docs/troubleshooting.md#vivacesamplerlagging
+          runbook: docs/operate/troubleshooting.md#vivacesamplerlagging
       - alert: VivaceSamplerMissing
         expr: |
           sum by (cluster, namespace, partition) (rate(at_gateway_records_total[10m])) > 0
@@ -430,7 +430,7 @@ groups:
         annotations:
           summary: No sampler reads partition {{ $labels.partition }} of the adaptive topic.
           description: Its spans are lost when Kafka's retention deletes them. Start the sampler, or check its log.
-          runbook: docs/troubleshooting.md#vivacesamplermissing
+          runbook: docs/operate/troubleshooting.md#vivacesamplermissing
       - alert: VivaceSampledSpansDropped
         expr: |
           increase(at_forward_dropped_spans_total[15m]) > 0
@@ -441,7 +441,7 @@ groups:
         annotations:
           summary: Kept spans could not be delivered and were dropped.
           description: The backend refused them for good, or they are too large. The sampler's log has the cause.
-          runbook: docs/troubleshooting.md#vivacesampledspansdropped
+          runbook: docs/operate/troubleshooting.md#vivacesampledspansdropped
       - alert: VivaceSamplingWeightsSkewed
         expr: |
           abs(sum by (cluster, namespace, tenant) (increase(at_estimated_spans_total[1h]))
@@ -452,7 +452,7 @@ groups:
         annotations:
           summary: The sampling weights of tenant {{ $labels.tenant }} do not add up to its traffic.
           description: Its trace IDs are probably not random. Set randomness to hash in its policy set.
-          runbook: docs/troubleshooting.md#vivacesamplingweightsskewed
+          runbook: docs/operate/troubleshooting.md#vivacesamplingweightsskewed
       - alert: VivaceSamplerDecidingEarly
         expr: sum by (cluster, namespace, job, instance) (rate(at_early_spans_total[5m])) > 0
         for: 15m
@@ -460,7 +460,7 @@ groups:
         annotations:
           summary: The sampler {{ $labels.instance }} is short of memory, and decides traces before the wait is over.
           description: Policies see incomplete traces. Raise memory.limit, or add samplers.
-          runbook: docs/troubleshooting.md#vivacesamplerdecidingearly
+          runbook: docs/operate/troubleshooting.md#vivacesamplerdecidingearly
       - alert: VivaceSamplingPoliciesStale
         expr: |
           max by (cluster, namespace) (at_policy_store_age_seconds) > 600
@@ -470,7 +470,7 @@ groups:
         annotations:
           summary: Stored sampling policies cannot be read or used.
           description: Changes do not take effect, and tenants with an invalid set are not sampled.
-          runbook: docs/troubleshooting.md#vivacesamplingpoliciesstale
+          runbook: docs/operate/troubleshooting.md#vivacesamplingpoliciesstale
       # Each sampler reports all episodes. One stays open for 5 minutes after its last abnormal minute.
       - alert: VivaceTraceAnomaly
         expr: max by (cluster, namespace, tenant, service, type) (at_anomaly_open_episodes{type=~"latency|error_rate"}) > 0
@@ -479,7 +479,7 @@ groups:
         annotations:
           summary: Service {{ $labels.service }} of tenant {{ $labels.tenant }} has a {{ $labels.type }} anomaly.
           description: An operation is slower or fails more often than its baseline. The episode has example traces.
-          runbook: docs/troubleshooting.md#vivacetraceanomaly
+          runbook: docs/operate/troubleshooting.md#vivacetraceanomaly
       # One series for each incident, whose labels never change. The range bridges a restart of the sampler.
       - alert: VivaceTraceIncident
         expr: max by (cluster, namespace, tenant, service, incident) (max_over_time(at_anomaly_open_incidents[3m])) > 0
@@ -488,7 +488,7 @@ groups:
         annotations:
           summary: Tenant {{ $labels.tenant }} has an incident that points to {{ $labels.service }}.
           description: Requests are slower or fail more often than before. Incident {{ $labels.incident }} has the episodes and the likely cause.
-          runbook: docs/troubleshooting.md#vivacetraceincident
+          runbook: docs/operate/troubleshooting.md#vivacetraceincident
 
   - name: vivace-gateway
     rules:
@@ -508,7 +508,7 @@ groups:
         annotations:
           summary: The gateways reach no instance of {{ or $labels.upstream "the upstream for writes" }}.
           description: Clients get 503. Check that component, and gateway.upstreams.
-          runbook: docs/troubleshooting.md#vivacegatewayupstreamdown
+          runbook: docs/operate/troubleshooting.md#vivacegatewayupstreamdown
       - alert: VivaceGatewayAuthFailing
         expr: |
           sum by (cluster, namespace, mode) (rate(gw_auth_total{result="error"}[3m]))
@@ -518,7 +518,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of credentials of the mode {{ $labels.mode }} cannot be checked."
           description: Clients get 503. Check the store of tokens and the OIDC provider.
-          runbook: docs/troubleshooting.md#vivacegatewayauthfailing
+          runbook: docs/operate/troubleshooting.md#vivacegatewayauthfailing
       - alert: VivaceGatewayStoreStale
         expr: max by (cluster, namespace) (gw_snapshot_age_seconds) > 900
         for: 5m
@@ -526,7 +526,7 @@ groups:
         annotations:
           summary: Tokens and access policies were last read {{ $value | humanizeDuration }} ago.
           description: Revocations do not take effect, and all queries fail after gateway.auth.stale_ttl (1 h by default).
-          runbook: docs/troubleshooting.md#vivacegatewaystorestale
+          runbook: docs/operate/troubleshooting.md#vivacegatewaystorestale
       - alert: VivaceGatewayStoreRolledBack
         expr: max by (cluster, namespace) (gw_store_rolled_back) == 1
         for: 5m
@@ -534,7 +534,7 @@ groups:
         annotations:
           summary: The stored tokens and access policies are older than, or unrelated to, those in use.
           description: The object was overwritten or restored from a backup.
-          runbook: docs/troubleshooting.md#vivacegatewaystorerolledback
+          runbook: docs/operate/troubleshooting.md#vivacegatewaystorerolledback
       - alert: VivaceTokenExpiring
         expr: min by (cluster, namespace) (gw_token_earliest_expiry_timestamp_seconds > 0) - time() < 7 * 86400
         for: 15m
@@ -542,7 +542,7 @@ groups:
         annotations:
           summary: A token expires in {{ $value | humanizeDuration }}.
           description: Its clients then get 401, on which exporters drop spans. The gateway's log names the token.
-          runbook: docs/troubleshooting.md#vivacetokenexpiring
+          runbook: docs/operate/troubleshooting.md#vivacetokenexpiring
       - alert: VivaceGatewayAssertionsRejected
         expr: sum by (cluster, namespace, job, instance) (rate(vivace_gateway_invalid_assertions_total[3m])) > 0
         for: 5m
@@ -550,7 +550,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects requests that other components have signed."
           description: Its cluster key or its clock differs from theirs.
-          runbook: docs/troubleshooting.md#vivacegatewayassertionsrejected
+          runbook: docs/operate/troubleshooting.md#vivacegatewayassertionsrejected
       - alert: VivaceAuditEventsDropped
         expr: |
           increase(gw_audit_dropped_total[15m]) > 0
@@ -559,7 +559,7 @@ groups:
         annotations:
           summary: Events are missing from the audit log of {{ $labels.instance }}.
           description: Its disk is full, or its output is read too slowly.
-          runbook: docs/troubleshooting.md#vivaceauditeventsdropped
+          runbook: docs/operate/troubleshooting.md#vivaceauditeventsdropped
 
   - name: vivace-processes
     rules:
@@ -581,7 +581,7 @@ groups:
         annotations:
           summary: No process is left that receives spans, or none that serves queries.
           description: The single process is down, or all replicas of the gateway, the sampler gateway, the distributor or the query frontend.
-          runbook: docs/troubleshooting.md#vivaceunavailable
+          runbook: docs/operate/troubleshooting.md#vivaceunavailable
       # The alert keeps itself firing when the last sample of the job has left the range.
       - alert: VivaceProcessDown
         expr: |
@@ -593,7 +593,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of the job {{ $labels.job }} cannot be scraped."
           description: The process is down, or its metrics need credentials.
-          runbook: docs/troubleshooting.md#vivaceprocessdown
+          runbook: docs/operate/troubleshooting.md#vivaceprocessdown
       - alert: VivaceProcessRestarting
         expr: |
           changes(process_start_time_seconds[30m]) >= 3
@@ -602,7 +602,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
           description: Look for the OOM killer, a failing probe, or an error at the end of its previous log.
-          runbook: docs/troubleshooting.md#vivaceprocessrestarting
+          runbook: docs/operate/troubleshooting.md#vivaceprocessrestarting
       # Unhealthy members are forgotten within minutes, so the ring is compared with the live stores that are scraped.
       - alert: VivaceRingIncomplete
         expr: |
@@ -613,7 +613,7 @@ groups:
         annotations:
           summary: A process sees only {{ $value }} live stores in the ring, although more are running.
           description: Members are cut off from each other, or two live stores have the same ID.
-          runbook: docs/troubleshooting.md#vivaceringincomplete
+          runbook: docs/operate/troubleshooting.md#vivaceringincomplete
       - alert: VivaceOverridesInvalid
         expr: |
           min by (cluster, namespace) (tempo_runtime_config_last_reload_successful) == 0
@@ -623,7 +623,7 @@ groups:
         annotations:
           summary: The per-tenant overrides cannot be reloaded.
           description: The last valid limits stay in effect, but a process that restarts fails.
-          runbook: docs/troubleshooting.md#vivaceoverridesinvalid
+          runbook: docs/operate/troubleshooting.md#vivaceoverridesinvalid
       # The counter appears with its first panic.
       - alert: VivaceRequestPanics
         expr: |
@@ -636,7 +636,7 @@ groups:
         annotations:
           summary: Requests to {{ $labels.route }} on {{ $labels.instance }} failed because of a bug.
           description: The log has the panic's message.
-          runbook: docs/troubleshooting.md#vivacerequestpanics
+          runbook: docs/operate/troubleshooting.md#vivacerequestpanics
 
   - name: vivace-shards
     rules:
@@ -650,7 +650,7 @@ groups:
         annotations:
           summary: Shard {{ $labels.shard }} of {{ $labels.instance }} is blocked by a task that does not yield.
           description: Its connections and partitions are not served. Restart the process.
-          runbook: docs/troubleshooting.md#vivaceshardstuck
+          runbook: docs/operate/troubleshooting.md#vivaceshardstuck
       # Background work takes what is left, and may fill a shard.
       - alert: VivaceShardSaturated
         expr: sum by (cluster, namespace, job, instance, shard) (rate(vivace_shard_slice_duration_seconds_sum{class!="background"}[5m])) > 0.85
@@ -659,7 +659,7 @@ groups:
         annotations:
           summary: Ingestion and queries keep shard {{ $labels.shard }} of {{ $labels.instance }} {{ $value | humanizePercentage }} busy.
           description: Latency rises, and background work falls behind. Add CPUs or replicas.
-          runbook: docs/troubleshooting.md#vivaceshardsaturated
+          runbook: docs/operate/troubleshooting.md#vivaceshardsaturated
       - alert: VivaceCPUThrottled
         expr: rate(vivace_cpu_throttled_periods_total[5m]) / rate(vivace_cpu_periods_total[5m]) > 0.25
         for: 15m
@@ -667,7 +667,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is throttled in {{ $value | humanizePercentage }} of the periods of its CPU quota."
           description: All of its shards pause each time. Raise the CPU limit, or lower the number of shards.
-          runbook: docs/troubleshooting.md#vivacecputhrottled
+          runbook: docs/operate/troubleshooting.md#vivacecputhrottled
       - alert: VivaceMemoryPressure
         expr: |
           sum by (cluster, namespace, job, instance) (avg_over_time(vivace_memory_used_bytes[5m]))
@@ -677,7 +677,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory budget."
           description: Queries are refused from 75%, and writes from 80%.
-          runbook: docs/troubleshooting.md#vivacememorypressure
+          runbook: docs/operate/troubleshooting.md#vivacememorypressure
       - alert: VivaceFileDescriptorsLow
         expr: |
           process_open_fds / process_max_fds > 0.8
@@ -687,4 +687,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: At the limit it cannot accept connections or open files.
-          runbook: docs/troubleshooting.md#vivacefiledescriptorslow
+          runbook: docs/operate/troubleshooting.md#vivacefiledescriptorslow

@@ -195,7 +195,7 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
       {{- range $v.liveStore.drainedPartitions }}{{ $drained = append $drained (int .) }}{{ end }}
       {{- range $partition := untilStep (int $v.liveStore.replicas) (int $installed.spec.replicas) 1 }}
         {{- if not (has $partition $drained) }}
-          {{- fail (printf "liveStore.replicas: %d removes partition %d, which would go on receiving spans that nothing stores. Drain it (docs/kubernetes.md, \"Remove a partition\"), then list it in liveStore.drainedPartitions" (int $v.liveStore.replicas) $partition) }}
+          {{- fail (printf "liveStore.replicas: %d removes partition %d, which would go on receiving spans that nothing stores. Drain it (docs/operate/kubernetes.md, \"Remove a partition\"), then list it in liveStore.drainedPartitions" (int $v.liveStore.replicas) $partition) }}
         {{- end }}
       {{- end }}
     {{- end }}

@@ -1,4 +1,4 @@
-/** The sampling API; docs/sampling-api.md describes it. */
+/** The sampling API; docs/reference/sampling-api.md describes it. */
 import { ApiError, fetchAuthorized } from '../api/client'
 import { parseResponse, type Problem } from '../api/http'
 import { pageUrl } from '../server'

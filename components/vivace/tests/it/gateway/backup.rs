@@ -10,7 +10,7 @@ use super::{Guarded, bearer, prepare, trace_id};
 use crate::common::{Result, Server, json_request, trace_ids_of};
 use crate::load::unix_nanos;
 
-const MANUAL: &str = include_str!("../../../../../docs/storage.md");
+const MANUAL: &str = include_str!("../../../../../docs/operate/storage.md");
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs the commands of the section's code block with this index, beside the data directory.

@@ -1,4 +1,4 @@
-//! The examples of docs/gateway.md.
+//! The examples of docs/operate/gateway.md.
 
 use super::{Guarded, prepare};
 use crate::common::Result;
@@ -6,7 +6,7 @@ use crate::common::Result;
 #[test]
 fn the_commands_on_policies_tokens_and_tenants_run_in_their_order() -> Result {
     let own = Guarded::start(prepare("")?)?;
-    let commands: Vec<Vec<_>> = include_str!("../../../../../docs/gateway.md")
+    let commands: Vec<Vec<_>> = include_str!("../../../../../docs/operate/gateway.md")
         .lines()
         .filter_map(|line| line.strip_prefix("vivace gateway "))
         .map(|line| {

@@ -132,7 +132,7 @@ fn a_late_error_brings_its_trace_back_after_the_policies_have_changed() -> Resul
 
 #[test]
 fn the_manuals_example_of_static_policies_works() -> Result {
-    let page = include_str!("../../../../../docs/sampling.md");
+    let page = include_str!("../../../../../docs/concepts/sampling.md");
     let example = page
         .split("```yaml\n")
         .nth(2)

@@ -301,7 +301,7 @@ impl Cluster {
         self.wait_ready()
     }
 
-    /// Takes the last partition away, as docs/cluster.md says.
+    /// Takes the last partition away, as docs/operate/cluster.md says.
     pub fn take_partition_away(&mut self) -> Result {
         let number = self.size.partitions - 1;
         let mut names = of_partition(number, self.size.zones);
