@@ -63,7 +63,7 @@ pub fn config(name: &str, heading: &str) -> Result<String, String> {
         ("config-reference", _) => {
             // The path of a key finds its section.
             let heading = heading.split('.').next().unwrap_or(heading);
-            section(REFERENCE, heading).ok_or_else(|| {
+            section_with_blocks(heading).ok_or_else(|| {
                 let known: Vec<_> = sections(REFERENCE).map(|(name, _)| name).collect();
                 format!(
                     "unknown section {heading:?}; use one of: {}",
@@ -75,6 +75,18 @@ pub fn config(name: &str, heading: &str) -> Result<String, String> {
             "unknown name {name:?}; use config-overview or config-reference"
         )),
     }
+}
+
+/// A section of the reference, followed by the shared blocks that its keys refer to.
+fn section_with_blocks(heading: &str) -> Option<String> {
+    let mut text = section(REFERENCE, heading)?;
+    // A block precedes those that it refers to, so one pass finds them all.
+    for (name, block) in sections(REFERENCE) {
+        if text.contains(&format!("*` | [{name}](#")) {
+            text += &format!("## {name}\n{block}\n");
+        }
+    }
+    Some(text)
 }
 
 /// The headings of level 2, each with its text.
@@ -105,6 +117,9 @@ mod tests {
         assert!(index.contains("[storage]") && index.len() < REFERENCE.len() / 10);
         let server = config("config-reference", "server.http_listen_port").unwrap();
         assert!(server.contains("`server.http_listen_port`") && !server.contains("## storage"));
+        let storage = config("config-reference", "storage").unwrap();
+        assert!(storage.contains("| `secret_key` |") && storage.contains("| `tls_ca_path` |"));
+        assert!(!storage.contains("## kvstore_config"));
         let unknown = config("config-reference", "nope").unwrap_err();
         assert!(unknown.contains("query_frontend"), "{unknown}");
     }
