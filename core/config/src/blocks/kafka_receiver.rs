@@ -1,4 +1,4 @@
-//! `distributor.receivers.kafka`: the OpenTelemetry Collector's settings of a Kafka consumer (receivers.md §5).
+//! `distributor.receivers.kafka`: the OpenTelemetry Collector's settings of a Kafka consumer.
 
 use super::receivers::CollectorTlsVersion;
 use crate::block::{block, choice};
