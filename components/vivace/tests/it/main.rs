@@ -27,6 +27,7 @@ mod large_lookups;
 mod lifecycle;
 #[path = "../common/load.rs"]
 mod load;
+mod manual;
 mod mcp;
 mod memory;
 mod metrics_generator;

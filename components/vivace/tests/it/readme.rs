@@ -1,4 +1,4 @@
-//! The examples of README.md, and the Python example that it leads to, against a process with default settings.
+//! The start in README.md, and the examples of the page on sending traces, against a process with default settings.
 
 use std::fs::File;
 use std::net::TcpListener;
@@ -11,6 +11,8 @@ use crate::common::send;
 
 /// HTTP, gRPC, and OTLP over gRPC and over HTTP.
 const DEFAULT_PORTS: [u16; 4] = [3200, 9095, 4317, 4318];
+
+const SENDING: &str = "docs/get-started/sending-traces.md";
 
 /// The fenced code blocks of a page in one language.
 fn code_blocks(page: &str, language: &str) -> Result<Vec<String>> {
@@ -51,7 +53,7 @@ fn start_with_defaults(folder: &Path) -> Result<Process> {
 
 /// Each `curl` of the `sh` blocks succeeds, and each but the first, which sends the trace, finds it.
 fn run_shell_examples(folder: &Path) -> Result {
-    let examples = code_blocks("README.md", "sh")?.join("\n");
+    let examples = code_blocks(SENDING, "sh")?.join("\n");
     let script = format!("curl() {{ command curl \"$@\"; printf '\\0'; }}\n{examples}");
     let mut shell = Command::new("bash");
     shell.args(["-euo", "pipefail", "-c", &script]);
@@ -72,7 +74,7 @@ fn run_shell_examples(folder: &Path) -> Result {
 
 /// The example prints the URL of the trace that it has sent.
 fn run_python_example(clients: &Path) -> Result {
-    for example in code_blocks("docs/get-started/sending-traces.md", "python")? {
+    for example in code_blocks(SENDING, "python")? {
         let mut python = Command::new(clients.join("python/bin/python"));
         let url = output_of(python.args(["-c", &example]))?;
         let trace = send("GET", url.trim(), &[])?.text();
@@ -85,7 +87,9 @@ fn run_python_example(clients: &Path) -> Result {
 #[test]
 fn examples_work_with_default_settings() -> Result {
     let start = code_blocks("README.md", "bash")?.concat();
-    assert!(start.starts_with("cargo run --release "), "{start}");
+    let is_plain =
+        |line: &str| line.split('#').next().map(str::trim) == Some("cargo run --release");
+    assert!(start.lines().any(is_plain), "{start}");
     for port in DEFAULT_PORTS {
         // The examples must not reach somebody else's server, under either address of localhost.
         for host in ["127.0.0.1", "::1"] {

@@ -1,0 +1,11 @@
+//! The manual: its links, its index and its tutorial.
+
+mod links;
+mod tutorial;
+
+use std::path::PathBuf;
+
+fn root() -> PathBuf {
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    folder.ancestors().nth(2).expect("the root").to_owned()
+}
