@@ -17,6 +17,7 @@ mod metrics;
 mod modules;
 mod offline;
 mod process;
+mod ready;
 mod request_log;
 mod settings;
 mod start;

@@ -200,6 +200,7 @@ impl Shard {
         if !stop.is_set() {
             self.grpc_health.set_all(Serving::Serving);
             tracing::info!(msg = "Tempo started", shards = shard_count());
+            crate::ready::announce(&self.config, self.target, &self.listeners);
         }
     }
 

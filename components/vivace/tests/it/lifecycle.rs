@@ -55,6 +55,24 @@ fn sigterm_ends_the_process_with_zero_and_keeps_the_data() -> Result {
 }
 
 #[test]
+fn the_start_ends_with_the_explorer_the_receivers_and_the_data_folder() -> Result {
+    let server = Server::with_yaml("http_api_prefix: /tempo\n")?;
+    let expected = format!(
+        "msg=\"Vivace is ready\" explorer={} otlp_grpc=127.0.0.1:{} otlp_http=127.0.0.1:{} data={}\n",
+        server.url("/tempo/ui/"),
+        server.otlp_grpc,
+        server.otlp_http,
+        server.data().display()
+    );
+    eventually(vivace_testkit::PATIENCE, || {
+        Ok(server.log().contains(&expected))
+    })
+    .map_err(|error| format!("{error}: {expected}{}", server.log()))?;
+    assert_eq!(server.get("/tempo/ui/settings.json")?.status, 200);
+    Ok(())
+}
+
+#[test]
 fn a_second_signal_ends_at_once() -> Result {
     let mut server = Server::with_yaml("shutdown_delay: 60s\n")?;
     server.signal("TERM")?;
@@ -320,10 +338,15 @@ fn flags_and_configuration_errors() -> Result {
     let (code, out, _) = vivace(&["-version"])?;
     assert_eq!(code, Some(0));
     assert!(out.starts_with("tempo, version 3."), "{out}");
+    let own = concat!("branch: vivace-", env!("CARGO_PKG_VERSION"));
+    assert!(out.contains(own), "{out}");
 
     let (code, out, err) = vivace(&["-help"])?;
     assert_eq!(code, Some(0));
     assert!(format!("{out}{err}").contains("-config.file"), "{out}{err}");
+    let introduction = out.split("\nGeneral\n").next().unwrap_or_default();
+    assert!(introduction.lines().count() < 24, "{introduction}");
+    assert!(introduction.lines().all(|line| line.len() <= 80));
 
     let (code, _, err) = vivace(&["--no-such-flag"])?;
     assert_eq!(code, Some(2));

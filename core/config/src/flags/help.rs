@@ -35,7 +35,33 @@ const GROUPS: &[(&str, &str)] = &[
 pub const USAGE: &str =
     "Usage: vivace [-config.file=FILE] [flags]\nvivace -help lists all flags.\n";
 
-/// All flags by group, with defaults.
+/// Fits a terminal of 80 columns and 24 lines.
+const INTRODUCTION: &str = "\
+Usage: vivace [-config.file=FILE] [flags]
+       vivace COMMAND --help
+
+Vivace is a tracing backend, compatible with Grafana Tempo. Without flags it
+serves the explorer and the query API at http://localhost:3200, receives OTLP
+on localhost:4317 (gRPC) and localhost:4318 (HTTP), and stores data in ./data.
+
+Commands:
+  demo           start a temporary server with a shop's traces and an incident
+  query          search traces, tags and metrics, and find causes
+  import         send OTLP, Jaeger and Zipkin files
+  plan           size a deployment
+  doctor         check the host, the bucket and Kafka
+  sampling test  try sampling policies on trace files
+  gateway        manage tokens and access policies, and verify the audit log
+  backend        run and inspect compaction, retention and redaction
+  block          inspect and verify blocks
+  vulture        write traces, read them back, and export what was lost
+
+FILE is YAML in Tempo's format. Add -config.verify=true to validate it. The
+flags below override it, and name the key that they set in brackets. A value
+follows `=` or, unless it is a boolean, may be the next argument.
+";
+
+/// The introduction, and all flags by group, with defaults.
 pub fn help(flags: &[Flag]) -> String {
     let mut groups: BTreeMap<usize, Vec<&Flag>> = BTreeMap::new();
     for flag in flags {
@@ -58,15 +84,7 @@ pub fn help(flags: &[Flag]) -> String {
             .unwrap_or_default();
         groups.entry(position).or_default().push(flag);
     }
-    let mut out = String::from(
-        "Usage: vivace [-config.file=FILE] [flags]\n       vivace query --help  (search, traces, tags and metrics of a running server)\n       vivace import --help  (send OTLP, Jaeger and Zipkin files)\n       vivace vulture --help  (write traces, read them back, export what was lost)\n       vivace backend --help  (compaction, retention and redaction)\n       vivace block --help  (commands to inspect blocks)\n       vivace sampling test --help  (try sampling policies on OTLP files)\n       vivace gateway --help  (tokens, access policies, the audit log)\n       vivace doctor --help  (check the host, the bucket and Kafka)\n       vivace plan --help  (size a deployment)\n\n\
-         Without flags, Vivace runs in monolithic mode: OTLP on localhost:4317 (gRPC) and localhost:4318 (HTTP), queries on\n\
-         http://localhost:3200, data under ./data.\n\n\
-         FILE is YAML in Tempo's format. Validate it with -config.file=FILE -config.verify=true. A running server shows its\n\
-         configuration at /status/config, and the defaults at /status/config?mode=defaults.\n\n\
-         Flags take one or two dashes, and their value after `=` or as the next argument; boolean flags only after `=`.\n\
-         Flags override the file. The configuration key that a flag sets is shown in brackets.\n",
-    );
+    let mut out = String::from(INTRODUCTION);
     for (position, flags) in groups {
         // Writing to a String cannot fail.
         let _ = write!(out, "\n{}\n", GROUPS[position].1);
