@@ -1,7 +1,8 @@
-//! The commands `vivace query`, `import`, `vulture`, `doctor`, `plan` and `sampling test`. See README.md.
+//! The commands `vivace demo`, `query`, `import`, `vulture`, `doctor`, `plan` and `sampling test`. See README.md.
 
 mod bucket_source;
 mod command;
+pub mod demo;
 pub mod doctor;
 mod import;
 mod limits;

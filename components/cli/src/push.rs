@@ -9,6 +9,7 @@ use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use prost::Message;
 use reqwest::{ClientBuilder, Url};
+use vivace_api_client::Credentials;
 use vivace_protocol::access::table::OTLP_GRPC;
 use vivace_protocol::otlp::RefusalKind;
 use vivace_protocol::tempopb::{ExportTracePartialSuccess, ExportTraceServiceResponse};
@@ -83,6 +84,26 @@ impl Receiver {
             server,
             url,
             protocol,
+        })
+    }
+
+    /// The OTLP/HTTP receiver of this process. It takes no proxy and no token from the environment.
+    pub fn local(url: &Url) -> Result<Self, String> {
+        let sender = Sender {
+            credentials: &Credentials {
+                token_file: None,
+                ca_file: None,
+                cert_file: None,
+                key_file: None,
+            },
+            token: None,
+            tenant: None,
+        };
+        let server = Server::with(url, &sender, REQUEST_TIMEOUT, ClientBuilder::no_proxy)?;
+        Ok(Self {
+            url: server.url(&["v1", "traces"]),
+            server,
+            protocol: Protocol::Http,
         })
     }
 

@@ -12,7 +12,7 @@ use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::text::{self, TextError};
 use vivace_config::{Command, Config, Error as ConfigError, Invocation, Loaded, Source, load};
 use vivace_distributor::kafka_receiver::KafkaReceivers;
-use vivace_shards::runtime::{self, Cpus};
+use vivace_shards::runtime::{self, Cpus, Plan};
 use vivace_shards::{BoxError, shutdown};
 
 use crate::cluster::Clients;
@@ -40,6 +40,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
         Some(("query", rest)) => return vivace_cli::query(rest).into(),
         Some(("import", rest)) => return vivace_cli::import(rest).into(),
         Some(("vulture", rest)) => return vivace_cli::vulture(rest).into(),
+        Some(("demo", rest)) => return tool_commands::demo(rest),
         Some(("doctor", rest)) => return tool_commands::doctor(rest),
         Some(("plan", rest)) => return tool_commands::plan(rest),
         _ => {}
@@ -259,6 +260,13 @@ pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
 
 /// Runs until the process is asked to stop.
 fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
+    let (process, plan) = prepare(config, given)?;
+    shutdown::on_termination_signals()?;
+    run_shards(process, plan)
+}
+
+/// Everything before the shards start.
+pub fn prepare(config: Arc<Config>, given: Given) -> Result<(Process, Plan), BoxError> {
     let listeners = plan(&config)?;
     refuse_ports_in_use(&listeners)?;
     tracing::info!(
@@ -287,9 +295,13 @@ fn serve(config: Arc<Config>, given: Given) -> Result<(), BoxError> {
     let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), shards);
     let mut process = Process::new(config, given, shards, listeners, seed)?;
     process.distributor.kafka_receivers = Arc::new(KafkaReceivers::start(&process.config)?);
+    Ok((process, plan))
+}
+
+/// Runs until the shutdown signal of the process is set.
+pub fn run_shards(process: Process, plan: Plan) -> Result<(), BoxError> {
     let process = Arc::new(process);
     let runtime = settings::runtime(&process.config, plan, process.memory.budgets);
-    shutdown::on_termination_signals()?;
     let all = Arc::clone(&process);
     let outcome = runtime::run(runtime, move || start::run(Arc::clone(&all)));
     if let Some((module, why)) = process.modules.failure() {

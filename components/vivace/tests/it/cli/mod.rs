@@ -1,5 +1,6 @@
-//! `vivace query`, `import` and `vulture` against real servers.
+//! `vivace demo`, `query`, `import` and `vulture` against real servers.
 
+mod demo;
 mod import;
 mod large_traces;
 mod query;

@@ -55,7 +55,7 @@ impl Prometheus {
         self.process = None;
     }
 
-    fn url(&self, path: &str) -> String {
+    pub fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address)
     }
 
