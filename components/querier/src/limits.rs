@@ -67,6 +67,9 @@ pub const CHUNK_SPANS: u32 = 262_144;
 pub const CHUNK_SPANS_LEAST: u32 = 16_384;
 pub const SHARE_BYTES_PER_SPAN: u64 = 2048;
 
+/// Chunks with more spans decode one at a time on a shard. Probes and the reads of single traces have fewer.
+pub const QUEUED_CHUNK_SPANS: u64 = 65_536;
+
 /// What columns of a chunk may take in memory, of a shard that has as much.
 pub const CHUNK_BYTES: usize = 256 << 20;
 

@@ -196,7 +196,7 @@ impl Querier {
                 break;
             }
         }
-        inner.metrics.cache_bytes.set(inner.caches.used() as i64);
+        self.count_cache_bytes();
         let (reads, read_bytes) = cost.get();
         Ok(FromBlocks {
             fragments: Vec::new(),
@@ -235,6 +235,11 @@ impl Querier {
 
     pub(crate) fn count_cache(&self, role: &str, hit: bool) {
         self.inner.count(role, hit);
+    }
+
+    pub(crate) fn count_cache_bytes(&self) {
+        let bytes = self.inner.caches.used();
+        self.inner.metrics.cache_bytes.set(bytes as i64);
     }
 
     pub(crate) fn count_sidecar(&self, section: &str, outcome: &str) {

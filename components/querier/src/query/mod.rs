@@ -3,6 +3,7 @@
 mod cause_spans;
 mod causes;
 mod cursor;
+mod decoding;
 mod derived;
 mod gather;
 mod ids;

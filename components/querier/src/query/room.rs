@@ -12,9 +12,11 @@ use std::task::{Context, Poll, Waker};
 use vivace_columns::Room;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 
+use super::decoding::{Decoder, Decoders};
 use crate::Error;
 use crate::limits::{
-    BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST, SHARE_BYTES_PER_SPAN,
+    BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST, QUEUED_CHUNK_SPANS,
+    SHARE_BYTES_PER_SPAN,
 };
 
 /// Chunks that may be open while a job runs for the second time, and for the third.
@@ -38,6 +40,7 @@ pub(crate) struct Gate {
     crowded: Cell<u64>,
     /// Jobs that run again, by their place in `OPEN_DURING_RERUN`.
     reruns: [Cell<usize>; 2],
+    decoders: Rc<Decoders>,
 }
 
 impl Default for Gate {
@@ -49,6 +52,7 @@ impl Default for Gate {
             bytes_per_span: Cell::new(BYTES_PER_SPAN_AT_FIRST),
             crowded: Cell::new(0),
             reruns: Default::default(),
+            decoders: Rc::default(),
         }
     }
 }
@@ -60,6 +64,8 @@ pub(crate) struct ChunkRoom {
     charge: RefCell<Charge>,
     used: Cell<u64>,
     most: Cell<u64>,
+    /// None: the chunk is small, and waits for no other.
+    decoder: Option<Decoder>,
 }
 
 impl Gate {
@@ -78,6 +84,7 @@ impl Gate {
             charge: RefCell::new(charge),
             used: Cell::new(0),
             most: Cell::new(0),
+            decoder: (spans > QUEUED_CHUNK_SPANS).then(|| self.decoders.add()),
         })
     }
 
@@ -200,6 +207,17 @@ impl Drop for Turn<'_> {
 }
 
 impl ChunkRoom {
+    /// Lets other chunks decode during a read, and then waits for this one's turn.
+    pub(crate) async fn read<T>(&self, read: impl Future<Output = T>) -> T {
+        let Some(decoder) = &self.decoder else {
+            return read.await;
+        };
+        decoder.end_turn();
+        let read = read.await;
+        decoder.take_turn().await;
+        read
+    }
+
     /// Remembers that the chunk took as much as that.
     pub(crate) fn note(&self, bytes: u64) {
         self.most.set(self.most.get().max(bytes));

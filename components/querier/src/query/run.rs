@@ -42,7 +42,9 @@ impl Querier {
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
         let once = async || self.run_once(job, source.clone()).await;
-        self.gate().with_room(once).await
+        let answer = self.gate().with_room(once).await;
+        self.count_cache_bytes();
+        answer
     }
 
     async fn run_once(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {

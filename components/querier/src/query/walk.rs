@@ -392,7 +392,8 @@ impl Ranges for DataRanges<'_> {
 
     async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
         self.charge(total(ranges))?;
-        let read = self.querier.blocks().read_pages(&self.key, ranges).await;
+        let read = self.querier.blocks().read_pages(&self.key, ranges);
+        let read = self.for_chunk(read).await;
         let parts = read.map_err(|source| self.failed(source))?;
         let bytes = parts.iter().map(|bytes| bytes.len() as u64);
         self.count(parts.len() as u64, bytes.sum());
@@ -426,10 +427,19 @@ impl DataRanges<'_> {
     ) -> Result<Bytes, Error> {
         let wanted = range.end.saturating_sub(range.start);
         self.charge(wanted)?;
-        let read = self.querier.blocks().read(&self.key, part(range)).await;
+        let read = self.querier.blocks().read(&self.key, part(range));
+        let read = self.for_chunk(read).await;
         let bytes = read.map_err(|source| self.failed(source))?;
         self.count(1, bytes.len() as u64);
         Ok(bytes)
+    }
+
+    async fn for_chunk<T>(&self, read: impl Future<Output = T>) -> T {
+        let room = self.state.borrow().room.clone();
+        match room {
+            Some(room) => room.read(read).await,
+            None => read.await,
+        }
     }
 
     fn failed(&self, source: ObjectReadError) -> Error {

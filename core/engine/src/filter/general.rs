@@ -77,7 +77,13 @@ impl General {
                 && cells.strings.is_dictionary()
         };
         let cells = columns.first().filter(|cells| are_codes(cells))?;
-        let code = |owner: u32| cells.bits_of(owner) as u32;
+        // Every owner has a cell, so it is at the owner's number.
+        let code = |owner: u32| {
+            cells
+                .bits
+                .get(owner as usize)
+                .map_or(0, |bits| *bits as u32)
+        };
         match cells.level {
             Level::Span => Some((0..cells.owners).map(code).collect()),
             Level::Resource => Some(
