@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use vivace_messages::no_memory_for_trace;
 use vivace_model::Identity;
 use vivace_protocol::trace::{SharedIds, find_originals};
-use vivace_shards::breathe;
 use vivace_shards::memory::{Kind, try_charge};
+use vivace_shards::side;
 
 use super::stub::Stub;
 use crate::limits::{FILTER_BYTES_PER_SPAN, PRUNING_BYTES_PER_SPAN};
@@ -14,6 +14,9 @@ use crate::params::{Pruning, TraceFilter};
 use crate::prune::{self, Change, Summary};
 use crate::source::TraceSourceError;
 use crate::trace_filter;
+
+/// More spans are sorted on a side thread, so that the shard is not blocked.
+const SPANS_ON_THE_SHARD: usize = 20_000;
 
 pub struct Selection {
     /// Some more than the limit takes: the exact cut needs the spans themselves.
@@ -35,7 +38,15 @@ pub async fn select(
     pruning: Option<&Pruning>,
     max_bytes: u64,
 ) -> Result<Selection, TraceSourceError> {
-    let shared_ids = arrange(&mut spans).await;
+    let is_small = spans.len() <= SPANS_ON_THE_SHARD;
+    let arranged = move || (arrange(&mut spans), spans);
+    let (shared_ids, mut spans) = if is_small {
+        arranged()
+    } else {
+        side::blocking(arranged).await.map_err(|error| {
+            TraceSourceError::Unavailable(format!("failed to sort the trace's spans: {error}"))
+        })?
+    };
     let all = spans.len();
     let (mut summaries, mut reasons) = (HashMap::new(), Vec::new());
     let scratch = |spans: usize, each: u64| {
@@ -74,19 +85,17 @@ pub async fn select(
 }
 
 /// Leaves one stub for each span, with the IDs and in the order of an answer.
-async fn arrange(spans: &mut Vec<Stub>) -> SharedIds {
+fn arrange(spans: &mut Vec<Stub>) -> SharedIds {
     // Of copies that differ, the same one stays in whichever order they came.
     let rest = |stub: &Stub| (stub.rank, !stub.matches, stub.parent, stub.bytes);
     spans.sort_unstable_by(|a, b| a.span.cmp(&b.span).then_with(|| rest(a).cmp(&rest(b))));
     spans.dedup_by_key(|stub| stub.span);
-    breathe().await;
     let shared_ids = SharedIds::find(spans, |stub| stub.span);
     let adopt = |stub: &mut Stub, original: &Stub| stub.start = original.start;
     find_originals(spans, |stub| stub.span, adopt);
     for stub in spans.iter_mut() {
         (stub.id, stub.parent) = shared_ids.resolve(&stub.span, stub.parent);
     }
-    breathe().await;
     let place = |stub: &Stub| (stub.start, stub.span.id);
     let tie = |stub: &Stub| (stub.span.root_order(), stub.span);
     spans.sort_unstable_by(|a, b| place(a).cmp(&place(b)).then_with(|| tie(a).cmp(&tie(b))));
