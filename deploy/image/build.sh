@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image vivace:VERSION for this machine's architecture, without pulling anything. Runs on Debian and Ubuntu.
 #   deploy/image/build.sh [OPTION...]
-#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile.
-#                     cargo and the crates' sources are still needed, for the licence notices and the SBOM
+#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile. Needs no cargo
 #   --engine NAME     docker or podman (default: docker if its daemon answers, otherwise podman)
 #   --tag NAME        the image's name (default: vivace:VERSION)
 #   --sbom FILE       also write the image's SBOM to FILE
@@ -23,19 +22,12 @@ while [ $# -gt 0 ]; do
   esac
   shift 2
 done
-if [ -z "$engine" ]; then
-  if docker info >/dev/null 2>&1; then engine=docker; else engine=podman; fi
-fi
-case "$engine" in
-  docker) need docker docker.io; options=() ;;
-  # The OCI format has no health check.
-  podman) need podman podman; options=(--format=docker --layers=false) ;;
-  *) fail "unknown engine $engine; expected docker or podman" ;;
-esac
-command -v dpkg-query >/dev/null || fail "the image takes its C runtime from this machine, which must run Debian or Ubuntu"
+check_image_tools
+options=()
+# The OCI format has no health check.
+[ "$engine" != podman ] || options=(--format=docker --layers=false)
 # Not /etc/ssl/certs/ca-certificates.crt, which also has this machine's private authorities.
 authorities=(/usr/share/ca-certificates/mozilla/*.crt)
-[ -f "${authorities[0]}" ] || fail "the package ca-certificates is needed"
 root="$scratch/root"
 
 # Copies the shared libraries that the binaries need, and prints their packages.

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Builds the Debian package, the RPM package and the tarball, for this machine's architecture.
 #   deploy/packages/build.sh [OPTION...]
-#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile.
-#                     cargo and the crates' sources are still needed, for the licence notices and the SBOM
+#   --binaries DIR    use vivace and vivace-load from DIR instead of building them with the dist profile. Needs no cargo
 #   --output DIR      where to write them (default: target/packages)
 #   --formats LIST    some of deb,rpm,tar (default: all)
 #   --revision N      the revision of the packages (default: 1)
@@ -25,16 +24,9 @@ while [ $# -gt 0 ]; do
   esac
   shift 2
 done
-[[ "$level" =~ ^[1-9]$ ]] || fail "--level must be from 1 to 9, not $level"
+check_level "$level"
 [[ "$revision" =~ ^[0-9][0-9a-z.]*$ ]] || fail "--revision must be a digit followed by digits, letters or dots, not $revision"
-for format in "${formats[@]}"; do
-  case "$format" in
-    deb) need dpkg-shlibdeps dpkg-dev ;;
-    rpm) need rpmbuild rpm ;;
-    tar) need gzip gzip ;;
-    *) fail "unknown format $format; expected deb, rpm or tar" ;;
-  esac
-done
+for format in "${formats[@]}"; do check_format "$format"; done
 
 summary="Distributed tracing backend, compatible with Grafana Tempo"
 description="Vivace stores OpenTelemetry traces and answers TraceQL queries."

@@ -2,6 +2,7 @@
 
 Covers the linked crates, the C libraries that they bundle, Rust's standard library,
 the explorer's npm packages and, for the image, the Debian packages named as arguments.
+Without cargo, the crates come from Cargo.lock, and their licences from cargo's cache as far as it has them.
 """
 
 import argparse
@@ -10,6 +11,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -18,6 +20,7 @@ from urllib.parse import quote
 REPO = Path(__file__).resolve().parents[2]
 LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)", re.IGNORECASE)
 SOURCE_SUFFIXES = {".rs", ".c", ".h", ".py", ".sh", ".pm", ".pl", ".toml", ".yml", ".json"}
+NO_SOURCES = "The sources were not available when this file was written. The licence is in the crate, on crates.io."
 RULE = "\n" + "-" * 80 + "\n\n"
 
 
@@ -71,29 +74,60 @@ def licence_texts(folder: Path) -> list[str]:
     ]
 
 
-def linked_crates(packages: list[dict[str, Any]], binary: Path) -> list[dict[str, Any]]:
+def linked_crates(binary: Path) -> list[dict[str, Any]]:
+    host = re.findall(r"^host: (.+)$", output("rustc", "-vV"), re.MULTILINE)[0]
+    selection = ["--features=vivace/vendored-openssl", f"--filter-platform={host}"]
+    packages = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", *selection))["packages"]
     roots = ["-p", "vivace", "-p", "vivace-bench", "--no-default-features", "--features=vivace-bench/load"]
     tree = output("cargo", "tree", "--locked", *roots, "--edges=normal,no-proc-macro", "--prefix=none")
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))
-    # openssl-src is a build dependency, whose code is in the binary unless it links the system's OpenSSL.
-    has_openssl = "libssl.so" not in output("ldd", binary)
+    has_openssl = bundles_openssl(binary)
     return [
-        package
+        package | {"folder": Path(package["manifest_path"]).parent}
         for package in packages
         if package["source"]
         and ((package["name"], package["version"]) in linked or (has_openssl and package["name"] == "openssl-src"))
     ]
 
 
-def crates(packages: list[dict[str, Any]]) -> list[Component]:
+def bundles_openssl(binary: Path) -> bool:
+    """openssl-src is a build dependency, whose code is in the binary unless it links the system's OpenSSL."""
+    return "libssl.so" not in output("ldd", binary)
+
+
+def locked_checksums() -> dict[tuple[str, str], str]:
     entry = r'name = "(.+)"\nversion = "(.+)"\nsource = ".+"\nchecksum = "(.+)"'
-    checksums = {(name, version): digest for name, version, digest in re.findall(entry, read(REPO / "Cargo.lock"))}
+    return {(name, version): digest for name, version, digest in re.findall(entry, read(REPO / "Cargo.lock"))}
+
+
+def locked_crates(binary: Path) -> list[dict[str, Any]]:
+    """All crates of Cargo.lock, which does not tell the linked ones from those of tests and other platforms."""
+    cache = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo", "registry/src")
+    found: list[dict[str, Any]] = []
+    for name, version in locked_checksums():
+        if name == "openssl-src" and not bundles_openssl(binary):
+            continue
+        manifest = next(cache.glob(f"*/{name}-{version}/Cargo.toml"), None)
+        keys = dict(re.findall(r'^(license|repository) = "(.+)"$', read(manifest) if manifest else "", re.MULTILINE))
+        known = {"name": name, "version": version, "folder": manifest.parent if manifest else None}
+        found.append({"license": None, "repository": None, "authors": []} | keys | known)
+    missing = sum(package["folder"] is None for package in found)
+    print(
+        f"warning: without cargo, the SBOM lists all {len(found)} crates of Cargo.lock, including those that are not linked. "
+        f"The notices lack the licence texts of {missing}, whose sources are not in {cache}",
+        file=sys.stderr,
+    )
+    return found
+
+
+def crates(packages: list[dict[str, Any]]) -> list[Component]:
+    checksums = locked_checksums()
     found = []
     for package in packages:
         name, version = package["name"], package["version"]
         # Old crates write MIT/Apache-2.0.
         licence = re.sub(r"\s*/\s*", " OR ", package["license"] or "") or None
-        texts = licence_texts(Path(package["manifest_path"]).parent)
+        texts = licence_texts(package["folder"]) if package["folder"] else [NO_SOURCES]
         if not texts:
             authors = ", ".join(package["authors"]) or f"the authors of {name}"
             texts = [f"By {authors}, licensed under {licence}. The crate includes no licence file."]
@@ -115,21 +149,25 @@ def bundled_libraries(packages: list[dict[str, Any]]) -> list[Component]:
     for package in packages:
         if package["name"] in libraries:
             name, licence, header = libraries[package["name"]]
-            if header:
-                version = re.findall(r'#define \w+_VERSION "(.+)"', read(Path(package["manifest_path"]).parent / header))[0]
+            if header and not package["folder"]:
+                version = "unknown"
+            elif header:
+                version = re.findall(r'#define \w+_VERSION "(.+)"', read(package["folder"] / header))[0]
             else:
                 version = re.findall(r"\+\D*(.+)$", package["version"])[0]
             found.append(Component(name, version, purl("generic", name, version), licence))
     return found
 
 
-def standard_library(folder: Path) -> Component:
-    version = output("rustc", "--version").split()[1]
+def standard_library(binary: Path, folder: Path) -> Component:
+    compiler = re.search(r"rustc version (\S+)", output("readelf", "--string-dump=.comment", binary))
+    version = compiler[1] if compiler else "unknown"
     text = "Copyright the Rust project contributors, licensed under MIT OR Apache-2.0."
-    notices = Path(output("rustc", "--print=sysroot").strip(), "share/doc/rust/COPYRIGHT-library.html")
-    if notices.exists():
-        shutil.copyfile(notices, folder / "rust-std.html")
-        text += " See rust-std.html."
+    if shutil.which("rustc"):
+        notices = Path(output("rustc", "--print=sysroot").strip(), "share/doc/rust/COPYRIGHT-library.html")
+        if notices.exists():
+            shutil.copyfile(notices, folder / "rust-std.html")
+            text += " See rust-std.html."
     return Component("rust-std", version, purl("generic", "rust-std", version), "MIT OR Apache-2.0", [text])
 
 
@@ -192,15 +230,13 @@ def main() -> None:
     parser.add_argument("debian", nargs="*", help="installed Debian packages whose files are shipped")
     arguments = parser.parse_args()
 
-    host = re.findall(r"^host: (.+)$", output("rustc", "-vV"), re.MULTILINE)[0]
-    selection = ["--features=vivace/vendored-openssl", f"--filter-platform={host}"]
-    packages = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", *selection))["packages"]
-    version = next(package["version"] for package in packages if package["name"] == "vivace")
-    linked = linked_crates(packages, arguments.binary.resolve())
+    binary = arguments.binary.resolve()
+    version = re.findall(r"branch: vivace-(.+?),", output(binary, "-version"))[0]
+    linked = linked_crates(binary) if shutil.which("cargo") else locked_crates(binary)
     components = [
         *crates(linked),
         *bundled_libraries(linked),
-        standard_library(arguments.folder),
+        standard_library(binary, arguments.folder),
         *npm_packages(),
         *debian_packages(arguments.debian),
     ]

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the builds of the image and of the packages share. Sourcing it sets $repo, $version and $scratch.
+# What the builds of the image, the packages and a release share. Sourcing it sets $repo, $version and $scratch.
 repo="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"$/\1/p' "$repo/Cargo.toml")"
 scratch="$(mktemp -d)"
@@ -16,19 +16,50 @@ usage() { sed -n '2,/^[^#]/s/^# \?//p' "$0"; }
 
 bad_option() { echo "${0##*/}: unknown option or missing value: $1" >&2; usage >&2; exit 2; }
 
+check_level() { [[ "$1" =~ ^[1-9]$ ]] || fail "--level must be from 1 to 9, not $1"; }
+
+check_format() {
+  case "$1" in
+    deb) need dpkg-shlibdeps dpkg-dev ;;
+    rpm) need rpmbuild rpm ;;
+    tar) need gzip gzip ;;
+    *) fail "unknown format $1; expected deb, rpm or tar" ;;
+  esac
+}
+
+# Also sets $engine if that is empty.
+check_image_tools() {
+  if [ -z "$engine" ]; then
+    if docker info >/dev/null 2>&1; then engine=docker; else engine=podman; fi
+  fi
+  case "$engine" in
+    docker) need docker docker.io ;;
+    podman) need podman podman ;;
+    *) fail "unknown engine $engine; expected docker or podman" ;;
+  esac
+  command -v dpkg-query >/dev/null || fail "the image takes its C runtime from this machine, which must run Debian or Ubuntu"
+  [ -d /usr/share/ca-certificates/mozilla ] || fail "the package ca-certificates is needed"
+}
+
+# Builds vivace and vivace-load with the dist profile, and sets $compiled to their directory.
+compile() {
+  command -v cargo >/dev/null || fail "cargo is needed (https://rustup.rs), unless --binaries names a directory with vivace and vivace-load"
+  need make make
+  perl -MFindBin -MIPC::Cmd -e 1 2>/dev/null || fail "perl with its core modules is needed to compile OpenSSL; install the package perl (perl-core on RHEL)"
+  (cd "$repo" && cargo build --profile dist --locked -p vivace -p vivace-bench --bin vivace --bin vivace-load \
+    --no-default-features --features vivace/vendored-openssl,vivace-bench/load)
+  compiled="$(cd "$repo" && cd "${CARGO_TARGET_DIR:-target}" && pwd)/dist"
+  [[ "$(readelf -d "$compiled/vivace")" != *libssl* ]] || fail "$compiled/vivace links the system's OpenSSL; unset OPENSSL_NO_VENDOR"
+}
+
 # stage_binaries FROM TO: puts stripped binaries into the directory TO. With an empty FROM, builds them first.
 stage_binaries() {
   local from="$1" to="$2" name
-  need cargo cargo
   need strip binutils
   need python3 python3
   if [ -z "$from" ]; then
-    need make make
-    perl -MFindBin -MIPC::Cmd -e 1 2>/dev/null || fail "perl with its core modules is needed to compile OpenSSL; install the package perl (perl-core on RHEL)"
-    (cd "$repo" && cargo build --profile dist --locked -p vivace -p vivace-bench --bin vivace --bin vivace-load \
-      --no-default-features --features vivace/vendored-openssl,vivace-bench/load)
-    from="$(cd "$repo" && cd "${CARGO_TARGET_DIR:-target}" && pwd)/dist"
-    [[ "$(readelf -d "$from/vivace")" != *libssl* ]] || fail "$from/vivace links the system's OpenSSL; unset OPENSSL_NO_VENDOR"
+    compile
+    from="$compiled"
   fi
   mkdir -p "$to"
   for name in vivace vivace-load; do
