@@ -67,13 +67,13 @@ pub const DISK_QUEUE: usize = 1024;
 /// Reads the disk lane has under way at once.
 pub const DISK_READ_DEPTH: usize = 64;
 
-/// Writes and syncs the disk lane has under way at once.
+/// Writes the disk lane has under way at once, and as many syncs.
 pub const DISK_WRITE_DEPTH: usize = 32;
 
 /// Threads of the disk lane that read, where io_uring is not used.
 pub const DISK_READ_THREADS: usize = 4;
 
-/// Threads of the disk lane that write and sync, where io_uring is not used.
+/// Threads of the disk lane that write without a sync, where io_uring is not used.
 pub const DISK_WRITE_THREADS: usize = 2;
 
 /// Threads for opening, renaming, listing, allocating; apart from the lane, so that none of it delays a sync.

@@ -11,6 +11,7 @@ use super::buffer::AlignedBuffer;
 use super::fd::Fd;
 use super::meta::{self, Meta};
 use super::read::Layers;
+use super::sync::SyncThreads;
 use super::transfer::{Read, Write};
 use super::{OpenOptions, pwrite, uring};
 use crate::context::{self, Shard};
@@ -25,6 +26,8 @@ pub(super) struct Lane {
     writes: flume::Sender<Write>,
     /// Dropped after the senders.
     bell: Option<LastRing>,
+    /// None: the lane syncs by itself.
+    syncs: Option<SyncThreads>,
     meta: Meta,
 }
 
@@ -32,6 +35,7 @@ impl Lane {
     /// `start` starts the threads behind the queues, and gives the bell that wakes them if they need one.
     fn start(
         name: &'static str,
+        syncs: Option<SyncThreads>,
         start: impl FnOnce(
             flume::Receiver<Read>,
             flume::Receiver<Write>,
@@ -44,12 +48,13 @@ impl Lane {
             reads,
             writes,
             bell: start(read_queue, write_queue)?,
+            syncs,
             meta: Meta::start()?,
         }))
     }
 
     fn start_uring() -> io::Result<Arc<Self>> {
-        Self::start("io_uring", |reads, writes| {
+        Self::start("io_uring", Some(SyncThreads::start()?), |reads, writes| {
             let bell = Bell::new()?;
             uring::start(reads, writes, Arc::clone(&bell))?;
             Ok(Some(LastRing(bell)))
@@ -57,14 +62,14 @@ impl Lane {
     }
 
     fn start_pwrite() -> io::Result<Arc<Self>> {
-        Self::start("pwrite", |reads, writes| {
+        Self::start("pwrite", Some(SyncThreads::start()?), |reads, writes| {
             pwrite::start(&reads, &writes).map(|()| None)
         })
     }
 
     #[cfg(feature = "glommio")]
     fn start_glommio() -> io::Result<Arc<Self>> {
-        Self::start("glommio", |reads, writes| {
+        Self::start("glommio", None, |reads, writes| {
             super::glommio::start(reads, writes).map(|()| None)
         })
     }
@@ -126,10 +131,13 @@ impl RealFile {
         if write.is_written() && !sync {
             return Ok(());
         }
-        if self.lane.writes.send_async(write).await.is_err() {
+        if let Some(syncs) = self.lane.syncs.as_ref().filter(|_| sync) {
+            syncs.submit(write).await?;
+        } else if self.lane.writes.send_async(write).await.is_ok() {
+            self.lane.ring();
+        } else {
             return Err(super::stopped());
         }
-        self.lane.ring();
         promise.await.unwrap_or_else(|_| Err(super::stopped()))
     }
 

@@ -1,4 +1,4 @@
-//! The lane without io_uring: a few threads that read, and a few that write and sync, with one blocking call at a time each.
+//! The lane without io_uring: a few threads that read, and a few that write, with one blocking call at a time each.
 
 use std::io;
 
@@ -29,20 +29,23 @@ pub(super) fn start(
         spawn_beside(&format!("disk-read-{n}"), work)?;
     }
     for n in 0..DISK_WRITE_THREADS {
-        let queue = writes.clone();
-        let work = move || {
-            let stats = Stats::new();
-            for mut write in queue.iter() {
-                let outcome = put(&mut write);
-                stats
-                    .of_write(&write)
-                    .record_duration(write.since.elapsed());
-                write.finish(outcome);
-            }
-        };
-        spawn_beside(&format!("disk-write-{n}"), work)?;
+        start_writer(&format!("disk-write-{n}"), writes.clone())?;
     }
     Ok(())
+}
+
+/// Starts a thread that writes, and syncs where that is asked for. It ends when the queue's senders are gone.
+pub(super) fn start_writer(name: &str, queue: flume::Receiver<Write>) -> io::Result<()> {
+    spawn_beside(name, move || {
+        let stats = Stats::new();
+        for mut write in queue.iter() {
+            let outcome = put(&mut write);
+            stats
+                .of_write(&write)
+                .record_duration(write.since.elapsed());
+            write.finish(outcome);
+        }
+    })
 }
 
 #[allow(unsafe_code, reason = "reads into memory that is not initialised")]

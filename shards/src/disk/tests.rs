@@ -114,6 +114,9 @@ fn what_is_written_is_read_aligned_and_short_only_at_the_end() {
         // More buffers than one call takes, some of them empty, of odd lengths.
         let parts: Vec<Bytes> = (0..2500).map(|i| pattern(i % 57, i as u8).into()).collect();
         let whole = parts.concat();
+        let unsynced = bench.open("unsynced", NEW).await.unwrap();
+        unsynced.write(0, parts.clone(), false).await.unwrap();
+        assert_eq!(on_lane(&unsynced, 0, 1 << 20).await.unwrap(), whole);
         file.write(3, parts, true).await.unwrap();
         let read = on_lane(&file, 3, whole.len() + 1000).await.unwrap();
         assert_eq!(read, whole);
@@ -318,8 +321,11 @@ fn a_full_disk_says_so_and_recovers() {
                 let two =
                     |at: u64| file.write(at * 600_000, vec![block.clone(), block.clone()], true);
                 two(0).await.unwrap();
-                // The second one is written in part; the sync linked to it must not hide that.
+                // The second one is written in part; the sync behind it must not hide that.
                 assert_eq!(two(1).await.unwrap_err().kind(), io::ErrorKind::StorageFull);
+                file.on_meta(|f| f.set_len(600_000)).await.unwrap();
+                let unsynced = file.write(600_000, vec![block.clone(); 2], false).await;
+                assert_eq!(unsynced.unwrap_err().kind(), io::ErrorKind::StorageFull);
                 let error = file
                     .on_meta(|f| meta::allocate(f, 0, 4 << 20))
                     .await

@@ -97,9 +97,9 @@ impl Write {
         self.next == self.buffers.len()
     }
 
-    /// Fills `out` with what comes next; returns whether that is all there is.
+    /// Fills `out` with what comes next, as much as one call takes.
     /// The memory pointed to stays where it is as long as this request lives, moved or not.
-    pub(super) fn slices(&self, out: &mut Vec<libc::iovec>) -> bool {
+    pub(super) fn slices(&self, out: &mut Vec<libc::iovec>) {
         out.clear();
         let rest = self.buffers.iter().skip(self.next);
         for (i, buffer) in rest.take(DISK_WRITE_BUFFERS).enumerate() {
@@ -113,7 +113,6 @@ impl Write {
                 iov_len: bytes.len(),
             });
         }
-        self.buffers.len() - self.next <= DISK_WRITE_BUFFERS
     }
 
     /// What comes next in one piece, at most so many bytes.
@@ -199,7 +198,7 @@ mod tests {
             let mut cuts = cuts.into_iter().cycle();
             while !write.is_written() {
                 prop_assert_eq!(write.position(), 100 + written.len() as u64);
-                prop_assert!(write.slices(&mut slices));
+                write.slices(&mut slices);
                 let mut given = Vec::new();
                 for slice in &slices {
                     // SAFETY: the slices point into buffers that `write` holds.
@@ -207,6 +206,7 @@ mod tests {
                         std::slice::from_raw_parts(slice.iov_base.cast::<u8>(), slice.iov_len)
                     });
                 }
+                prop_assert_eq!(written.len() + given.len(), whole.len());
                 let taken = cuts.next().unwrap().min(given.len());
                 written.extend_from_slice(&given[..taken]);
                 write.advance(taken);

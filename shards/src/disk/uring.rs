@@ -1,5 +1,5 @@
 //! The lane on io_uring: one thread that keeps many reads and writes under way at once.
-//! A write that is to be synced is a chain of two linked operations, so one trip to the kernel does both.
+//! Writes that are to be synced do not come here: see `sync`.
 
 use std::io;
 use std::mem::ManuallyDrop;
@@ -11,15 +11,15 @@ use slab::Slab;
 
 use super::bell::Bell;
 use super::stats::Stats;
-use super::transfer::{Read, Write, is_interruption};
+use super::transfer::{Read, Write, again, is_interruption};
 use crate::limits::{DISK_READ_DEPTH, DISK_RETRIES, DISK_WRITE_DEPTH};
 use crate::runtime::affinity::spawn_beside;
 
-/// Submission entries: every read, every write with its sync, and the bell fit at once.
+/// Submission entries: every read, every write and the bell fit at once.
 const ENTRIES: u32 = 256;
-const _: () = assert!(DISK_READ_DEPTH + 2 * DISK_WRITE_DEPTH < ENTRIES as usize);
+const _: () = assert!(DISK_READ_DEPTH + DISK_WRITE_DEPTH < ENTRIES as usize);
 
-/// `user_data` of the read on the bell. Those of operations are slot numbers times two, plus one for a sync.
+/// `user_data` of the read on the bell. Those of operations are slot numbers.
 const BELL: u64 = u64::MAX;
 
 /// Starts the thread; an error says that io_uring cannot be used here. It ends when the queues' senders are gone.
@@ -69,11 +69,7 @@ fn make_ring() -> io::Result<IoUring> {
     let ring = modern.or_else(|_| IoUring::new(ENTRIES))?;
     let mut probe = Probe::new();
     ring.submitter().register_probe(&mut probe)?;
-    let needed = [
-        opcode::Read::CODE,
-        opcode::Writev::CODE,
-        opcode::Fsync::CODE,
-    ];
+    let needed = [opcode::Read::CODE, opcode::Writev::CODE];
     if !needed.iter().all(|code| probe.is_supported(*code)) || !ring.params().is_feature_nodrop() {
         return Err(io::ErrorKind::Unsupported.into());
     }
@@ -95,10 +91,6 @@ enum Operation {
 struct Writing {
     write: Write,
     slices: Vec<libc::iovec>,
-    /// Answers still to come, and those that came.
-    awaited: u8,
-    wrote: Option<i32>,
-    synced: Option<i32>,
     retries: u32,
 }
 
@@ -155,9 +147,6 @@ impl Storage {
                     let slot = self.under_way.insert(Operation::Write(Writing {
                         write,
                         slices: Vec::new(),
-                        awaited: 0,
-                        wrote: None,
-                        synced: None,
                         retries: 0,
                     }));
                     self.submit(slot)?;
@@ -190,7 +179,7 @@ impl Storage {
 
     /// Hands the next part of an operation to the kernel.
     fn submit(&mut self, slot: usize) -> io::Result<()> {
-        let data = (slot as u64) << 1;
+        let data = slot as u64;
         match &mut self.under_way[slot] {
             Operation::Read { read, ended, .. } => {
                 let length = u32::try_from(read.buffer.missing()).unwrap_or(u32::MAX);
@@ -207,29 +196,15 @@ impl Storage {
             }
             Operation::Write(writing) => {
                 let fd = types::Fd(writing.write.file.raw());
-                let sync = opcode::Fsync::new(fd).flags(types::FsyncFlags::DATASYNC);
-                let sync = sync.build().user_data(data | 1);
-                (writing.wrote, writing.synced) = (None, None);
-                if writing.write.is_written() {
-                    writing.awaited = 1;
-                    return push(&mut self.ring, &sync);
-                }
-                let last = writing.write.slices(&mut writing.slices);
+                debug_assert!(!writing.write.sync);
+                writing.write.slices(&mut writing.slices);
                 // At most DISK_WRITE_BUFFERS of them.
                 let count = writing.slices.len() as u32;
                 let write = opcode::Writev::new(fd, writing.slices.as_ptr(), count)
                     .offset(writing.write.position())
                     .build()
                     .user_data(data);
-                if last && writing.write.sync {
-                    // A short or failed write cancels the sync linked to it.
-                    writing.awaited = 2;
-                    push(&mut self.ring, &write.flags(squeue::Flags::IO_LINK))?;
-                    push(&mut self.ring, &sync)
-                } else {
-                    writing.awaited = 1;
-                    push(&mut self.ring, &write)
-                }
+                push(&mut self.ring, &write)
             }
         }
     }
@@ -253,20 +228,10 @@ impl Storage {
                 continue;
             }
             // Slot numbers are what `submit` was given, so they fit.
-            let slot = (data >> 1) as usize;
+            let slot = data as usize;
             match self.under_way.get_mut(slot) {
                 Some(Operation::Read { .. }) => self.read_answered(slot, result)?,
-                Some(Operation::Write(writing)) => {
-                    if data & 1 == 1 {
-                        writing.synced = Some(result);
-                    } else {
-                        writing.wrote = Some(result);
-                    }
-                    writing.awaited -= 1;
-                    if writing.awaited == 0 {
-                        self.write_answered(slot)?;
-                    }
-                }
+                Some(Operation::Write(_)) => self.write_answered(slot, result)?,
                 None => tracing::error!(
                     slot,
                     "received an io_uring completion for an unknown operation; ignoring it"
@@ -313,15 +278,22 @@ impl Storage {
         Ok(())
     }
 
-    fn write_answered(&mut self, slot: usize) -> io::Result<()> {
+    fn write_answered(&mut self, slot: usize, result: i32) -> io::Result<()> {
         let Operation::Write(writing) = &mut self.under_way[slot] else {
             return Ok(());
         };
-        let outcome = match writing.progress() {
-            Progress::Done => Ok(()),
-            Progress::More => return self.submit(slot),
-            Progress::Failed(error) => Err(error),
+        let outcome = match usize::try_from(result) {
+            Ok(0) => Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => {
+                writing.write.advance(written);
+                Ok(())
+            }
+            // Negative, so it is an errno.
+            Err(_) => again(&mut writing.retries, io::Error::from_raw_os_error(-result)),
         };
+        if outcome.is_ok() && !writing.write.is_written() {
+            return self.submit(slot);
+        }
         self.writing -= 1;
         if let Operation::Write(Writing { write, .. }) = self.under_way.remove(slot) {
             self.stats
@@ -332,52 +304,6 @@ impl Storage {
         Ok(())
     }
 }
-
-enum Progress {
-    Done,
-    More,
-    Failed(io::Error),
-}
-
-impl Writing {
-    /// What the kernel's answers mean, once all are there.
-    fn progress(&mut self) -> Progress {
-        match self.wrote.map(usize::try_from) {
-            None => {}
-            Some(Ok(0)) => return Progress::Failed(io::ErrorKind::WriteZero.into()),
-            Some(Ok(written)) => self.write.advance(written),
-            // Negative, so it is an errno.
-            Some(Err(_)) => return self.again(self.wrote),
-        }
-        if !self.write.is_written() {
-            return Progress::More;
-        }
-        match self.synced {
-            _ if !self.write.sync => Progress::Done,
-            Some(result) if result >= 0 => Progress::Done,
-            // Cancelled, as the write before it was short and has only now come to its end.
-            None | Some(CANCELLED) => {
-                self.retries += 1;
-                if self.retries <= DISK_RETRIES {
-                    return Progress::More;
-                }
-                Progress::Failed(io::Error::from_raw_os_error(libc::ECANCELED))
-            }
-            failed => self.again(failed),
-        }
-    }
-
-    fn again(&mut self, failed: Option<i32>) -> Progress {
-        let error = io::Error::from_raw_os_error(-failed.unwrap_or(0));
-        self.retries += 1;
-        if is_interruption(&error) && self.retries <= DISK_RETRIES {
-            return Progress::More;
-        }
-        Progress::Failed(error)
-    }
-}
-
-const CANCELLED: i32 = -libc::ECANCELED;
 
 impl Drop for Storage {
     /// The thread ends, by its own will or by a failure. Whoever waits hears of it now; buffers that the kernel may still use
