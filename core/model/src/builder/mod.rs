@@ -227,6 +227,12 @@ impl SpanBatchBuilder {
         self.strings.intern_utf8(text)
     }
 
+    /// [`Self::intern_utf8`] for the key of an attribute: quicker when keys come in the order in which they came before.
+    #[inline]
+    pub fn intern_key(&mut self, text: &[u8]) -> Option<StringId> {
+        self.strings.intern_key(text)
+    }
+
     /// A value of bytes.
     pub fn bytes(&mut self, bytes: &[u8]) -> Value {
         Value::flat(ValueType::Bytes, self.blob(bytes))

@@ -26,6 +26,9 @@ pub(super) struct Strings {
     pub(super) state: RandomState,
     /// A string did not fit the format any more; the span that brought it is refused.
     pub(super) overflow: bool,
+    /// By the low byte of an attribute key's id: the key that followed it last time. Only a guess, so it may outlive its string.
+    next_keys: [u16; 256],
+    last_key: u8,
 }
 
 impl Strings {
@@ -36,6 +39,8 @@ impl Strings {
             slots: HashTable::new(),
             state: RandomState::default(),
             overflow: false,
+            next_keys: [0; 256],
+            last_key: 0,
         };
         strings.clear();
         strings
@@ -96,6 +101,20 @@ impl Strings {
     pub(super) fn intern_utf8(&mut self, text: &[u8]) -> Option<StringId> {
         // Only a string that is new has to be checked.
         self.intern_as(text, || simdutf8::basic::from_utf8(text).is_ok())
+    }
+
+    /// [`Self::intern_utf8`] for attribute keys. They come in the same order span after span, so most need no hash.
+    #[inline]
+    pub(super) fn intern_key(&mut self, text: &[u8]) -> Option<StringId> {
+        let last = usize::from(self.last_key);
+        let mut id = StringId(self.next_keys[last].into());
+        let guess = Self::text(&self.starts, &self.data, id.0);
+        if !guess.is_some_and(|(start, end)| equal(&self.data[start..end], text)) {
+            id = self.intern_utf8(text)?;
+            self.next_keys[last] = id.0 as u16;
+        }
+        self.last_key = id.0 as u8;
+        Some(id)
     }
 
     #[cold]
@@ -192,6 +211,9 @@ fn equal(a: &[u8], b: &[u8]) -> bool {
             }
             _ => a.iter().zip(b).all(|(a, b)| a == b),
         },
+        _ if len <= 32 => {
+            a.first_chunk::<16>() == b.first_chunk() && a.last_chunk::<16>() == b.last_chunk()
+        }
         _ => a == b,
     }
 }
@@ -226,6 +248,27 @@ mod tests {
         assert_eq!(strings.intern("kept"), kept);
         assert_eq!(strings.intern("gone 7").0 as usize, mark);
         assert_eq!(strings.get(mark as u32), b"gone 7");
+    }
+
+    #[test]
+    fn guessed_keys_get_the_ids_that_hashing_gives() {
+        let (mut guessing, mut hashing) = (Strings::new(), Strings::new());
+        let keys: [&[u8]; 5] = [b"http.method", b"", b"http.route", b"a\xff", b"db.system"];
+        for round in 0..200 {
+            // Guesses then name other strings, or none.
+            for strings in [&mut guessing, &mut hashing] {
+                match round % 7 {
+                    3 => strings.clear(),
+                    5 => strings.truncate(2),
+                    _ => {}
+                }
+            }
+            for key in keys.iter().cycle().skip(round / 4).take(4 + round % 9) {
+                assert_eq!(guessing.intern_key(key), hashing.intern_utf8(key));
+                let value = format!("value {}", round % 5);
+                assert_eq!(guessing.intern(&value), hashing.intern(&value));
+            }
+        }
     }
 
     #[test]

@@ -120,7 +120,7 @@ impl Sink {
     #[inline]
     fn key(&mut self, text: &[u8], owner: Owner) -> StringId {
         if text.len() <= self.max_attribute_bytes
-            && let Some(id) = self.builder.intern_utf8(text)
+            && let Some(id) = self.builder.intern_key(text)
         {
             return id;
         }
