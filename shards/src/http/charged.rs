@@ -8,6 +8,16 @@ use crate::memory::{self, Charge, Kind};
 const FIRST_CAPACITY: usize = 16 * 1024;
 /// The largest first allocation on the other side's word alone.
 const CLAIMED_CAPACITY: usize = 256 * 1024;
+/// A buffer with an announced size grows by this factor, in steps that end at that size: a third of its bytes are copied again.
+const GROWTH: usize = 4;
+
+/// The largest step on the way to `expected` bytes that is at most `most`, which is not 0.
+fn step(mut expected: usize, most: usize) -> usize {
+    while expected > most {
+        expected = expected.div_ceil(GROWTH);
+    }
+    expected
+}
 
 /// Why a buffer could not grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,18 +53,21 @@ pub(crate) struct ChargedBuf {
     data: Vec<u8>,
     charge: Charge,
     limit: usize,
+    /// What the other side has announced; 0 if nothing.
+    expected: usize,
 }
 
 impl ChargedBuf {
     /// A buffer for at most `limit` bytes; `expected` is what the other side says it will be.
     pub(crate) fn new(limit: usize, expected: Option<usize>, kind: Kind) -> Result<Self, Refused> {
-        let first = expected.unwrap_or(FIRST_CAPACITY);
-        let first = first.min(CLAIMED_CAPACITY).min(limit);
+        let first = expected.map_or(FIRST_CAPACITY, |expected| step(expected, CLAIMED_CAPACITY));
+        let first = first.min(limit);
         let charge = memory::try_charge(first as u64, kind).map_err(|_| Refused::OverBudget)?;
         Ok(Self {
             data: Vec::with_capacity(first),
             charge,
             limit,
+            expected: expected.unwrap_or(0),
         })
     }
 
@@ -69,8 +82,11 @@ impl ChargedBuf {
             return Err(Refused::TooLarge);
         }
         if needed > self.data.capacity() {
-            let doubled = self.data.capacity().saturating_mul(2);
-            self.grow_to(doubled.clamp(needed, self.limit))?;
+            let next = match needed <= self.expected {
+                true => step(self.expected, (needed - 1).saturating_mul(GROWTH).max(1)),
+                false => self.data.capacity().saturating_mul(2),
+            };
+            self.grow_to(next.clamp(needed, self.limit))?;
         }
         Ok(())
     }
@@ -129,5 +145,42 @@ impl ChargedBuf {
             data: self.data,
             _charge: self.charge,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::Sim;
+
+    #[test]
+    fn an_announced_size_is_reached_exactly_and_not_before_the_bytes_come() {
+        let run = Sim::new(1).run(|| async {
+            for expected in [
+                1,
+                CLAIMED_CAPACITY,
+                CLAIMED_CAPACITY + 1,
+                281_601,
+                5_000_003,
+            ] {
+                let buffer = ChargedBuf::new(20 << 20, Some(expected), Kind::Ingest);
+                let mut buffer = buffer.unwrap();
+                let (body, mut copied) = (vec![7; expected], 0);
+                assert!(buffer.data.capacity() <= CLAIMED_CAPACITY);
+                for piece in body.chunks(9_999) {
+                    let (len, capacity) = (buffer.len(), buffer.data.capacity());
+                    buffer.extend(piece).unwrap();
+                    if buffer.data.capacity() != capacity {
+                        copied += len;
+                        assert!(buffer.data.capacity() <= GROWTH * buffer.len());
+                    }
+                }
+                assert_eq!(buffer.data.capacity(), expected);
+                assert!(copied <= expected / 3, "{copied} of {expected}");
+                assert_eq!(buffer.freeze(), body);
+            }
+            Ok(())
+        });
+        run.unwrap();
     }
 }
