@@ -31,6 +31,7 @@ async fn export(service: &DistributorService, call: Call) -> Result<Bytes, Statu
     let arrival = Arrival {
         source: source_of(&grant, &call.metadata, ReceiverLabels::OtlpGrpc),
         at,
+        pause: call.pause,
         skip_metrics_generation: skips_metrics(&call.metadata),
         is_sampled: is_sampled(service, &call.metadata),
         write_attributes: grant.write_attributes.as_ref(),

@@ -192,6 +192,7 @@ async fn export(
     let arrival = Arrival {
         source: source_of(&grant, &context.headers, ReceiverLabels::OtlpHttp),
         at,
+        pause: context.pause,
         skip_metrics_generation: skips_metrics(&context.headers),
         is_sampled: is_sampled(service, &context.headers),
         write_attributes: grant.write_attributes.as_ref(),

@@ -6,6 +6,7 @@ use crate::service::{Arrival, DistributorService};
 use crate::source::ReceiverLabels;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
+use std::time::Duration;
 use vivace_protocol::access::Grant;
 use vivace_shards::time::Instant;
 
@@ -15,6 +16,8 @@ pub struct RequestOrigin {
     pub source: ReceiverLabels,
     /// When the request arrived.
     pub at: Instant,
+    /// How long its connection was idle before it; zero without a connection.
+    pub pause: Duration,
     pub skip_metrics_generation: bool,
 }
 
@@ -24,6 +27,7 @@ impl RequestOrigin {
         Self {
             source,
             at: Instant::now(),
+            pause: Duration::ZERO,
             skip_metrics_generation: false,
         }
     }
@@ -66,6 +70,7 @@ impl Intake for DistributorService {
         let arrival = Arrival {
             source: origin.source,
             at: origin.at,
+            pause: origin.pause,
             skip_metrics_generation: origin.skip_metrics_generation,
             is_sampled: false,
             write_attributes: grant.write_attributes.as_ref(),

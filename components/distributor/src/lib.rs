@@ -11,6 +11,7 @@ pub mod jaeger;
 pub mod kafka_receiver;
 mod limits;
 mod metrics;
+mod patience;
 mod proxy;
 mod receiver;
 mod refusal;

@@ -17,6 +17,16 @@ pub const TENANT_IDLE: Duration = Duration::from_secs(600);
 /// Scanners kept for the next request, per shard. Several scan at once only when large requests breathe.
 pub const IDLE_SCANNERS: usize = 2;
 
+/// A request may wait for others to share its sync: for this part of the pause that its connection made before it...
+pub const PAUSE_PER_PATIENCE: u32 = 16;
+
+/// ...if that is as long as the timers' granularity, and no longer than saves most of the syncs...
+pub const MIN_PATIENCE: Duration = Duration::from_millis(1);
+pub const MAX_PATIENCE: Duration = Duration::from_micros(2500);
+
+/// ...and if it is so small that a sync costs more than its spans do.
+pub const PATIENT_REQUEST_BYTES: u64 = 32 << 10;
+
 /// Series of `tempo_distributor_debug_spans_received_total`; spans beyond are counted together.
 pub const DEBUG_SERIES: usize = 10_000;
 

@@ -8,6 +8,7 @@ use crate::limits::{
     TRUNCATION_LINES_PER_SECOND,
 };
 use crate::metrics::{self, Metrics};
+use crate::patience::patience;
 use crate::proxy::{self, PushRoute};
 use crate::refusal::Refusal;
 use crate::sink::{PartitionSink, Push, PushError, Pushed};
@@ -60,6 +61,8 @@ pub(crate) struct Inner {
 pub(crate) struct Arrival<'a> {
     pub source: ReceiverLabels,
     pub at: Instant,
+    /// How long its connection was idle before it.
+    pub pause: Duration,
     pub skip_metrics_generation: bool,
     pub is_sampled: bool,
     /// What the writer's access policy sets on every resource.
@@ -386,6 +389,7 @@ impl DistributorService {
                 received_unix_nano,
                 skip_metrics_generation: arrival.skip_metrics_generation,
                 is_sampled: arrival.is_sampled,
+                patience: patience(arrival.pause, size),
             };
             async move { (self.push(sink, push).await, is_one_of_several) }
         });

@@ -6,6 +6,7 @@ mod shards;
 
 use futures_util::future::LocalBoxFuture;
 use std::rc::Rc;
+use std::time::Duration;
 use vivace_model::{Partitions, SpanBatch};
 
 pub use self::kafka::{KafkaPartitions, Spread};
@@ -25,6 +26,8 @@ pub struct Push {
     pub skip_metrics_generation: bool,
     /// A sampler has kept these spans: the limits of traces do not apply.
     pub is_sampled: bool,
+    /// How long it may wait to share a sync with others, without slowing its client down.
+    pub patience: Duration,
 }
 
 /// The way to the partitions. In one process it is a mailbox to the shard that owns the partition.

@@ -84,6 +84,7 @@ impl Handler {
         };
         let origin = RequestOrigin {
             skip_metrics_generation: skips_metrics(&context.headers),
+            pause: context.pause,
             ..RequestOrigin::new(source)
         };
         let encoding = match self.receiver.encoding_of(&context.headers) {

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
@@ -145,7 +146,21 @@ impl Handle {
     /// same; after an error it is not readable (unless the process ends at once: then it may be).
     #[boxed]
     pub async fn append(&self, partition: u32, record: Vec<Bytes>) -> Result<u64, Error> {
-        let promise = self.partition(partition)?.enqueue(record, None)?;
+        let log = self.partition(partition)?;
+        let promise = log.enqueue(record, None, Duration::ZERO)?;
+        promise.await.unwrap_or(Err(Error::Closed))
+    }
+
+    /// Like [`Self::append`], but the record may wait for others to share its sync: until `patience` (5 ms at most) has passed since the
+    /// partition's previous write began. So it does not wait in a quiet partition or on a slow disk, nor beside a record that may not.
+    #[boxed]
+    pub async fn append_patiently(
+        &self,
+        partition: u32,
+        record: Vec<Bytes>,
+        patience: Duration,
+    ) -> Result<u64, Error> {
+        let promise = self.partition(partition)?.enqueue(record, None, patience)?;
         promise.await.unwrap_or(Err(Error::Closed))
     }
 
@@ -158,7 +173,7 @@ impl Handle {
         record: Vec<Bytes>,
     ) -> impl Future<Output = Result<(), Error>> + use<> {
         let log = self.partition(partition);
-        let promise = log.and_then(|log| log.enqueue(record, Some(offset)));
+        let promise = log.and_then(|log| log.enqueue(record, Some(offset), Duration::ZERO));
         async move { promise?.await.unwrap_or(Err(Error::Closed)).map(|_| ()) }
     }
 

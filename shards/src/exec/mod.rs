@@ -12,7 +12,7 @@ mod task;
 mod tests;
 
 pub use breathe::{breathe, breathe_short, yield_now};
-pub(crate) use inbox::Inbox;
+pub(crate) use inbox::{Inbox, wake_by};
 pub(crate) use line::Place;
 pub(crate) use lull::Lulls;
 pub use lull::lull;

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -24,6 +25,8 @@ pub struct Call {
     pub deadline: Option<Instant>,
     /// The client's address.
     pub peer: SocketAddr,
+    /// See [`crate::http::RequestContext::pause`].
+    pub pause: Duration,
     pub(super) grant: Option<Rc<dyn Any>>,
 }
 

@@ -276,6 +276,7 @@ impl Server {
 
     pub(crate) async fn handle(&self, gate: &dyn Gate, incoming: Incoming) -> Response {
         let mut request = RequestContext::new(incoming.request, incoming.peer);
+        request.pause = incoming.open.pause;
         let entry = self.methods.get(request.path());
         let metrics = entry.map_or(&self.unknown, |entry| &entry.metrics);
         let mut observation = metrics.begin(GRPC_METHOD);
@@ -329,6 +330,7 @@ impl Server {
                 message: Bytes::new(),
                 deadline,
                 peer: request.peer,
+                pause: request.pause,
                 grant: request.grant,
             };
             let messages = Messages::new(request.body, encoding, self.max_recv_bytes);

@@ -109,10 +109,17 @@ impl Activity {
                 true => Next::NewHead,
                 false => Next::Other,
             });
+        let pause = match (self.open.get(), self.served.get()) {
+            (0, 1..) => self.idle_since.get().elapsed(),
+            _ => Duration::ZERO,
+        };
         self.open.set(self.open.get() + 1);
         self.served.set(self.served.get() + 1);
         self.head_since.set(None);
-        OpenRequest(Rc::clone(self))
+        OpenRequest {
+            activity: Rc::clone(self),
+            pause,
+        }
     }
 
     fn is_h2(&self) -> bool {
@@ -196,14 +203,18 @@ impl Activity {
 }
 
 /// A request in progress.
-pub(crate) struct OpenRequest(Rc<Activity>);
+pub(crate) struct OpenRequest {
+    activity: Rc<Activity>,
+    /// See [`super::RequestContext::pause`].
+    pub(crate) pause: Duration,
+}
 
 impl Drop for OpenRequest {
     fn drop(&mut self) {
-        let open = self.0.open.get().saturating_sub(1);
-        self.0.open.set(open);
+        let open = self.activity.open.get().saturating_sub(1);
+        self.activity.open.set(open);
         if open == 0 {
-            self.0.idle_since.set(Instant::now());
+            self.activity.idle_since.set(Instant::now());
         }
     }
 }

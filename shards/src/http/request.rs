@@ -4,6 +4,7 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use http::{HeaderMap, Method, Uri, Version};
 
@@ -40,6 +41,9 @@ pub struct RequestContext {
     pub headers: HeaderMap,
     /// The client's address.
     pub peer: SocketAddr,
+    /// How long the connection had been without a request. Zero for its first request, and beside others that are not answered yet.
+    /// A client that waits for each answer to send the next request has short pauses.
+    pub pause: Duration,
     /// The body, not read yet.
     pub body: Body,
     pub(super) long_query: Option<LongQuery>,
@@ -56,6 +60,7 @@ impl RequestContext {
             params: Params::default(),
             headers: parts.headers,
             peer,
+            pause: Duration::ZERO,
             body,
             long_query: None,
             grant: None,

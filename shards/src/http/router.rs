@@ -343,6 +343,7 @@ impl Router {
             class,
         } = incoming;
         let mut request = RequestContext::new(request, peer);
+        request.pause = open.pause;
         let refused = match long_query {
             Ok(query) => {
                 request.long_query = query;

@@ -5,11 +5,13 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use thiserror::Error;
 
 use crate::mailbox::{Promise, Reply, Sender, TrySendError, oneshot};
-use crate::shard_id;
+use crate::time::Instant;
+use crate::{context, exec, shard_id};
 
 /// Why a shard has not answered.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
@@ -61,17 +63,38 @@ impl<M: 'static> Peers<M> {
     /// Sends a shard the message that is made with the reply, at once; the future is the answer. Whoever answers can see that it was dropped
     /// (`Reply::work`, `Reply::is_closed`).
     pub fn ask<T>(&self, shard: usize, message: impl FnOnce(Reply<T>) -> M) -> Answer<T> {
-        let (reply, promise) = oneshot();
-        Answer(self.send(shard, message(reply)).map(|()| promise))
+        self.ask_patiently(shard, Duration::ZERO, message)
     }
 
-    fn send(&self, shard: usize, message: M) -> Result<(), AskError> {
+    /// Like [`Self::ask`], but a shard that wakes within `patience` anyway is not woken for the message.
+    pub fn ask_patiently<T>(
+        &self,
+        shard: usize,
+        patience: Duration,
+        message: impl FnOnce(Reply<T>) -> M,
+    ) -> Answer<T> {
+        let (reply, promise) = oneshot();
+        Answer(self.send(shard, patience, message(reply)).map(|()| promise))
+    }
+
+    fn send(&self, shard: usize, patience: Duration, message: M) -> Result<(), AskError> {
         if shard == shard_id() {
             (self.here)(message);
             return Ok(());
         }
         let mailbox = self.mailboxes.get(shard).ok_or(AskError::Stopping)?;
-        mailbox.try_send(message).map_err(|error| match error {
+        let sent = if patience.is_zero() {
+            let sent = mailbox.try_send(message);
+            if let Some(here) = context::try_current()
+                && let Some(inbox) = here.run.inboxes().get(shard)
+            {
+                inbox.hurry();
+            }
+            sent
+        } else {
+            exec::wake_by(Instant::now() + patience, || mailbox.try_send(message))
+        };
+        sent.map_err(|error| match error {
             TrySendError::Full(_) => AskError::Busy(shard),
             TrySendError::Closed(_) => AskError::Stopping,
         })
@@ -84,10 +107,10 @@ pub struct Answer<T>(Result<Promise<T>, AskError>);
 impl<T> Future for Answer<T> {
     type Output = Result<T, AskError>;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
             Ok(promise) => {
-                let answer = Pin::new(promise).poll(context);
+                let answer = Pin::new(promise).poll(cx);
                 answer.map_err(|_| AskError::Stopping)
             }
             Err(error) => Poll::Ready(Err(*error)),

@@ -62,7 +62,7 @@ impl Root {
                 return Poll::Pending;
             }
             let next = shard.timers.borrow().next();
-            if self.alarm.set(next, shard.clock.now_nanos(), cx) && shard.inbox.try_sleep() {
+            if self.alarm.set(next, shard.clock.now_nanos(), cx) && shard.inbox.try_sleep(next) {
                 return Poll::Pending;
             }
         }

@@ -22,6 +22,10 @@ const ADDRESS: &str = "10.0.0.1:3200";
 fn routes() -> Router {
     let server = grpc::Server::new()
         .unary("/test.Echo/Echo", async |call: Call| Ok(call.message))
+        .unary("/test.Echo/Pause", async |call: Call| {
+            sleep(Duration::from_secs(3)).await;
+            Ok(Bytes::from(call.pause.as_secs().to_string()))
+        })
         .unary("/test.Echo/Never", async |_: Call| {
             sleep(Duration::from_secs(3600)).await;
             Ok(Bytes::new())
@@ -34,6 +38,14 @@ fn routes() -> Router {
             async |mut context: RequestContext| match context.body.collect(1 << 20).await {
                 Ok(body) => text(StatusCode::OK, body),
                 Err(error) => text(error.status(), error.to_string()),
+            },
+        )
+        .route(
+            Methods::Any,
+            "/pause",
+            "pause",
+            async |context: RequestContext| {
+                text(StatusCode::OK, context.pause.as_secs().to_string())
             },
         )
         .mount_grpc(server)
@@ -59,9 +71,40 @@ fn post(body: Bytes) -> Request<Bytes> {
     request
 }
 
+/// What handlers are told of the time for which a connection was idle, in seconds.
+async fn pauses(address: SocketAddr) -> Result<(), BoxError> {
+    let http = Client::connect(address, Version::Http1).await?;
+    let grpc = GrpcClient::new(Client::connect(address, Version::Http2).await?);
+    let options = CallOptions::default();
+    let call = async || {
+        let answer = grpc.unary("/test.Echo/Pause", Bytes::new(), &options).await;
+        answer.expect("an answer").0
+    };
+    // The first request has no pause before it, however late it comes.
+    let expected = [(2, "0"), (5, "5"), (0, "0")];
+    for (idle, told) in expected {
+        sleep(Duration::from_millis(idle * 1000 + 200)).await;
+        let mut request = post(Bytes::new());
+        *request.uri_mut() = "/pause".parse()?;
+        assert_eq!(http.send(request).await?.body(), told);
+    }
+    for (idle, told) in expected {
+        sleep(Duration::from_millis(idle * 1000 + 200)).await;
+        assert_eq!(call().await, told);
+    }
+    let beside = async {
+        sleep(Duration::from_secs(2)).await;
+        call().await
+    };
+    let (_, told) = futures_util::future::join(call(), beside).await;
+    assert_eq!(told, "0");
+    Ok(())
+}
+
 async fn client() -> Result<(), BoxError> {
     let address: SocketAddr = ADDRESS.parse()?;
     sleep(Duration::from_millis(10)).await;
+    pauses(address).await?;
     for version in [Version::Http1, Version::Http2] {
         let client = Client::connect(address, version).await?;
         for size in [0usize, 1, 5_000, 300_000] {

@@ -74,6 +74,38 @@ fn messages_cross_shards_and_answers_come_back() {
 }
 
 #[test]
+fn patient_messages_are_answered_and_hold_up_no_other() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let (tx, rx) = mailbox::bounded::<mailbox::Reply<()>>(4);
+    let rx = Arc::new(Mutex::new(Some(rx)));
+    runtime::run(config(2, DriverChoice::Auto), move || {
+        let (tx, rx) = (tx.clone(), rx.clone());
+        async move {
+            if shard_id() == 0 {
+                let rx = rx.lock().unwrap().take().ok_or("taken")?;
+                for _ in 0..3 * 50 {
+                    let reply = timeout(HOUR, rx.recv()).await?.ok_or("closed")?;
+                    reply.send(()).map_err(|()| "nobody waits")?;
+                }
+                return Ok(());
+            }
+            // A lost wake would hang the test.
+            let peers = vivace_shards::peer::Peers::new([tx].into(), drop);
+            for _ in 0..50 {
+                sleep(Duration::from_millis(1)).await;
+                let patient = peers.ask_patiently(0, 2 * HOUR, |reply| reply);
+                peers.ask(0, |reply| reply).await?;
+                patient.await?;
+                let short = Duration::from_millis(1);
+                peers.ask_patiently(0, short, |reply| reply).await?;
+            }
+            Ok(())
+        }
+    })
+    .unwrap();
+}
+
+#[test]
 fn a_lull_comes_once_the_class_has_nothing_to_do() {
     on_each_driver(1, || async {
         let busy = spawn(Class::Ingest, async {

@@ -23,6 +23,7 @@ pub fn grpc_server(max_message_bytes: usize, intake: Rc<dyn Intake>) -> Server {
 async fn post_spans(intake: &dyn Intake, call: Call) -> Result<Bytes, Status> {
     let origin = RequestOrigin {
         skip_metrics_generation: skips_metrics(&call.metadata),
+        pause: call.pause,
         ..RequestOrigin::new(ReceiverLabels::JaegerGrpc)
     };
     let grant = call.grant::<Grant>()?;

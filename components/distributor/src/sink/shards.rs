@@ -24,15 +24,17 @@ impl PartitionSink for ShardPartitions {
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
         let owner = self.placement.owner(push.partition);
-        let stored = self.shards.ask(owner, |reply| Message::Push {
-            partition: push.partition,
-            tenant: Arc::from(&*push.tenant),
-            batch: push.batch,
-            received_unix_nano: push.received_unix_nano,
-            skip_metrics_generation: push.skip_metrics_generation,
-            is_sampled: push.is_sampled,
-            reply,
-        });
+        let stored = self
+            .shards
+            .ask_patiently(owner, push.patience, |reply| Message::Push {
+                partition: push.partition,
+                tenant: Arc::from(&*push.tenant),
+                batch: push.batch,
+                received_unix_nano: push.received_unix_nano,
+                skip_metrics_generation: push.skip_metrics_generation,
+                is_sampled: push.is_sampled,
+                reply,
+            });
         async move {
             stored.await.unwrap_or_else(|error| {
                 let text = error.to_string();

@@ -20,6 +20,26 @@ fn with_tenant(tenant: &str) -> CallOptions {
 }
 
 #[test]
+fn a_request_after_a_pause_may_wait_for_others() {
+    on_a_shard(|| async {
+        let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
+        let (grpc, http) = (rig.grpc_client().await, rig.client().await);
+        for patience in [Duration::ZERO, crate::limits::MAX_PATIENCE] {
+            vivace_shards::time::sleep(Duration::from_millis(100)).await;
+            let body = request(vec![span(1, 1)]);
+            let options = CallOptions::default();
+            grpc.unary(EXPORT, body.clone(), &options).await.unwrap();
+            let post = http::Request::post("/v1/traces");
+            let post = post.header("content-type", "application/x-protobuf");
+            http.send(post.body(body).unwrap()).await.unwrap();
+            let pushed = rig.sink.pushed.take();
+            let told: Vec<_> = pushed.iter().map(|push| push.patience).collect();
+            assert_eq!(told, [patience; 2]);
+        }
+    });
+}
+
+#[test]
 fn export() {
     on_a_shard(|| async {
         let config = Config {

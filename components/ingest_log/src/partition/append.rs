@@ -1,5 +1,7 @@
 //! The queue of records that wait for the disk.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use vivace_shards::mailbox::{Promise, Reply, oneshot};
 use vivace_shards::time::Instant;
@@ -7,7 +9,7 @@ use vivace_shards::time::Instant;
 use super::Partition;
 use crate::Error;
 use crate::frame::frame_bytes;
-use crate::limits::MAX_PENDING_RECORDS;
+use crate::limits::{MAX_COMMIT_DELAY, MAX_PENDING_RECORDS};
 
 /// One record on its way.
 pub(super) struct Pending {
@@ -32,6 +34,7 @@ impl Partition {
         &self,
         record: Vec<Bytes>,
         at: Option<u64>,
+        patience: Duration,
     ) -> Result<Promise<Result<u64, Error>>, Error> {
         let payload_bytes = record.iter().map(|part| part.len() as u64).sum();
         let refuse = |reason: &str, error| {
@@ -60,6 +63,10 @@ impl Partition {
         }
         let (reply, promise) = oneshot();
         state.queue_bytes = taken;
+        state.patience = match state.queue.is_empty() {
+            true => patience.min(MAX_COMMIT_DELAY),
+            false => patience.min(state.patience),
+        };
         state.queue.push_back(Pending {
             record,
             at,

@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 
 use vivace_shards::disk::File;
 
@@ -61,6 +62,8 @@ pub(crate) struct Partition {
 struct State {
     queue: VecDeque<Pending>,
     queue_bytes: u64,
+    /// The least of the records in the queue: see [`crate::Handle::append_patiently`].
+    patience: Duration,
     closed: bool,
     /// By base offset. The last is the newest; only it can be written.
     segments: VecDeque<Segment>,
@@ -99,6 +102,7 @@ impl Partition {
             state: RefCell::new(State {
                 queue: VecDeque::new(),
                 queue_bytes: 0,
+                patience: Duration::ZERO,
                 closed: false,
                 segments: VecDeque::new(),
                 active: None,

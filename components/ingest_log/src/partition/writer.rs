@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use vivace_shards::time::{Instant, sleep, unix_nanos};
+use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{Class, breathe_short, lull};
 
 use super::Partition;
@@ -35,6 +35,7 @@ struct Group {
 impl Partition {
     /// Runs until the partition is closed and its queue empty.
     pub(crate) async fn write_on(self: Rc<Self>) {
+        let mut last_write = None;
         loop {
             let (waiting, closed) = {
                 let state = self.state.borrow();
@@ -53,11 +54,33 @@ impl Partition {
                     // Requests that are being read now will want the same sync. A configured delay gathers them as well.
                     match self.config.commit_delay {
                         _ if closed => {}
-                        Duration::ZERO => lull(Class::Ingest, MAX_LULL).await,
+                        Duration::ZERO => {
+                            if let Some(last_write) = last_write {
+                                self.gather(last_write).await;
+                            }
+                            lull(Class::Ingest, MAX_LULL).await;
+                        }
                         delay => sleep(delay).await,
                     }
+                    last_write = Some(Instant::now());
                     self.write_group().await;
                 }
+            }
+        }
+    }
+
+    /// Waits for more records, as long as all that are there have the patience.
+    async fn gather(&self, last_write: Instant) {
+        loop {
+            let left = {
+                let state = self.state.borrow();
+                if state.closed || state.patience.is_zero() {
+                    return;
+                }
+                state.patience.saturating_sub(last_write.elapsed())
+            };
+            if left.is_zero() || timeout(left, self.work.wait()).await.is_err() {
+                return;
             }
         }
     }

@@ -101,7 +101,9 @@ async fn produce(handle: Handle, model: Model, partition: u32, name: u64, plan: 
             let _ = time::timeout(Duration::from_nanos(rand::below(2_000_000)), lost).await;
             continue;
         }
-        match handle.append(partition, record(id, len)).await {
+        let patience = Duration::from_millis(rand::below(3) * 2);
+        let appended = handle.append_patiently(partition, record(id, len), patience);
+        match appended.await {
             Ok(offset) => {
                 let mut model = model.borrow_mut();
                 let promises = model.entry(partition).or_default();

@@ -7,6 +7,7 @@ mod crashes;
 mod disk;
 mod erase;
 mod faults;
+mod patience;
 mod retention;
 
 #[global_allocator]

@@ -1,6 +1,7 @@
 //! Where kept spans go: the ingest log, or an OTLP endpoint.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use vivace_distributor::{PartitionSink, Push, PushError, split};
 use vivace_follower::Retrier;
@@ -97,6 +98,7 @@ async fn push(sink: &dyn PartitionSink, tenant: &str, batch: &SpanBatch) -> Resu
         // The generator has read them in the adaptive log.
         skip_metrics_generation: true,
         is_sampled: true,
+        patience: Duration::ZERO,
     };
     sink.push(push).await.map(drop)
 }

@@ -38,20 +38,20 @@ impl PartitionSink for EmbeddedSink {
     }
 
     fn push(&self, push: Push) -> LocalBoxFuture<'_, Result<Pushed, PushError>> {
+        let owner = self.shared.shard_of(push.partition);
         let stored = self
             .shards
-            .ask(self.shared.shard_of(push.partition), |reply| {
-                Message::Push {
-                    partition: push.partition,
-                    header: Header {
-                        tenant: push.tenant.to_string(),
-                        received_unix_nano: push.received_unix_nano,
-                        skip_metrics_generation: push.skip_metrics_generation,
-                        is_sampled: false,
-                    },
-                    batch: push.batch,
-                    reply,
-                }
+            .ask_patiently(owner, push.patience, |reply| Message::Push {
+                partition: push.partition,
+                header: Header {
+                    tenant: push.tenant.to_string(),
+                    received_unix_nano: push.received_unix_nano,
+                    skip_metrics_generation: push.skip_metrics_generation,
+                    is_sampled: false,
+                },
+                batch: push.batch,
+                patience: push.patience,
+                reply,
             });
         async move {
             stored.await.map_err(|error| match error {

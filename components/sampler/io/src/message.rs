@@ -1,5 +1,7 @@
 //! What samplers are asked. Between processes a message is its version in one byte, then protobuf.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use vivace_anomaly::SampleRequest;
 use vivace_distributor::{PushError, Pushed};
@@ -19,6 +21,8 @@ pub enum Message {
         partition: u32,
         header: Header,
         batch: SpanBatch,
+        /// How long it may wait to share a sync with others.
+        patience: Duration,
         reply: Reply<Result<Pushed, PushError>>,
     },
     Ask {

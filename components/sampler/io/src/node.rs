@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
@@ -192,10 +193,12 @@ fn handle(context: Rc<Context>, embedded: Option<Rc<EmbeddedLogs>>, message: Mes
             partition,
             header,
             batch,
+            patience,
             reply,
         } => {
             let push = async move {
-                drop(reply.send(push(&context, embedded, partition, header, batch).await))
+                let pushed = push(&context, embedded, partition, header, batch, patience);
+                drop(reply.send(pushed.await))
             };
             spawn(Class::Ingest, push).detach();
         }
@@ -235,6 +238,7 @@ async fn push(
     number: u32,
     header: Header,
     batch: SpanBatch,
+    patience: Duration,
 ) -> Result<Pushed, PushError> {
     if context.partition(number).is_none()
         && let Some(logs) = embedded
@@ -249,5 +253,5 @@ async fn push(
         ))
     };
     let partition = context.partition(number).ok_or_else(missing)?;
-    partition.recent.push(header, batch).await
+    partition.recent.push(header, batch, patience).await
 }

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_distributor::{PushError, Pushed};
@@ -204,7 +205,12 @@ impl RecentStore {
     }
 
     /// Appends to an embedded log what the limit on a trace's size admits. Resolves when it is durable and can be found.
-    pub async fn push(&self, header: Header, batch: SpanBatch) -> Result<Pushed, PushError> {
+    pub async fn push(
+        &self,
+        header: Header,
+        batch: SpanBatch,
+        patience: Duration,
+    ) -> Result<Pushed, PushError> {
         let admission = self.store.admit(&header.tenant, &batch, Instant::now());
         let (batch, discarded, ticket) = match admission
             .map_err(|error| PushError::Busy(format!("the sampler is behind: {error}")))?
@@ -225,7 +231,10 @@ impl RecentStore {
             let record = record::encode(&header, &batch);
             pushed.record_bytes = record.iter().map(|part| part.len() as u64).sum();
             let _waiting = self.under_way.add(header.tenant.into(), &batch);
-            let appended = self.log.append(self.partition, record).await;
+            let appended = self
+                .log
+                .append_patiently(self.partition, record, patience)
+                .await;
             appended.map_err(|error| push_error(&error))?;
             ticket.stored();
         }

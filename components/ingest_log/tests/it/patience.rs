@@ -1,0 +1,111 @@
+//! Records that may wait for others to share their sync, in simulated time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use vivace_ingest_log::{Config, Handle};
+use vivace_shards::sim::{Ended, Sim};
+use vivace_shards::time::{Instant, sleep};
+use vivace_shards::{Class, Task, spawn};
+
+use crate::common::{config, record, start};
+
+const PATIENCE: Duration = Duration::from_millis(4);
+const FAST: Duration = Duration::from_micros(20);
+
+/// Gives `test` a log that has just written, and the time that an append takes. Each operation of the disk takes `latency`.
+fn with_log(latency: Duration, test: impl AsyncFn(Handle, Duration) + Copy + 'static) {
+    for seed in 0..5 {
+        let sim = Sim::new(seed).io_latency(latency..latency + Duration::from_nanos(1));
+        let run = sim.run(move || async move {
+            let config = Config {
+                segment_bytes: 1 << 20,
+                ..config("/log")
+            };
+            let handle = start(&config).await?;
+            append(&handle, Duration::ZERO).await;
+            sleep(Duration::from_millis(500)).await;
+            let (took, _) = append(&handle, Duration::ZERO).await;
+            test(handle, took + FAST).await;
+            Ok(())
+        });
+        assert_eq!(run.unwrap(), Ended::Finished);
+    }
+}
+
+/// How long the append took, and when it ended.
+fn append(handle: &Handle, patience: Duration) -> Task<(Duration, Instant)> {
+    let handle = handle.clone();
+    spawn(Class::Ingest, async move {
+        let begun = Instant::now();
+        let appended = handle.append_patiently(0, record(1, 100), patience);
+        appended.await.unwrap();
+        (begun.elapsed(), Instant::now())
+    })
+}
+
+/// 200 records in 100 ms: the longest wait, and the number of groups.
+async fn stream(handle: &Handle, patience: Duration) -> (Duration, usize) {
+    let mut appends = Vec::new();
+    for _ in 0..200 {
+        appends.push(append(handle, patience));
+        sleep(Duration::from_micros(500)).await;
+    }
+    let (mut longest, mut ends) = (Duration::ZERO, BTreeSet::new());
+    for append in appends {
+        let (took, end) = append.await;
+        longest = longest.max(took);
+        ends.insert(end);
+    }
+    (longest, ends.len())
+}
+
+#[test]
+fn patient_records_share_syncs() {
+    with_log(FAST, async |handle, alone| {
+        let (longest, groups) = stream(&handle, Duration::ZERO).await;
+        assert!(longest <= alone && groups == 200, "{longest:?} {groups}");
+        let (longest, groups) = stream(&handle, PATIENCE).await;
+        assert!(longest <= PATIENCE + alone, "{longest:?}");
+        assert!((24..=27).contains(&groups), "{groups}");
+        let (longest, _) = stream(&handle, Duration::MAX).await;
+        assert!(longest <= Duration::from_millis(5) + alone, "{longest:?}");
+    });
+}
+
+#[test]
+fn nothing_waits_in_a_quiet_partition() {
+    with_log(FAST, async |handle, alone| {
+        sleep(PATIENCE).await;
+        assert!(append(&handle, PATIENCE).await.0 <= alone);
+    });
+}
+
+#[test]
+fn nothing_waits_on_a_slow_disk() {
+    with_log(PATIENCE, async |handle, alone| {
+        assert!(append(&handle, PATIENCE).await.0 <= alone);
+    });
+}
+
+#[test]
+fn a_record_without_patience_takes_the_others_along() {
+    with_log(FAST, async |handle, alone| {
+        let patient = append(&handle, PATIENCE);
+        sleep(PATIENCE / 4).await;
+        assert!(!patient.is_finished());
+        let (took, end) = append(&handle, Duration::ZERO).await;
+        assert!(took <= alone, "{took:?}");
+        assert_eq!(patient.await.1, end);
+    });
+}
+
+#[test]
+fn closing_ends_the_wait() {
+    with_log(FAST, async |handle, alone| {
+        let patient = append(&handle, PATIENCE);
+        sleep(PATIENCE / 4).await;
+        handle.close().await;
+        assert!(patient.await.0 <= PATIENCE / 4 + alone);
+    });
+}
