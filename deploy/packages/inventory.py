@@ -111,12 +111,10 @@ def locked_crates(binary: Path) -> list[dict[str, Any]]:
         keys = dict(re.findall(r'^(license|repository) = "(.+)"$', read(manifest) if manifest else "", re.MULTILINE))
         known = {"name": name, "version": version, "folder": manifest.parent if manifest else None}
         found.append({"license": None, "repository": None, "authors": []} | keys | known)
-    missing = sum(package["folder"] is None for package in found)
-    print(
-        f"warning: without cargo, the SBOM lists all {len(found)} crates of Cargo.lock, including those that are not linked. "
-        f"The notices lack the licence texts of {missing}, whose sources are not in {cache}",
-        file=sys.stderr,
-    )
+    warning = f"without cargo, the SBOM lists all {len(found)} crates of Cargo.lock, including those that are not linked"
+    if missing := sum(package["folder"] is None for package in found):
+        warning += f". The notices lack the licence texts of {missing}, whose sources are not in {cache}"
+    print(f"warning: {warning}", file=sys.stderr)
     return found
 
 

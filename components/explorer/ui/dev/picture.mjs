@@ -1,23 +1,19 @@
-// Draws the first page of a demo shop, light and dark, for the README of the repository.
+// Draws the first page of `vivace demo`, light and dark, for the README of the repository.
 //   node dev/picture.mjs
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { dist, startBackend } from './backend.mjs'
+import { dist } from './backend.mjs'
 import { launch, watchedPage } from './browser.mjs'
+import { startDemo } from './demo.mjs'
 import { startFront } from './front.mjs'
-import { send } from './otlp.mjs'
-import { shop } from './shop.mjs'
 
-const HOUR = 3_600_000
 const SIZE = { width: 1280, height: 860 }
 const folder = join(import.meta.dirname, '../../pictures')
 
-const backend = await startBackend()
+const backend = await startDemo()
 const front = await startFront({ dist, backend: backend.url })
 const browser = await launch()
 try {
-  const now = Date.now()
-  await send(backend.receiver, shop({ from: now - 2 * HOUR, to: now, count: 12_000, deploy: now - HOUR / 3 }))
   for (const colorScheme of /** @type {const} */ (['light', 'dark'])) {
     const { page } = await watchedPage(browser, front.url, { colorScheme, viewport: SIZE })
     await page.goto(front.url)

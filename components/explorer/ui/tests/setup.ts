@@ -1,9 +1,9 @@
 import type { TestProject } from 'vitest/node'
 import { dist, startBackend } from '../dev/backend.mjs'
+import { importShop } from '../dev/demo.mjs'
 import { startFront } from '../dev/front.mjs'
 import { largeTrace, ODD, oddTraces } from '../dev/odd.mjs'
 import { send } from '../dev/otlp.mjs'
-import { shop } from '../dev/shop.mjs'
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -25,11 +25,8 @@ export default async function setup(project: TestProject) {
     startFront({ dist, backend: shopServer.url }),
     startFront({ dist, backend: tenantServer.url, mount: '/tracing', prefix: '/tempo' }),
   ])
+  await importShop(shopServer.receiver)
   const now = Date.now()
-  await send(
-    shopServer.receiver,
-    shop({ from: now - 2 * HOUR, to: now, count: 6000, deploy: now - HOUR / 3 }),
-  )
   await send(shopServer.receiver, oddTraces(now))
   // Older than the first page looks, so that it does not hide the shop.
   await send(shopServer.receiver, largeTrace(now - 3 * HOUR, 10_000, ODD.medium))
