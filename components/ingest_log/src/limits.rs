@@ -19,8 +19,8 @@ pub const MAX_GROUP_RECORDS: usize = 8_192;
 pub const MAX_PAYLOAD_BYTES: u64 = 256 << 20;
 
 /// Records up to this size are copied next to their header, so that a group of small records is
-/// one buffer and not three per record.
-pub const COPY_BELOW_BYTES: usize = 8 << 10;
+/// one buffer and not three per record. For larger ones the copy costs more than the buffers do.
+pub const COPY_BELOW_BYTES: usize = 1 << 10;
 
 /// One read of a scan or of a [`crate::IngestLogReader`]; a frame larger than this is read whole.
 pub const READ_CHUNK_BYTES: usize = 512 << 10;

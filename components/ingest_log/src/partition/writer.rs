@@ -258,8 +258,12 @@ impl Partition {
 /// The group's bytes. Small records are copied next to their headers, large ones passed on.
 async fn encode(group: &Group, key: FrameKey) -> Vec<Bytes> {
     let written_unix_nano = unix_nanos();
-    let mut parts = Vec::new();
-    let mut small = BytesMut::new();
+    let is_large = |member: &&Pending| member.payload_bytes >= COPY_BELOW_BYTES as u64;
+    let large = || group.members.iter().filter(is_large);
+    let passed_on: u64 = large().map(|member| member.payload_bytes).sum();
+    let buffers: usize = large().map(|member| 1 + member.record.len()).sum();
+    let mut parts = Vec::with_capacity(buffers + 1);
+    let mut small = BytesMut::with_capacity((group.bytes - passed_on) as usize);
     for (offset, member) in (group.first_offset..).zip(&group.members) {
         let header = Header {
             // At most `max_record_bytes`, which is at most `MAX_PAYLOAD_BYTES`.
@@ -270,7 +274,7 @@ async fn encode(group: &Group, key: FrameKey) -> Vec<Bytes> {
             payload_crc: payload_crc(&member.record),
         };
         small.extend_from_slice(&header.encode(key));
-        if member.payload_bytes < COPY_BELOW_BYTES as u64 {
+        if !is_large(&member) {
             member
                 .record
                 .iter()
@@ -284,7 +288,7 @@ async fn encode(group: &Group, key: FrameKey) -> Vec<Bytes> {
         breathe_short().await;
     }
     if !small.is_empty() {
-        parts.push(small.freeze());
+        parts.push(small.split().freeze());
     }
     parts
 }
