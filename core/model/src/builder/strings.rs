@@ -99,8 +99,10 @@ impl Strings {
     /// None when the text is not UTF-8.
     #[inline]
     pub(super) fn intern_utf8(&mut self, text: &[u8]) -> Option<StringId> {
-        // Only a string that is new has to be checked.
-        self.intern_as(text, || simdutf8::basic::from_utf8(text).is_ok())
+        // Only a string that is new has to be checked. Most are too short for the vector code, and ASCII.
+        self.intern_as(text, || {
+            text.is_ascii() || simdutf8::basic::from_utf8(text).is_ok()
+        })
     }
 
     /// [`Self::intern_utf8`] for attribute keys. They come in the same order span after span, so most need no hash.
