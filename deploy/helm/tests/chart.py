@@ -21,10 +21,11 @@ EXTERNAL = {
 LAYOUTS = {
     "defaults": [],
     "pinned": [PINNED],
+    "scalable": [{"mode": "scalable-single-binary"}, EXTERNAL],
     "distributed": [DISTRIBUTED, EXTERNAL],
     "distributed-pinned": [DISTRIBUTED, PINNED, EXTERNAL],
 }
-CLUSTER = LAYOUTS["distributed"]
+SCALABLE, CLUSTER = LAYOUTS["scalable"], LAYOUTS["distributed"]
 
 
 class Refused(Exception):

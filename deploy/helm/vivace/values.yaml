@@ -1,7 +1,7 @@
 # These defaults run one process with a volume. Layer values-distributed.yaml on them for microservices, and
 # values-pinned.yaml on either for pinned CPUs. The manual is docs/operate/kubernetes.md.
 
-# monolithic or distributed.
+# monolithic: one process. scalable-single-binary: three equal processes on Kafka and a bucket. distributed: microservices.
 mode: monolithic
 
 nameOverride: ""
@@ -82,15 +82,15 @@ mcp:
 
 storage:
   trace:
-    # local, s3, gcs or azure, with a block of that name beside it. Distributed mode needs an object store.
+    # local, s3, gcs or azure, with a block of that name beside it. Only monolithic mode can use local.
     backend: local
 
-# Distributed mode only.
+# Not in monolithic mode.
 ingest:
   kafka:
     address: ""
     topic: vivace
-    # auto_create_topic_default_partitions follows liveStore.replicas.
+    # auto_create_topic_default_partitions follows liveStore.replicas, and is 1 for three processes.
 
 # The `adaptive_traces` block: sampling policies, and `partitions` (12) of the adaptive topics.
 adaptiveTraces: {}
@@ -106,7 +106,7 @@ per_tenant_overrides: {}
 # The block `overrides.user_configurable_overrides`: serves /api/overrides.
 userConfigurableOverrides:
   enabled: false
-  # Empty: on the volume of the single process. Distributed mode needs a backend, with a bucket apart from the traces.
+  # Empty: on the volume of the single process. The other modes need a backend, with a bucket apart from the traces.
   client: {}
 
 memberlist: {}
@@ -144,9 +144,9 @@ tempo:
     enabled: false
     remoteWriteUrl: ""
 
-  # Of the single process. Empty: requests of 1 CPU and 2Gi, and a limit of 2Gi.
+  # Of the single process, or each of the three. Empty: requests of 1 CPU and 2Gi, and a limit of 2Gi.
   resources: {}
-  # Of the single process. 0: the CPU limit, or else the CPU request.
+  # Of the single process, or each of the three. 0: the CPU limit, or else the CPU request.
   shards: 0
 
   # For all Vivace pods. extraArgs is a list, or a map from flag to value.
@@ -176,10 +176,14 @@ tempo:
     ipFamilies: []
     ipFamilyPolicy: ""
 
-# ---- The single process (monolithic mode)
+# ---- The single process, or each of the three (the modes monolithic and scalable-single-binary)
 
+# null: 1 in monolithic mode, and 3 in the other.
+replicas: null
+# A node label in which the three must differ, such as topology.kubernetes.io/zone. Empty: they differ if they can.
+topologyKey: kubernetes.io/hostname
 persistence:
-  # The volume has the only copy of recent spans, and with the local backend of all traces.
+  # The volume of a single process has the only copy of recent spans, and with the local backend of all traces.
   enabled: true
   size: 20Gi
   storageClassName: ""
@@ -188,6 +192,7 @@ service:
   type: ClusterIP
   annotations: {}
   labels: {}
+labels: {}
 annotations: {}
 podAnnotations: {}
 podLabels: {}
@@ -208,7 +213,7 @@ extraVolumes: []
 #   shards         0: the CPU limit, or else the CPU request
 #   config         merged into the component's block of the configuration
 #   image, extraArgs, extraEnv, extraEnvFrom, extraVolumes, extraVolumeMounts, initContainers, extraContainers
-#   annotations, podAnnotations, podLabels, podSecurityContext, containerSecurityContext, hostAliases, dnsConfig
+#   labels, annotations, podAnnotations, podLabels, podSecurityContext, containerSecurityContext, hostAliases, dnsConfig
 #   nodeSelector, tolerations, affinity, topologySpreadConstraints, priorityClassName
 #   startupProbe, readinessProbe, livenessProbe, shutdownDelaySeconds, terminationGracePeriodSeconds, minReadySeconds
 #   strategy, maxUnavailable, podDisruptionBudget.enabled, service, emptyDir
@@ -217,7 +222,7 @@ extraVolumes: []
 defaults: {}
 
 gateway:
-  # In monolithic mode the process itself is the gateway, and takes spans only on the receivers' ports.
+  # Except in distributed mode, each process is itself the gateway, and takes spans only on the receivers' ports.
   enabled: false
   replicas: 1
   auth:

@@ -7,7 +7,7 @@ import pytest
 from chart import CHART, CLUSTER, LAYOUTS, ROOT, helm, load, render
 
 
-@pytest.mark.parametrize("layout", [[], CLUSTER])
+@pytest.mark.parametrize("layout", [[], LAYOUTS["scalable"], CLUSTER])
 def test_a_new_version_changes_no_spec_but_the_image(layout, tmp_path):
     helm("package", CHART, "--version", "99.0.0", "--app-version", "99.0.0", "-d", tmp_path)
     before, after = render(*layout), render(*layout, chart=tmp_path / "vivace-99.0.0.tgz")

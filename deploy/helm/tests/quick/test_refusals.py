@@ -1,7 +1,7 @@
 """Values that fail the render, each with its reason. Those that depend on an installed release are in the soak."""
 
 import pytest
-from chart import CLUSTER, DISTRIBUTED, EXTERNAL, LAYOUTS, PINNED, Refused, render
+from chart import CLUSTER, DISTRIBUTED, EXTERNAL, LAYOUTS, PINNED, SCALABLE, Refused, render
 
 PINNED_CLUSTER = LAYOUTS["distributed-pinned"]
 
@@ -37,12 +37,16 @@ PINNED_CLUSTER = LAYOUTS["distributed-pinned"]
     ([EXTERNAL], "{mode: distributed, config: 'ingester: {}'}", "config has no ingest.kafka.address.*remove it"),
     ([], "minio: {enabled: true}", "bundles no object store"),
     ([], "tempo: {repository: grafana/tempo}", "cannot run this chart's configuration"),
-    (CLUSTER, "global_overrides: {metrics_generator_processors: [span-metrics]}", "becomes overrides.defaults.metrics_generator.processors"),
-    ([], "tempo: {global_overrides: {max_bytes_per_trace: 1}}", "global_overrides is overrides.defaults here"),
-    ([], "replicas: 2", "replicas must be 1"),
+    ([], "replicas: 2", "replicas must be 1.*scalable-single-binary"),
+    ([], "mode: scalable-single-binary", "(?s)ingest.kafka.address must be set.*pods do not share a disk"),
+    (SCALABLE, "replicas: 1", "at least 3 processes"),
+    (SCALABLE, "adaptiveTraces: {replicas: 2}", "Set only replicas"),
+    (SCALABLE, "adaptiveTraces: {partitions: 2}", "above adaptiveTraces.partitions"),
+    (SCALABLE, "ingest: {kafka: {auto_create_topic_default_partitions: 3}}", "must be 1"),
+    (SCALABLE, "userConfigurableOverrides: {enabled: true}", "userConfigurableOverrides.client.backend must be"),
     ([], "tempo: {metricsGenerator: {enabled: true}}", "remoteWriteUrl"),
-    ([], "distributor: {replica: 3}", "'/distributor'.*'replica'"),
-    ([], "persistance: {}", "persistance"),
+    ([], "distributor: {replica: 3}", "distributor.replica: .*`distributor.replicas`"),
+    ([], "persistance: {}", "persistance: .*`persistence`"),
     ([], "tempo: {retention: 2 weeks}", "expected a duration such as 336h, 14d, 2w"),
     ([], "gateway: {auth: {modes: [basic]}}", "/gateway/auth/modes"),
     ([PINNED], "tempo: {resources: {requests: {cpu: 1}}}", "tempo.resources has the cpu request 1 and the limit 2"),

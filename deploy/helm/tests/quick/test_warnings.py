@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, load, notes
+from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, SCALABLE, load, notes
 
 IMAGE = "image: {registry: registry.example}"
 PLAIN = [EXTERNAL, "mode: distributed"]
@@ -29,6 +29,8 @@ def test_the_copy_of_the_defaults_is_current():
     (CLUSTER, f"gateway: {{ingress: {{{HOSTS}}}}}", "without `gateway.ingress.enabled`"),
     ([], f"queryFrontend: {{ingress: {{enabled: true, {HOSTS}}}}}", "`queryFrontend.ingress` .* `mode: distributed`"),
     ([], "{querier: {replicas: 5}, sampler: {enabled: true}}", "`querier.replicas`, `sampler.enabled` have no effect without `mode: distributed`"),
+    (SCALABLE, "querier: {replicas: 5}", "`querier.replicas` has no effect without `mode: distributed`.*`tempo.resources`"),
+    (CLUSTER, "topologyKey: rack", "without `mode: scalable-single-binary`"),
     (CLUSTER, "{nodeSelector: {a: b}, persistence: {size: 1Ti}}", "`nodeSelector`, `persistence` have .* `defaults`"),
     (CLUSTER, "querier: {autoscaling: {maxReplicas: 9}}", "without `querier.autoscaling.enabled`"),
     (CLUSTER, "gateway: {oidc: {issuer: 'https://id.example'}}", "without `oidc` in `gateway.auth.modes`"),

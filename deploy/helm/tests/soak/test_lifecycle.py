@@ -1,7 +1,7 @@
 """Install, upgrade and uninstall against the API server, with the replicas of the values files. Pods stay Pending."""
 
 import pytest
-from chart import CHART, CLUSTER, LAYOUTS, Refused, helm
+from chart import CHART, CLUSTER, LAYOUTS, SCALABLE, Refused, helm
 from kubernetes import Kubernetes, Namespace, wait
 
 
@@ -30,9 +30,10 @@ def test_the_namespaces_refuse_unrestricted_pods(kubernetes):
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_install_upgrade_and_uninstall(kubernetes, next_chart, layout):
     namespace, values, is_cluster = Namespace(kubernetes, layout), LAYOUTS[layout], "distributed" in layout
+    processes = 3 if values == SCALABLE else 1
     namespace.install(*values)
     pods = admitted(namespace)
-    assert len(pods) == (44 if is_cluster else 1)
+    assert len(pods) == (44 if is_cluster else processes)
     assert {pod["status"]["qosClass"] for pod in pods} == {"Guaranteed" if "pinned" in layout else "Burstable"}
     for pod in pods:
         container = pod["spec"]["containers"][0]
@@ -57,7 +58,7 @@ def test_install_upgrade_and_uninstall(kubernetes, next_chart, layout):
     namespace.helm("uninstall", "vivace")
     kinds = "all,secrets,networkpolicies,poddisruptionbudgets,configmaps"
     wait("an empty namespace", lambda: "No resources found" in namespace.kubectl("get", kinds).stderr, 120)
-    assert len(namespace.all("persistentvolumeclaims")) == claims == (12 if is_cluster else 1)
+    assert len(namespace.all("persistentvolumeclaims")) == claims == (12 if is_cluster else processes)
 
 
 def test_the_optional_objects_are_valid(kubernetes):
@@ -95,6 +96,24 @@ def test_upgrades_that_would_lose_spans_are_refused(kubernetes):
             namespace.install(*values)
     namespace.install(*CLUSTER, "liveStore: {replicas: 1, drainedPartitions: [1, 2]}")
     assert namespace.get("statefulsets/vivace-block-builder")["spec"]["replicas"] == 1
+    namespace.helm("uninstall", "vivace")
+
+
+def test_three_processes_can_only_become_a_cluster_that_takes_over_all_their_spans(kubernetes):
+    namespace, one_partition = Namespace(kubernetes, "growing"), "liveStore: {replicas: 1}"
+    namespace.install(*SCALABLE, "gateway: {enabled: true}")
+    before = keys(namespace), namespace.get("services/vivace")["spec"]["clusterIP"]
+    for values, reason in [
+        (CLUSTER, "topic has one partition"),
+        ([*CLUSTER, one_partition, "{sampler: {enabled: false}, samplerGateway: {enabled: false}}"], "its samplers decide"),
+        (["mode: monolithic"], "runs in the other mode"),
+    ]:
+        with pytest.raises(Refused, match=reason):
+            namespace.install(*values)
+    namespace.install(*CLUSTER, one_partition)
+    assert (keys(namespace), namespace.get("services/vivace")["spec"]["clusterIP"]) == before
+    with pytest.raises(Refused, match="runs in the other mode"):
+        namespace.install(*SCALABLE)
     namespace.helm("uninstall", "vivace")
 
 

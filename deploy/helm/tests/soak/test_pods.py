@@ -7,7 +7,7 @@ import threading
 import time
 
 import pytest
-from chart import CLUSTER, EXTERNAL, LAYOUTS, PINNED, Refused
+from chart import CLUSTER, EXTERNAL, LAYOUTS, PINNED, SCALABLE, Refused
 from client import Client
 from kubernetes import Kubernetes, Namespace, request
 from node import Node
@@ -118,6 +118,46 @@ def test_clients_move_to_tokens_by_the_documented_steps(tmp_path):
         upgrade(["token"])
         assert client.try_send()[1] == 401
         assert Client(namespace, "vivace", created).has(trace)
+
+
+def test_three_processes_serve_through_an_upgrade_and_grow_into_a_cluster(tmp_path, next_chart):
+    shared = [CREDENTIALS, POLICIES, """
+    gateway: {enabled: true, auth: {modes: [token]}}
+    blockBuilder: {config: {consume_cycle_duration: 30s}}
+    storage: {trace: {blocklist_poll: 15s}}
+    adaptiveTraces: {partitions: 3, decision: {wait: 2s}}
+    """]  # fmt: skip
+    with running(tmp_path, [*SCALABLE, *shared]) as (namespace, node, bucket):
+        admin = Client(namespace, "vivace", node.pod("vivace-0").exec(*INIT).strip())
+        policy = {"name": "both", "scopes": ["traces:read", "traces:write"], "realms": [{"tenant": "*"}]}
+        node.wait("the admin token", lambda: admin.call("POST", "/admin/api/v3/accesspolicies", policy)[0] < 300)
+        token = node.wait("a token", lambda: json.loads(admin.call("POST", "/admin/api/v3/tokens", {"name": "client", "access_policy": "both"})[1]).get("token"))
+        client = Client(namespace, "vivace", token)
+        addresses, _ = namespace.endpoints("vivace")
+        node.wait("the token in each process", lambda: all(request(one, 3200, "GET", "/api/search", headers=client.headers)[0] == 200 for one in addresses))
+        assert len(addresses) == 3 and Client(namespace, "vivace").try_send()[1] == 401
+        dropped = node.wait("the first write", lambda: (sent := client.try_send(name="dropped"))[1] == 200 and sent[0])
+        traces = {client.send() for _ in range(9)} | {client.send_grpc()}
+        node.wait("the kept traces", lambda: traces <= client.search())
+        assert dropped not in client.search()
+        namespace.helm("test", "vivace")
+
+        with traffic(client, min(traces)) as (sent, failures):
+            namespace.install(*SCALABLE, *shared, chart=next_chart)
+            node.wait("the upgrade", namespace.is_rolled_out)
+        print(f"upgrade: {len(sent)} writes, failures: {failures}")
+        assert sent and {pod["spec"]["containers"][0]["image"] for pod in namespace.all("pods")} == {"vivace:99.0.0"}
+        traces |= set(sent)
+        node.wait("a block in the bucket", lambda: any(bucket.glob("single-tenant/*/data.parquet")))
+
+        # The steps of "Grow into a cluster" in docs/operate/kubernetes.md. Requests may fail meanwhile.
+        with traffic(client, min(traces)) as (sent, interruption):
+            namespace.install(*CLUSTER, SMALL, *shared, "liveStore: {replicas: 1}", chart=next_chart)
+            node.wait("the cluster", namespace.is_rolled_out)
+        print(f"switch: {len(sent)} writes, {len(interruption)} failures: {interruption[:1]} to {interruption[-1:]}")
+        traces |= {*sent, client.send()}
+        node.wait("all traces", lambda: traces <= client.search(), 180)
+        assert not failures
 
 
 def test_a_cluster_serves_through_an_upgrade_and_a_scale_down(tmp_path, next_chart):

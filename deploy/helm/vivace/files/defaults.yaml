@@ -112,6 +112,8 @@ tempo:
   service:
     ipFamilies: []
     ipFamilyPolicy: ""
+replicas: null
+topologyKey: kubernetes.io/hostname
 persistence:
   enabled: true
   size: 20Gi
@@ -121,6 +123,7 @@ service:
   type: ClusterIP
   annotations: {}
   labels: {}
+labels: {}
 annotations: {}
 podAnnotations: {}
 podLabels: {}

@@ -1,8 +1,5 @@
 {{/* Fails the render for values that Kubernetes would accept, but that lose spans, authentication or pinning. */}}
 {{- define "vivace.check" -}}
-{{- include "vivace.check.unsupported" . }}
-{{- if and .distributed (not .root.Values.useExternalConfig) }}{{ include "vivace.check.cluster" . }}{{ end }}
-{{- include "vivace.check.gateway" . }}
 {{- include "vivace.check.installed" . }}
 {{- range .workloads }}
   {{- if and .zone (gt (len .name) 52) }}
@@ -26,6 +23,30 @@
 {{- end }}
 {{- end }}
 
+{{/* Fails the render with all that is wrong with the values themselves. */}}
+{{- define "vivace.check.values" -}}
+{{- $v := .root.Values }}
+{{- include "vivace.check.config" . }}
+{{- if not $v.useExternalConfig }}
+  {{- if .kafka }}{{ include "vivace.check.shared" . }}{{ end }}
+  {{- if .scalable }}{{ include "vivace.check.scalable" . }}{{ end }}
+  {{- if .distributed }}{{ include "vivace.check.cluster" . }}{{ end }}
+{{- end }}
+{{- include "vivace.check.gateway" . }}
+{{- with .problems }}
+  {{- $lines := list "" }}
+  {{- range uniq . }}{{ $lines = append $lines (print "  - " .) }}{{ end }}
+  {{- if and (eq $v.mode "monolithic") (or $v.ingester (($v.ingest).kafka).address $v.minio) }}
+    {{- $lines = append $lines "If these values are for the chart tempo-distributed, also set `mode: distributed`, or `mode: scalable-single-binary` for three pods." }}
+  {{- end }}
+  {{- with include "vivace.ignored" $ | fromYamlArray }}
+    {{- $lines = append $lines "These have no effect, and do not fail the render:" }}
+    {{- range . }}{{ $lines = append $lines (print "  - " .) }}{{ end }}
+  {{- end }}
+  {{- fail (print "change these values:" (join "\n" $lines)) }}
+{{- end }}
+{{- end }}
+
 {{- define "vivace.removeConfig" -}}
 If config comes from Tempo's chart, remove it: this chart generates the file. Put your own changes in tempo.structuredConfig
 {{- end }}
@@ -33,6 +54,7 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{/* Names a missing value that `config` reads unconditionally. Helm's own error would quote the whole template. */}}
 {{- define "vivace.check.template" -}}
 {{- $depth := 0 }}
+{{- $missing := "" }}
 {{- range $action := regexFindAll `(?s)\{\{(-? ?/\*.*?\*/)?.*?\}\}` .root.Values.config -1 }}
   {{- if and (eq $depth 0) (regexMatch `^\{\{-?\s*((if|with|range|toYaml) +)?\.Values\.` $action) }}
     {{- $path := regexFind `\.Values(\.\w+)+` $action | trimPrefix ".Values." }}
@@ -40,13 +62,31 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
     {{- range splitList "." $path | initial }}
       {{- $parent = index $parent . }}
       {{- if not (kindIs "map" $parent) }}
-        {{- fail (printf "config reads the value %s, which does not exist. %s" $path (include "vivace.removeConfig" $)) }}
+        {{- $missing = $missing | default $path }}
+        {{- break }}
       {{- end }}
     {{- end }}
   {{- end }}
   {{- if regexMatch `^\{\{-?\s*(if|with|range|define|block)\b` $action }}{{ $depth = add1 $depth }}{{ end }}
   {{- if regexMatch `^\{\{-?\s*end\b` $action }}{{ $depth = sub $depth 1 }}{{ end }}
 {{- end }}
+{{- /* That of tempo-distributed cannot render here. That of the chart `tempo` can, and then gets a warning. */}}
+{{- $v := .root.Values }}
+{{- $reason := "" }}
+{{- if $missing }}
+  {{- $reason = printf "config reads the value %s, which does not exist" $missing }}
+{{- else if or (contains ".Values.enterprise." $v.config) (and .problems (include "vivace.isTemposConfig" .)) }}
+  {{- $reason = "config needs the defaults of Tempo's chart" }}
+{{- end }}
+{{- with $reason }}
+  {{- include "vivace.refuse" (list $ (printf "%s. %s" . (include "vivace.removeConfig" $))) }}
+  {{- /* The other values are checked as they would be without it. */}}
+  {{- $_ := set $v "config" "" }}
+{{- end }}
+{{- end }}
+
+{{- define "vivace.isTemposConfig" -}}
+{{ regexFind `\.Values\.(tempo\.)?reportingEnabled` (.root.Values.config | default "") }}
 {{- end }}
 
 {{/* Parts of Tempo's charts that must not vanish unnoticed. */}}
@@ -54,39 +94,80 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{- $v := .root.Values }}
 {{- range $store := list "minio" "rustfs" }}
   {{- if (get $v $store | default dict).enabled }}
-    {{- fail (printf "%s.enabled: this chart bundles no object store, and an upgrade would delete that one with its traces. Run it as a release of its own, and name it in storage.trace" $store) }}
+    {{- include "vivace.refuse" (list $ (printf "%s.enabled: this chart bundles no object store, and an upgrade would delete that one with its traces. Run it as a release of its own, and name it in storage.trace" $store)) }}
   {{- end }}
-{{- end }}
-{{- if or $v.global_overrides $v.tempo.global_overrides }}
-  {{- fail "global_overrides is overrides.defaults here, with scoped names: metrics_generator_processors becomes overrides.defaults.metrics_generator.processors. Move its limits there, and any tenants from overrides to per_tenant_overrides" }}
 {{- end }}
 {{- if ($v.gateway.basicAuth).enabled }}
-  {{- fail "gateway.basicAuth is not supported, and ignoring it would open the gateway. Set gateway.auth.modes: [token]; clients send a token as their basic auth password" }}
+  {{- include "vivace.refuse" (list $ "gateway.basicAuth is not supported, and ignoring it would open the gateway. Set gateway.auth.modes: [token]; clients send a token as their basic auth password") }}
 {{- end }}
 {{- if or ($v.tempoQuery).enabled ($v.queryFrontend.query).enabled }}
-  {{- fail "tempo-query is not needed: the query port has Jaeger's query API and the explorer. Remove tempoQuery and queryFrontend.query" }}
+  {{- include "vivace.refuse" (list $ "tempo-query is not needed: the query port has Jaeger's query API and the explorer. Remove tempoQuery and queryFrontend.query") }}
 {{- end }}
-{{- range .components }}
-  {{- if regexMatch "(^|/)(grafana/tempo|nginx[a-z-]*)$" .values.image.repository }}
-    {{- fail (printf "the image of %s is %s, which cannot run this chart's configuration. Remove that repository and its tag from your values" .name .values.image.repository) }}
+{{- if and (gt (int $v.replicas) 1) (not .scalable) }}
+  {{- include "vivace.refuse" (list $ "replicas must be 1: single processes do not share their recent spans. For three on Kafka, set `mode: scalable-single-binary`") }}
+{{- end }}
+{{- range $c := .components }}
+  {{- $repository := $c.values.image.repository }}
+  {{- if regexMatch "(^|/)(grafana/tempo|nginx[a-z-]*)$" $repository }}
+    {{- range $path, $image := dict "image" $v.image "tempo" $v.tempo "tempo.image" $v.tempo.image "defaults.image" ($v.defaults).image (print $c.key ".image") $c.own.image }}
+      {{- if eq (($image).repository | default "") $repository }}
+        {{- $probes := ternary " and the probes of `gateway`" "" (eq $path "gateway.image") }}
+        {{- include "vivace.refuse" (list $ (printf "%s.repository: %s cannot run this chart's configuration. Drop it with `%s.tag`%s, and name the registry of your Vivace image in `image.registry`" $path $repository $path $probes)) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
-{{- if gt (int $v.replicas) 1 }}
-  {{- fail "replicas must be 1: single processes do not share their recent spans. Use values-distributed.yaml" }}
 {{- end }}
+
+{{/* What depends on the generated configuration. */}}
+{{- define "vivace.check.config" -}}
+{{- $v := .root.Values }}
 {{- if not (or (.config.distributor).receivers $v.config) }}
-  {{- fail "no receiver is enabled: set traces.otlp.grpc.enabled, or another one in traces" }}
+  {{- include "vivace.refuse" (list $ "no receiver is enabled: set traces.otlp.grpc.enabled, or another one in traces") }}
 {{- end }}
 {{- if and .distributed $v.gateway.enabled (not (or (get .ports "grpc-otlp") (get .ports "http-otlp") $v.config)) }}
-  {{- fail "the gateway forwards spans as OTLP: set traces.otlp.grpc.enabled or traces.otlp.http.enabled" }}
+  {{- include "vivace.refuse" (list $ "the gateway forwards spans as OTLP: set traces.otlp.grpc.enabled or traces.otlp.http.enabled") }}
 {{- end }}
 {{- $trace := (.config.storage).trace | default dict }}
 {{- range $backend, $keys := dict "s3" (list "bucket" "endpoint") "gcs" (list "bucket_name") "azure" (list "container_name") }}
   {{- range $key := $keys }}
     {{- if and (eq ($trace.backend | default "") $backend) (not (get (get $trace $backend | default dict) $key)) }}
-      {{- fail (printf "storage.trace.%s.%s must be set" $backend $key) }}
+      {{- include "vivace.refuse" (list $ (printf "storage.trace.%s.%s must be set" $backend $key)) }}
     {{- end }}
   {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Pods on Kafka share nothing else but the bucket. */}}
+{{- define "vivace.check.shared" -}}
+{{- $v := .root.Values }}
+{{- $kafka := (.config.ingest).kafka | default dict }}
+{{- if and $v.config (not $kafka.address) }}
+  {{- include "vivace.refuse" (list $ (printf "config has no ingest.kafka.address, which %s mode needs. %s" $v.mode (include "vivace.removeConfig" .))) }}
+{{- else if not $kafka.address }}
+  {{- include "vivace.refuse" (list $ (printf "ingest.kafka.address must be set in %s mode: the chart does not bundle Kafka" $v.mode)) }}
+{{- end }}
+{{- if eq (((.config.storage).trace).backend | default "local") "local" }}
+  {{- include "vivace.refuse" (list $ (printf "storage.trace.backend must be s3, gcs or azure in %s mode: pods do not share a disk" $v.mode)) }}
+{{- end }}
+{{- $user := (.config.overrides).user_configurable_overrides | default dict }}
+{{- if and $user.enabled (eq (($user.client).backend | default "local") "local") }}
+  {{- include "vivace.refuse" (list $ (printf "userConfigurableOverrides.client.backend must be s3, gcs or azure in %s mode: pods do not share a disk" $v.mode)) }}
+{{- end }}
+{{- end }}
+
+{{- define "vivace.check.scalable" -}}
+{{- $replicas := include "vivace.replicas" . | int }}
+{{- $adaptive := .config.adaptive_traces | default dict }}
+{{- if lt $replicas 3 }}
+  {{- include "vivace.refuse" (list $ (printf "replicas is %d: this mode has at least 3 processes. Leave it unset" $replicas)) }}
+{{- else if ne (int ($adaptive.replicas | default 3)) $replicas }}
+  {{- include "vivace.refuse" (list $ "adaptive_traces.replicas differs from replicas: some partitions would have no sampler, or two. Set only replicas") }}
+{{- else if gt $replicas (int ($adaptive.partitions | default 12)) }}
+  {{- include "vivace.refuse" (list $ (printf "replicas is above adaptiveTraces.partitions (%d): each process samples at least one partition" (int ($adaptive.partitions | default 12)))) }}
+{{- end }}
+{{- if ne (int (((.config.ingest).kafka).auto_create_topic_default_partitions | default 1)) 1 }}
+  {{- include "vivace.refuse" (list $ "ingest.kafka.auto_create_topic_default_partitions must be 1: each of the three processes has all recent spans. Leave it unset, and name a topic that has one partition or does not exist") }}
 {{- end }}
 {{- end }}
 
@@ -94,51 +175,39 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{- $v := .root.Values }}
 {{- $kafka := (.config.ingest).kafka | default dict }}
 {{- $partitions := int $v.liveStore.replicas }}
-{{- if and $v.config (not $kafka.address) }}
-  {{- fail (printf "config has no ingest.kafka.address, which distributed mode needs. %s" (include "vivace.removeConfig" .)) }}
-{{- else if not $kafka.address }}
-  {{- fail "ingest.kafka.address must be set in distributed mode: the chart does not bundle Kafka" }}
-{{- end }}
-{{- if eq (((.config.storage).trace).backend | default "local") "local" }}
-  {{- fail "storage.trace.backend must be s3, gcs or azure in distributed mode: pods do not share a disk" }}
-{{- end }}
 {{- if lt (int ($kafka.auto_create_topic_default_partitions | default 1000)) $partitions }}
-  {{- fail (printf "ingest.kafka.auto_create_topic_default_partitions is below liveStore.replicas (%d): each live store needs a partition. Leave it unset" $partitions) }}
+  {{- include "vivace.refuse" (list $ (printf "ingest.kafka.auto_create_topic_default_partitions is below liveStore.replicas (%d): each live store needs a partition. Leave it unset, or lower liveStore.replicas" $partitions)) }}
 {{- end }}
 {{- range .components }}
   {{- if and (eq .key "blockBuilder") (not ($.config.block_builder).assigned_partitions) }}
     {{- $covered := mul .values.replicas (($.config.block_builder).partitions_per_instance | int) }}
     {{- if lt $covered $partitions }}
-      {{- fail (printf "blockBuilder.replicas times partitions_per_instance covers %d of %d partitions: the spans of the others would never reach the bucket. Leave blockBuilder.replicas unset" $covered $partitions) }}
+      {{- include "vivace.refuse" (list $ (printf "blockBuilder.replicas times partitions_per_instance covers %d of %d partitions: the spans of the others would never reach the bucket. Leave blockBuilder.replicas unset" $covered $partitions)) }}
     {{- end }}
   {{- end }}
 {{- end }}
 {{- range $v.liveStore.drainedPartitions }}
   {{- if lt (int .) $partitions }}
-    {{- fail (printf "liveStore.drainedPartitions lists partition %d, which is in use with liveStore.replicas: %d. Remove it from the list" (int .) $partitions) }}
+    {{- include "vivace.refuse" (list $ (printf "liveStore.drainedPartitions lists partition %d, which is in use with liveStore.replicas: %d. Remove it from the list" (int .) $partitions)) }}
   {{- end }}
-{{- end }}
-{{- $user := (.config.overrides).user_configurable_overrides | default dict }}
-{{- if and $user.enabled (eq (($user.client).backend | default "local") "local") }}
-  {{- fail "userConfigurableOverrides.client.backend must be s3, gcs or azure in distributed mode: pods do not share a disk" }}
 {{- end }}
 {{- range $name, $_ := (.config.distributor).receivers }}
   {{- if and (hasPrefix "kafka" $name) $v.samplerGateway.enabled (not $v.gateway.enabled) }}
-    {{- fail "the Kafka receiver with samplers needs gateway.enabled: distributors would join its consumer group too, and store their share of the spans unsampled" }}
+    {{- include "vivace.refuse" (list $ "the Kafka receiver with samplers needs gateway.enabled: distributors would join its consumer group too, and store their share of the spans unsampled") }}
   {{- end }}
 {{- end }}
 {{- $adaptive := .config.adaptive_traces | default dict }}
 {{- if ne $v.sampler.enabled $v.samplerGateway.enabled }}
-  {{- fail "sampler.enabled and samplerGateway.enabled must be equal: sampler gateways write what samplers read" }}
+  {{- include "vivace.refuse" (list $ "sampler.enabled and samplerGateway.enabled must be equal: sampler gateways write what samplers read") }}
 {{- else if $v.sampler.enabled }}
   {{- if ne (int ($adaptive.replicas | default 1)) (int $v.sampler.replicas) }}
-    {{- fail "adaptive_traces.replicas differs from sampler.replicas: some partitions would have no sampler, or two. Set only sampler.replicas" }}
+    {{- include "vivace.refuse" (list $ "adaptive_traces.replicas differs from sampler.replicas: some partitions would have no sampler, or two. Set only sampler.replicas") }}
   {{- end }}
   {{- if gt (int $v.sampler.replicas) (int ($adaptive.partitions | default 12)) }}
-    {{- fail (printf "sampler.replicas is above adaptiveTraces.partitions (%d): a sampler needs a partition" (int ($adaptive.partitions | default 12))) }}
+    {{- include "vivace.refuse" (list $ (printf "sampler.replicas is above adaptiveTraces.partitions (%d): a sampler needs a partition" (int ($adaptive.partitions | default 12)))) }}
   {{- end }}
 {{- else if or $adaptive.policies $adaptive.tail_sampling }}
-  {{- fail "sampling policies need sampler.enabled and samplerGateway.enabled: distributors do not sample" }}
+  {{- include "vivace.refuse" (list $ "sampling policies need sampler.enabled and samplerGateway.enabled: distributors do not sample") }}
 {{- end }}
 {{- end }}
 
@@ -146,10 +215,10 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{- $v := .root.Values }}
 {{- $gateway := .config.gateway | default dict }}
 {{- if and (not $v.gateway.enabled) (without $v.gateway.auth.modes "trust") }}
-  {{- fail "gateway.auth.modes has no effect without gateway.enabled: nobody would be authenticated" }}
+  {{- include "vivace.refuse" (list $ "gateway.auth.modes has no effect without gateway.enabled: nobody would be authenticated") }}
 {{- end }}
 {{- if and $v.gateway.enabled (not $gateway.enabled) }}
-  {{- fail "gateway.enabled is true, but the configuration has no `gateway.enabled: true`. Use tempo.structuredConfig instead of config" }}
+  {{- include "vivace.refuse" (list $ "gateway.enabled is true, but the configuration has no `gateway.enabled: true`. Use tempo.structuredConfig instead of config") }}
 {{- end }}
 {{- $anonymous := dict }}
 {{- range $name, $key := dict "udp-jaeger" "thriftCompact" "udp-jaeger-bin" "thriftBinary" }}
@@ -158,16 +227,16 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{- with ((.config.distributor).receivers).kafka }}{{ $_ := set $anonymous "traces.kafka" . }}{{ end }}
 {{- range $path, $receiver := ternary $anonymous dict $v.gateway.enabled }}
   {{- if not $receiver.access_policy }}
-    {{- fail (printf "%s.access_policy must be set with gateway.enabled: this receiver's input has no credentials, so name the access policy that it writes under" $path) }}
+    {{- include "vivace.refuse" (list $ (printf "%s.access_policy must be set with gateway.enabled: this receiver's input has no credentials, so name the access policy that it writes under" $path)) }}
   {{- else if and $.policiesInConfigMap (not (get $v.gateway.accessPolicies $receiver.access_policy)) }}
-    {{- fail (printf "%s.access_policy is %q, which is not in gateway.accessPolicies" $path $receiver.access_policy) }}
+    {{- include "vivace.refuse" (list $ (printf "%s.access_policy is %q, which is not in gateway.accessPolicies" $path $receiver.access_policy)) }}
   {{- end }}
 {{- end }}
 {{- if .policiesInConfigMap }}
   {{- range $mode := list "trust" "anonymous" }}
     {{- $policy := (get $gateway $mode | default dict).policy | default "" }}
     {{- if and (has $mode $v.gateway.auth.modes) (not (get $v.gateway.accessPolicies $policy)) }}
-      {{- fail (printf "gateway.%s.policy is %q, which is not in gateway.accessPolicies" $mode $policy) }}
+      {{- include "vivace.refuse" (list $ (printf "gateway.%s.policy is %q, which is not in gateway.accessPolicies" $mode $policy)) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -184,10 +253,16 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
   {{- $labels := $installed.metadata.labels | default dict }}
   {{- if and (eq (get $labels "app.kubernetes.io/instance") $.root.Release.Name) (hasPrefix "vivace-" (get $labels "helm.sh/chart")) }}
     {{- $component := get $labels "app.kubernetes.io/component" }}
-    {{- if eq (eq $component "all") $.distributed }}
+    {{- $mode := get (dict "all" "monolithic" "scalable-single-binary" "scalable-single-binary") $component | default "distributed" }}
+    {{- if and (eq $mode "scalable-single-binary") $.distributed }}
+      {{- if ne (int $v.liveStore.replicas) 1 }}
+        {{- fail "the release runs three processes, whose topic has one partition. Switch with `liveStore.replicas: 1`, and add partitions afterwards (docs/operate/kubernetes.md, \"Grow into a cluster\")" }}
+      {{- else if not (and $v.sampler.enabled $v.gateway.enabled) }}
+        {{- fail (printf "the release runs three processes. Switch with values-distributed.yaml: its samplers decide the spans that wait in Kafka, and its gateway keeps the Service %s" $.full) }}
+      {{- end }}
+    {{- else if ne $mode $v.mode }}
       {{- fail (printf "mode is %s, but the release runs in the other mode (StatefulSet %s), and its recent spans would be left behind. Pass the same values files, or uninstall first" $v.mode $name) }}
-    {{- end }}
-    {{- if and (eq $component "all") (not (hasKey $wanted $name)) }}
+    {{- else if and (not $.distributed) (not (hasKey $wanted $name)) }}
       {{- fail (printf "the StatefulSet %s would be replaced by %s, which starts with an empty volume. Set fullnameOverride: %s, and add other Services with extraObjects" $name $.full $name) }}
     {{- end }}
     {{- if eq $component "live-store" }}

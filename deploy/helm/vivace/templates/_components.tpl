@@ -23,6 +23,11 @@ backendWorker: {target: backend-worker, kind: StatefulSet, memory: 2Gi, grace: 9
 memcached: {target: memcached, kind: StatefulSet}
 {{- end }}
 
+{{/* The number of processes that have all components. */}}
+{{- define "vivace.replicas" -}}
+{{ .root.Values.replicas | default (ternary 3 1 .scalable) }}
+{{- end }}
+
 {{/*
 Adds to the state:
   components   the enabled rows of the table, each with `key`, `name`, `ports`, and `values` with all defaults applied
@@ -40,10 +45,11 @@ Adds to the state:
     {{- end }}
   {{- end }}
 {{- else }}
-  {{- $own := pick $v "persistence" "service" "annotations" "podAnnotations" "podLabels" "nodeSelector" "tolerations" "affinity" "priorityClassName"
+  {{- $own := pick $v "persistence" "service" "labels" "annotations" "podAnnotations" "podLabels" "nodeSelector" "tolerations" "affinity" "priorityClassName"
         "initContainers" "extraContainers" "extraVolumes" "hostAliases" "topologySpreadConstraints" | deepCopy }}
-  {{- $_ := merge $own (pick $v.tempo "resources" "shards" "terminationGracePeriodSeconds") (dict "replicas" 1 "podSecurityContext" $v.securityContext) }}
-  {{- $components = list (dict "key" "tempo" "target" "all" "name" .full "kind" "StatefulSet" "memory" "2Gi" "client" true "receives" true "own" $own) }}
+  {{- $_ := merge $own (pick $v.tempo "resources" "shards" "terminationGracePeriodSeconds") (dict "replicas" (include "vivace.replicas" . | int) "podSecurityContext" $v.securityContext) }}
+  {{- $components = list (dict "key" "tempo" "target" .target "name" .full "kind" "StatefulSet" "memory" "2Gi" "client" true "receives" true "own" $own) }}
+  {{- if .scalable }}{{ $_ = merge (first $components) (dict "gossips" true "delay" 15 "grace" 90) }}{{ end }}
 {{- end }}
 
 {{- $workloads := list }}

@@ -8,13 +8,13 @@ with it: `ports` and `appProtocols` by name, `listeners` (the settings of each r
 {{- $config := dict }}
 {{- $text := "" }}
 {{- if $v.config }}
-  {{- include "vivace.check.template" . }}
   {{- /* Helm cannot catch the errors of a template, but quotes this call in them. */}}
   {{- $text = include "vivace.tpl" (list $v.config .root | and "If config comes from Tempo's chart, remove it") }}
   {{- $config = fromYaml $text }}
   {{- with $config.Error }}{{ fail (printf "config is not valid YAML: %s. %s" . (include "vivace.removeConfig" $)) }}{{ end }}
 {{- else }}
   {{- include "vivace.merge" (list $config (include "vivace.config.base" . | fromYaml)) }}
+  {{- if .kafka }}{{ include "vivace.merge" (list $config (include "vivace.config.ring" . | fromYaml)) }}{{ end }}
   {{- if .distributed }}{{ include "vivace.merge" (list $config (include "vivace.config.cluster" . | fromYaml)) }}{{ end }}
   {{- include "vivace.config.values" (list $config .) }}
 {{- end }}
@@ -30,7 +30,7 @@ with it: `ports` and `appProtocols` by name, `listeners` (the settings of each r
 {{- $server := $config.server | default dict }}
 {{- $internal := $config.internal_server | default dict }}
 {{- $ports := dict "http-metrics" ($server.http_listen_port | default 3200) "grpc" ($server.grpc_listen_port | default 9095) }}
-{{- if .distributed }}{{ $_ = set $ports "gossip" (($config.memberlist).bind_port | default 7946) }}{{ end }}
+{{- if .kafka }}{{ $_ = set $ports "gossip" (($config.memberlist).bind_port | default 7946) }}{{ end }}
 {{- $secure := dict "http-metrics" $server.http_tls_config "grpc" $server.grpc_tls_config "http-internal" $internal.http_tls_config }}
 {{- $listeners := dict }}
 {{- range $name, $row := include "vivace.receivers" . | fromYaml }}
@@ -121,7 +121,7 @@ http-zipkin: {kind: zipkin, port: 9411}
 {{- regexReplaceAll "^([0-9]+[ywd])+" . (printf "%dh" (mul $days 24)) }}
 {{- end }}
 
-{{/* What both modes need. The paths are those of Tempo's charts, so that their volumes can be reused. */}}
+{{/* What all modes need. The paths are those of Tempo's charts, so that their volumes can be reused. */}}
 {{- define "vivace.config.base" -}}
 {{- $v := .root.Values }}
 multitenancy_enabled: {{ or $v.multitenancyEnabled ($v.tempo.multitenancyEnabled | default false) }}
@@ -153,12 +153,33 @@ gateway:
 {{- end }}
 {{- end }}
 
-{{/* How the components find each other. A pod's name is its instance ID, and it advertises the address of its interface. */}}
+{{/* What pods on Kafka share. A pod's name is its instance ID, and it advertises the address of its interface. */}}
+{{- define "vivace.config.ring" -}}
+{{- $root := .root }}
+{{- $v := $root.Values }}
+{{- $own := dict "memberlist" (dict "bind_port" 7946) }}
+{{- include "vivace.merge" (list $own (dict "memberlist" $v.memberlist) $v.tempo.structuredConfig) }}
+memberlist:
+  cluster_label: "{{ $root.Release.Name }}.{{ $root.Release.Namespace }}"
+  join_members: ["dns+{{ include "vivace.host" (list "gossip-ring" $root) }}:{{ int $own.memberlist.bind_port }}"]
+  # Pods that start together can each find only some of the others in DNS.
+  rejoin_interval: 1m
+{{- if .scalable }}
+adaptive_traces:
+  replicas: {{ include "vivace.replicas" . }}
+{{- end }}
+{{- if $v.gateway.enabled }}
+gateway:
+  cluster_key_file: /cluster-key/cluster.key
+{{- end }}
+{{- end }}
+
+{{/* How the components find each other. */}}
 {{- define "vivace.config.cluster" -}}
 {{- $root := .root }}
 {{- $v := $root.Values }}
-{{- $own := dict "server" (dict "http_listen_port" $v.server.httpListenPort "grpc_listen_port" 9095) "memberlist" (dict "bind_port" 7946) }}
-{{- include "vivace.merge" (list $own (dict "server" $v.server "memberlist" $v.memberlist) (dict "server" $v.tempo.server) $v.tempo.structuredConfig) }}
+{{- $own := dict "server" (dict "http_listen_port" $v.server.httpListenPort "grpc_listen_port" 9095) }}
+{{- include "vivace.merge" (list $own (dict "server" $v.server) (dict "server" $v.tempo.server) $v.tempo.structuredConfig) }}
 {{- $grpc := int $own.server.grpc_listen_port }}
 {{- $otlp := (include "vivace.config.base" . | fromYaml).distributor.receivers }}
 {{- include "vivace.merge" (list $otlp $v.tempo.receivers (($v.tempo.structuredConfig).distributor).receivers) }}
@@ -173,11 +194,6 @@ gateway:
 ingest:
   kafka:
     auto_create_topic_default_partitions: {{ $v.liveStore.replicas }}
-memberlist:
-  cluster_label: "{{ $root.Release.Name }}.{{ $root.Release.Namespace }}"
-  join_members: ["dns+{{ include "vivace.host" (list "gossip-ring" $root) }}:{{ int $own.memberlist.bind_port }}"]
-  # Pods that start together can each find only some of the others in DNS.
-  rejoin_interval: 1m
 live_store:
   readiness_target_lag: 10s
 querier:
@@ -211,7 +227,6 @@ distributor:
 {{- if $v.gateway.enabled }}
 gateway:
   enforce: {{ .enforce }}
-  cluster_key_file: /cluster-key/cluster.key
   upstreams:
     distributor: {{ toJson $receivers.distributor }}
     {{- if $v.samplerGateway.enabled }}
@@ -264,10 +279,10 @@ gateway:
   {{- $layers = prepend $layers (dict "backend_scheduler" (dict "provider" (dict "compaction" (dict "compaction" .)))) }}
 {{- end }}
 
-{{- if $s.distributed }}
+{{- if $s.kafka }}
   {{- $memberlist := deepCopy $v.memberlist }}
   {{- with $memberlist.cluster_label }}{{ $_ := set $memberlist "cluster_label" (include "vivace.tpl" (list . $s.root)) }}{{ end }}
-  {{- $layers = append $layers (dict "ingest" $v.ingest "memberlist" $memberlist "block_builder" $v.blockBuilder.config) }}
+  {{- $layers = append $layers (dict "ingest" $v.ingest "memberlist" $memberlist "block_builder" (ternary (omit ($v.blockBuilder.config | default dict) "partitions_per_instance") $v.blockBuilder.config $s.scalable)) }}
 {{- end }}
 {{- if $v.gateway.enabled }}
   {{- $gateway := pick $v.gateway "auth" "oidc" "mtls" "anonymous" "tokens" "limits" "audit" "store" }}
@@ -283,7 +298,10 @@ gateway:
   {{- $layers = prepend $layers (dict "overrides" (dict "defaults" (dict "metrics_generator" (dict "processors" (list "service-graphs" "span-metrics"))))) }}
   {{- $layers = append $layers (dict "metrics_generator" (pick $generator "processor" "registry" "storage")) }}
   {{- if not (or ($generator.storage).remote_write (($v.metricsGenerator.config).storage).remote_write (($tempo.structuredConfig.metrics_generator).storage).remote_write) }}
-    {{- $url := required "tempo.metricsGenerator.enabled needs tempo.metricsGenerator.remoteWriteUrl" $generator.remoteWriteUrl }}
+    {{- $url := $generator.remoteWriteUrl }}
+    {{- if not $url }}
+      {{- include "vivace.refuse" (list $s "tempo.metricsGenerator.enabled needs tempo.metricsGenerator.remoteWriteUrl. Tempo's chart had the default http://prometheus.monitoring:9090/api/v1/write") }}
+    {{- end }}
     {{- $layers = append $layers (dict "metrics_generator" (dict "storage" (dict "remote_write" (list (dict "url" $url))))) }}
   {{- end }}
 {{- end }}
@@ -295,14 +313,7 @@ gateway:
       "query_frontend" $tempo.queryFrontend "live_store" $tempo.liveStore "distributor" (dict "receivers" $receivers)) }}
 
 {{- include "vivace.merge" (prepend $layers $config) }}
-{{- /* Values for Tempo 2 often have the processor `local-blocks`, which is gone and would keep the pods from starting. */}}
-{{- with $config.metrics_generator }}
-  {{- $_ := unset . "traces_storage" }}
-  {{- with .processor }}{{ $_ = unset . "local_blocks" }}{{ end }}
-{{- end }}
-{{- with $limits := (($config.overrides).defaults).metrics_generator }}
-  {{- with .processors }}{{ $_ := set $limits "processors" (without . "local-blocks") }}{{ end }}
-{{- end }}
+{{- include "vivace.migrate.config" . }}
 {{- range $key, $block := $config }}
   {{- if and (kindIs "map" $block) (not $block) }}{{ $_ := unset $config $key }}{{ end }}
 {{- end }}

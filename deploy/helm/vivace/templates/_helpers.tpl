@@ -73,7 +73,10 @@ metadata:
 
 {{/* (list text root): a template in a value. It may call the naming helpers by the names that they have in Tempo's charts. */}}
 {{- define "vivace.tpl" -}}
-{{ tpl (regexReplaceAll `"tempo\.(name|fullname|resourceName|selectorLabels)"` (first .) `"vivace.${1}"`) (last .) }}
+{{- $text := first . | replace `"tempo.labels"` `"tempo.selectorLabels"` }}
+{{- /* The chart `tempo` passes the root, and `tempo-distributed` a dict. */}}
+{{- $text = regexReplaceAll `("tempo\.selectorLabels") +([.$])([ |)}])` $text `${1} (dict "ctx" ${2})${3}` -}}
+{{ tpl (regexReplaceAll `"tempo\.(name|fullname|resourceName|selectorLabels)"` $text `"vivace.${1}"`) (last .) }}
 {{- end }}
 
 {{/* (list value root): YAML from an object, or from a template in a string. */}}
@@ -105,7 +108,9 @@ metadata:
 
 {{/*
 Every template starts with this. It takes a dict with `root`, and adds:
-  full, distributed, enforce       the name of the release's objects, the mode, and whether components refuse unsigned requests
+  full, enforce                    the name of the release's objects, and whether components refuse unsigned requests
+  distributed, scalable, kafka     the mode, and whether it is either of these two
+  target, claim                    the target of a process that has all components, and the name of the volume claims
   config, configText, ports, ...   see vivace.configure
   components, workloads            see vivace.components
   writes, reads                    the Services to which clients send spans and queries
@@ -114,10 +119,27 @@ Every template starts with this. It takes a dict with `root`, and adds:
 {{- $v := .root.Values }}
 {{- $_ := set . "full" (include "vivace.fullname" .root) }}
 {{- $_ = set . "distributed" (eq $v.mode "distributed") }}
+{{- $_ = set . "scalable" (eq $v.mode "scalable-single-binary") }}
+{{- $_ = set . "kafka" (or .distributed .scalable) }}
+{{- $_ = set . "target" (ternary $v.mode "all" .scalable) }}
+{{- $_ = set . "claim" (ternary "data" "storage" .kafka) }}
 {{- $enforce := ternary $v.gateway.enforce (not (empty (without $v.gateway.auth.modes "trust"))) (kindIs "bool" $v.gateway.enforce) }}
 {{- $_ = set . "enforce" (and $v.gateway.enabled $enforce) }}
+{{- $_ = set . "problems" list }}
+{{- /* Templates share the values, so only the first one migrates and checks them. */}}
+{{- $isFirst := not (hasKey $v "_ignored") }}
+{{- if $isFirst }}
+  {{- include "vivace.migrate" . }}
+  {{- /* Before `config` is rendered, which may fail at once. */}}
+  {{- $_ = set . "config" dict }}{{ $_ = set . "ports" dict }}
+  {{- include "vivace.components" . }}
+  {{- include "vivace.check.unsupported" . }}
+  {{- if $v.config }}{{ include "vivace.check.template" . }}{{ end }}
+  {{- if not $v.config }}{{ include "vivace.migrate.overrides" . }}{{ end }}
+{{- end }}
 {{- include "vivace.configure" . }}
 {{- include "vivace.components" . }}
+{{- if $isFirst }}{{ include "vivace.check.values" . }}{{ end }}
 {{- $isDirect := and .distributed (not $v.gateway.enabled) }}
 {{- $_ = set . "writes" (ternary (printf "%s-%s" .full (ternary "sampler-gateway" "distributor" $v.samplerGateway.enabled)) .full $isDirect) }}
 {{- $_ = set . "reads" (ternary (printf "%s-query-frontend" .full) .full $isDirect) }}

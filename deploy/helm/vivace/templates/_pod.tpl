@@ -40,7 +40,7 @@ spec:
   {{- dict $key . | toYaml | nindent 2 }}
   {{- end }}
   {{- end }}
-  {{- if or $values.affinity $w.zone }}
+  {{- if or $values.affinity $w.zone $s.scalable }}
   affinity:
     {{- include "vivace.affinity" . | nindent 4 }}
   {{- end }}
@@ -170,27 +170,27 @@ while a dependency is down or the process drains.
 {{- toYaml $probes }}
 {{- end }}
 
-{{/* The user's affinity, and for a live store what keeps it away from the other zones. */}}
+{{/* The user's affinity, and what keeps a live store away from the other zones, or one of three processes from the others. */}}
 {{- define "vivace.affinity" -}}
 {{- $w := first . }}
 {{- $root := (last .).root }}
 {{- $affinity := include "vivace.yaml" (list ($w.values.affinity | default dict) $root) | fromYaml }}
 {{- with $affinity.Error }}{{ fail (printf "%s.affinity is not valid YAML: %s" $w.key .) }}{{ end }}
-{{- with $w.zone }}
-  {{- $others := dict "matchLabels" (include "vivace.selectorLabels" (dict "ctx" $root "component" $w.target) | fromYaml)
-        "matchExpressions" (list (dict "key" "zone" "operator" "NotIn" "values" (list .name))) }}
-  {{- $anti := $affinity.podAntiAffinity | default dict }}
-  {{- $when := "requiredDuringSchedulingIgnoredDuringExecution" }}
-  {{- $terms := list }}
-  {{- with $root.Values.liveStore.zoneAwareReplication.topologyKey }}
-    {{- $terms = list (dict "labelSelector" $others "topologyKey" .) }}
-  {{- else }}
-    {{- $when = "preferredDuringSchedulingIgnoredDuringExecution" }}
-    {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-      {{- $terms = append $terms (dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $others "topologyKey" .)) }}
-    {{- end }}
+{{- if or $w.zone (last .).scalable }}
+  {{- $others := dict "matchLabels" (include "vivace.selectorLabels" (dict "ctx" $root "component" $w.target) | fromYaml) }}
+  {{- with $w.zone }}{{ $_ := set $others "matchExpressions" (list (dict "key" "zone" "operator" "NotIn" "values" (list .name))) }}{{ end }}
+  {{- $key := ternary $root.Values.topologyKey $root.Values.liveStore.zoneAwareReplication.topologyKey (not $w.zone) }}
+  {{- $required := list }}
+  {{- $preferred := list }}
+  {{- with $key }}{{ $required = list (dict "labelSelector" $others "topologyKey" .) }}{{ end }}
+  {{- range ternary list (without (list "topology.kubernetes.io/zone" "kubernetes.io/hostname") $key) (not (empty (and $w.zone $key))) }}
+    {{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $others "topologyKey" .)) }}
   {{- end }}
-  {{- $_ := set $affinity "podAntiAffinity" (set $anti $when (concat (get $anti $when | default list) $terms)) }}
+  {{- $anti := $affinity.podAntiAffinity | default dict }}
+  {{- range $when, $terms := dict "requiredDuringSchedulingIgnoredDuringExecution" $required "preferredDuringSchedulingIgnoredDuringExecution" $preferred }}
+    {{- with $terms }}{{ $_ := set $anti $when (concat (get $anti $when | default list) .) }}{{ end }}
+  {{- end }}
+  {{- $_ := set $affinity "podAntiAffinity" $anti }}
 {{- end }}
 {{- toYaml $affinity }}
 {{- end }}
@@ -224,7 +224,7 @@ while a dependency is down or the process drains.
   mountPath: /runtime-config
   readOnly: true
   source: {configMap: {name: {{ quote $runtime }}}}
-- name: {{ ternary "data" "storage" $s.distributed }}
+- name: {{ $s.claim }}
   mountPath: /var/tempo
   {{- if not (and (eq $w.kind "StatefulSet") $w.values.persistence.enabled) }}
   source: {emptyDir: {{ $w.values.emptyDir | default dict | toJson }}}
@@ -238,7 +238,7 @@ while a dependency is down or the process drains.
 {{- range compact $paths }}{{ if hasPrefix "/tmp/" (printf "%s/" (clean (toString .))) }}{{ $hasData = true }}{{ end }}{{ end }}
 {{- if has "/tmp" $taken }}
 {{- else if and $hasData (not $s.distributed) $w.values.persistence.enabled }}
-- name: storage
+- name: {{ $s.claim }}
   mountPath: /tmp
   subPath: tmp
 {{- else }}
@@ -246,7 +246,7 @@ while a dependency is down or the process drains.
   mountPath: /tmp
   source: {emptyDir: {}}
 {{- end }}
-{{- if and $s.distributed $v.gateway.enabled }}
+{{- if and $s.kafka $v.gateway.enabled }}
 - name: cluster-key
   mountPath: /cluster-key
   readOnly: true
@@ -256,7 +256,7 @@ while a dependency is down or the process drains.
       items:
         - {key: {{ ternary "cluster.key" $v.gateway.clusterKey.key (empty $v.gateway.clusterKey.existingSecret) | quote }}, path: cluster.key}
 {{- end }}
-{{- if and $s.policiesInConfigMap (has $w.target (list "all" "gateway")) }}
+{{- if and $s.policiesInConfigMap (has $w.target (list $s.target "gateway")) }}
 - name: gateway-policies
   mountPath: /gateway-policies
   readOnly: true

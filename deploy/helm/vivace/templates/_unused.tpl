@@ -6,12 +6,20 @@ warning names that match, unless `except` matches the path.
 {{- $v := .root.Values }}
 {{- $components := include "vivace.table" . | fromYaml | keys | join "|" }}
 {{- $blocks := `adaptiveTraces|multitenancyEnabled|streamOverHTTPEnabled|mcp|storage|ingest|overrides|userConfigurableOverrides|memberlist|cache|\w+\.config|tempo\.(retention|storage|overrides|querier|queryFrontend|liveStore|metricsGenerator|multitenancyEnabled)` }}
-- when: {{ not .distributed }}
+{{- $shared := `(distributor|liveStore|querier|queryFrontend|metricsGenerator|backend\w+|compactor)\.config|metricsGenerator\.(enabled|kind)|gateway\.(enabled|auth|trust|accessPolicies|oidc|mtls|anonymous|tokens|limits|audit|store|service|ingress)` }}
+- when: {{ .scalable }}
+  values: ^({{ $components }})\.\w+
+  except: ^({{ $shared }}|blockBuilder\.config|gateway\.clusterKey)\b
+  reason: "without `mode: distributed`. Each of the three processes has all components; size them with `tempo.resources`"
+- when: {{ not .scalable }}
+  values: ^topologyKey$
+  reason: "without `mode: scalable-single-binary`"
+- when: {{ not .kafka }}
   values: ^(ingest|memberlist|{{ $components }})\.\w+
-  except: ^((distributor|liveStore|querier|queryFrontend|metricsGenerator|backend\w+|compactor)\.config|metricsGenerator\.(enabled|kind)|gateway\.(enabled|auth|trust|accessPolicies|oidc|mtls|anonymous|tokens|limits|audit|store|service|ingress))\b
-  reason: "without `mode: distributed`. One process uses neither Kafka nor components. For microservices, add -f values-distributed.yaml"
+  except: ^({{ $shared }})\b
+  reason: "without `mode: distributed`. One process uses neither Kafka nor components. For microservices, add -f values-distributed.yaml; for three processes on Kafka, set `mode: scalable-single-binary`"
 - when: {{ .distributed }}
-  values: ^(persistence|service|annotations|podAnnotations|podLabels|securityContext|nodeSelector|tolerations|affinity|priorityClassName|initContainers|extraContainers|extraVolumes|hostAliases|topologySpreadConstraints|tempo\.(resources|shards|terminationGracePeriodSeconds))\b
+  values: ^(persistence|service|labels|annotations|podAnnotations|podLabels|securityContext|nodeSelector|tolerations|affinity|priorityClassName|initContainers|extraContainers|extraVolumes|hostAliases|topologySpreadConstraints|tempo\.(resources|shards|terminationGracePeriodSeconds))\b
   reason: "without `mode: monolithic`. In a cluster, set that for a component, or for all in `defaults`"
 - when: {{ and .distributed (not $v.sampler.enabled) }}
   values: ^(adaptiveTraces|.*\.adaptive_traces)\.\w+
@@ -99,7 +107,7 @@ warning names that match, unless `except` matches the path.
 {{/* A YAML list of warnings about values that the user has set, and that have no effect. */}}
 {{- define "vivace.unused" -}}
 {{- $leaves := dict }}
-{{- include "vivace.flatten" (list $leaves "" .root.Values) }}
+{{- include "vivace.flatten" (list $leaves "" (omit .root.Values "_ignored")) }}
 {{- if .root.Values.config }}{{ include "vivace.flatten" (list $leaves "config." (pick .config "adaptive_traces" "overrides")) }}{{ end }}
 {{- /* The chart's own files have values for both modes, and for components that the user may switch off. */}}
 {{- $shipped := dict }}

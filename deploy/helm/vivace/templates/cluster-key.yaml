@@ -1,4 +1,4 @@
-{{- if and (eq .Values.mode "distributed") .Values.gateway.enabled (not .Values.gateway.clusterKey.existingSecret) }}
+{{- if and (ne .Values.mode "monolithic") .Values.gateway.enabled (not .Values.gateway.clusterKey.existingSecret) }}
 {{- $name := printf "%s-cluster-key" (include "vivace.fullname" .) }}
 {{- $installed := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 apiVersion: v1

@@ -1,7 +1,7 @@
 {{- $s := dict "root" . }}
 {{- include "vivace.prepare" $s }}
 {{- range $c := $s.components }}
-{{- if and $s.distributed $c.values.podDisruptionBudget.enabled }}
+{{- if and $s.kafka $c.values.podDisruptionBudget.enabled }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

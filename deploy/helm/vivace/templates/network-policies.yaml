@@ -15,7 +15,7 @@ spec:
   policyTypes: [Ingress{{ if $policy.extraEgress }}, Egress{{ end }}]
   ingress:
     - from: [{{ toJson $release }}]
-    {{- if and $c.client (or (not $s.enforce) (has $c.target (list "all" "gateway"))) }}
+    {{- if and $c.client (or (not $s.enforce) (has $c.target (list $s.target "gateway"))) }}
     - ports:
         {{- range $name, $port := omit $c.ports "gossip" "http-internal" }}
         - {port: {{ $port }}, protocol: {{ include "vivace.protocol" $name }}}

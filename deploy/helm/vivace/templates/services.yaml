@@ -1,7 +1,7 @@
 {{- $s := dict "root" . }}
 {{- include "vivace.prepare" $s }}
 {{- $services := list }}
-{{- $gateway := ternary "gateway" "all" $s.distributed }}
+{{- $gateway := ternary "gateway" $s.target $s.distributed }}
 {{- /* Ports that clients of Tempo have in their settings, beside those that the process listens on. */}}
 {{- $known := dict "http-tempo" (list 3200 "http-metrics") "http-legacy" (list 3100 "http-metrics") "grpc-otlp-legacy" (list 55680 "grpc-otlp") }}
 
@@ -26,12 +26,18 @@
     {{- $_ := set $service "headless" true }}
   {{- end }}
   {{- $services = append $services $service }}
+  {{- /* The names that clients of a cluster have. */}}
+  {{- range ternary (list "distributor" "query-frontend") list $s.scalable }}
+    {{- $services = append $services (merge (dict "name" (printf "%s-%s" $s.full .)) (omit $service "values")) }}
+  {{- end }}
 {{- end }}
 
 {{- if $s.distributed }}
   {{- /* Queriers must join a query frontend that starts, and stay with one that drains. */}}
   {{- $services = append $services (dict "name" (printf "%s-query-frontend-discovery" $s.full) "component" "query-frontend"
         "ports" (pick $s.ports "grpc") "headless" true "unready" true) }}
+{{- end }}
+{{- if $s.kafka }}
   {{- $services = append $services (dict "name" (printf "%s-gossip-ring" $s.full) "label" "vivace/gossip"
         "ports" (pick $s.ports "gossip") "headless" true "unready" true) }}
 {{- end }}

@@ -6,7 +6,7 @@
 {{- $selector := include "vivace.selectorLabels" (dict "ctx" . "component" "vulture") | fromYaml }}
 {{- /* It runs where and as the pods that serve queries do. */}}
 {{- $like := dict }}
-{{- range $s.components }}{{ if has .target (list "all" "query-frontend") }}{{ $like = . }}{{ end }}{{ end }}
+{{- range $s.components }}{{ if has .target (list $s.target "query-frontend") }}{{ $like = . }}{{ end }}{{ end }}
 {{- $otlp := ternary "grpc-otlp" "http-otlp" (hasKey $s.ports "grpc-otlp") }}
 {{- if not (hasKey $s.ports $otlp) }}{{ fail "vulture.enabled needs traces.otlp.grpc.enabled or traces.otlp.http.enabled" }}{{ end }}
 {{- if and .Values.gateway.enabled (not (or $vulture.token.existingSecret (without .Values.gateway.auth.modes "token" "oidc"))) }}

@@ -6,13 +6,13 @@
 ---
 apiVersion: apps/v1
 kind: {{ $w.kind }}
-{{ include "vivace.metadata" (dict "ctx" $ "name" $w.name "component" $w.target "annotations" $values.annotations) }}
+{{ include "vivace.metadata" (dict "ctx" $ "name" $w.name "component" $w.target "labels" $values.labels "annotations" $values.annotations) }}
 spec:
   {{- if not $values.autoscaling.enabled }}
   replicas: {{ int $values.replicas }}
   {{- end }}
   {{- /* With the shutdown delay, this outlasts a DNS cache of 30 s and the 10 s between a caller's lookups. */}}
-  minReadySeconds: {{ ternary $values.minReadySeconds (ternary 15 0 $s.distributed) (hasKey $values "minReadySeconds") | int }}
+  minReadySeconds: {{ ternary $values.minReadySeconds (ternary 15 0 $s.kafka) (hasKey $values "minReadySeconds") | int }}
   selector:
     matchLabels:
       {{- include "vivace.workloadSelector" (list $w $s) | nindent 6 }}
@@ -35,7 +35,7 @@ spec:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
-        name: {{ ternary "data" "storage" $s.distributed }}
+        name: {{ $s.claim }}
         {{- range $key, $map := pick $persistence "annotations" "labels" }}
         {{- with $map }}
         {{ $key }}:

@@ -11,7 +11,7 @@
     {{- $_ := set $urls (printf "ready-%s" $c.target) (printf "%s/ready" $base) }}
     {{- $like = $c }}
     {{- /* It has no credentials and no tenant. The search goes through to the live stores and the bucket. */}}
-    {{- if and (has $c.target (list "all" "gateway" "query-frontend")) (not $s.config.multitenancy_enabled) (or (not $s.enforce) (has "trust" $.Values.gateway.auth.modes)) }}
+    {{- if and (has $c.target (list $s.target "gateway" "query-frontend")) (not $s.config.multitenancy_enabled) (or (not $s.enforce) (has "trust" $.Values.gateway.auth.modes)) }}
       {{- if or (eq $c.target "query-frontend") (not $.Values.gateway.enabled) (has "trust" $.Values.gateway.auth.modes) }}
         {{- $_ = set $urls (printf "search-%s" $c.target) (printf "%s%s/api/search?limit=1" $base ($s.config.http_api_prefix | default "")) }}
       {{- end }}
