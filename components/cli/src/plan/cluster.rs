@@ -16,14 +16,8 @@ pub const KAFKA_REPLICAS: f64 = 3.0;
 pub fn plan(load: &Workload) -> Result<(Vec<Component>, Kafka), String> {
     let (received, stored) = (load.spans_per_second, load.stored());
     let spread = |target, least, cpus| Component::spread(target, least, load.with_headroom(cpus));
-    let receiving = load.cpus(received, DISTRIBUTOR_CPU) + load.request_cpus();
-    let consuming = load.cpus(stored, LIVE_STORES_CPU) / ZONES as f64;
-
-    // One shard has a partition, so that one CPU has to be enough for it.
-    let recent_queries = load.query_cpus(load.query_seconds().min(LIVE_SECONDS));
-    let busiest = (consuming + recent_queries).max(load.cpus(stored, BLOCK_BUILDER_CPU));
-    let partitions =
-        whole((stored * load.size() / PARTITION_RATE).max(load.with_headroom(busiest)));
+    let (receiving, consuming) = (receiving_cpus(load), consuming_cpus(load));
+    let partitions = partitions(load);
 
     let mut components = vec![spread("gateway", 2, receiving).like("distributor")];
     let mut adaptive_partitions = None;
@@ -60,19 +54,41 @@ pub fn plan(load: &Workload) -> Result<(Vec<Component>, Kafka), String> {
         Component::new("backend-worker", 2, 1).with_memory_gib(2),
         spread("compactor", 1, load.compaction_cpus()).with_memory_gib(2),
     ]);
-    let written = stored + if load.is_sampled() { received } else { 0.0 };
+    Ok((components, kafka(load, partitions, adaptive_partitions)))
+}
+
+/// Of all distributors.
+pub fn receiving_cpus(load: &Workload) -> f64 {
+    load.cpus(load.spans_per_second, DISTRIBUTOR_CPU) + load.request_cpus()
+}
+
+/// Of the live stores of one zone.
+pub fn consuming_cpus(load: &Workload) -> f64 {
+    load.cpus(load.stored(), LIVE_STORES_CPU) / ZONES as f64
+}
+
+/// One shard has a partition, so that one CPU has to be enough for it.
+pub fn partitions(load: &Workload) -> u64 {
+    let stored = load.stored();
+    let recent_queries = load.query_cpus(load.query_seconds().min(LIVE_SECONDS));
+    let busiest = (consuming_cpus(load) + recent_queries).max(load.cpus(stored, BLOCK_BUILDER_CPU));
+    whole((stored * load.size() / PARTITION_RATE).max(load.with_headroom(busiest)))
+}
+
+pub fn kafka(load: &Workload, partitions: u64, adaptive_partitions: Option<u64>) -> Kafka {
+    let received = load.spans_per_second;
+    let written = load.stored() + if load.is_sampled() { received } else { 0.0 };
     let bytes = load.log_bytes(written);
-    let kafka = Kafka {
+    Kafka {
         partitions,
         adaptive_partitions,
         bytes_per_second: whole(bytes),
         disk_bytes: whole(bytes * load.kafka_retention.as_secs_f64() * KAFKA_REPLICAS),
         cpus: whole(load.cpus(written, KAFKA_CPU)),
-    };
-    Ok((components, kafka))
+    }
 }
 
-fn live_stores(load: &Workload, partitions: u64) -> Component {
+pub fn live_stores(load: &Workload, partitions: u64) -> Component {
     let spans = load.with_headroom(load.stored() * LIVE_SECONDS) / partitions as f64;
     // A trace comes in two requests, unless they are too small for that.
     let together = (load.spans_per_trace / 2.0).clamp(1.0, load.spans_per_request);

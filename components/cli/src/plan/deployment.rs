@@ -6,7 +6,7 @@ use vivace_config::Config;
 use crate::plan::laws::{BUDGET_SHARE, PROCESS_SHARE, SHARD_BYTES};
 use crate::plan::requests::Requests;
 use crate::plan::workload::{Mode, Workload};
-use crate::plan::{cluster, single};
+use crate::plan::{cluster, scalable, single};
 
 pub const GIB: f64 = (1_u64 << 30) as f64;
 
@@ -18,11 +18,14 @@ const LEAST_DISK_GIB: u64 = 10;
 
 #[derive(Debug, Serialize)]
 pub struct Plan {
+    /// Never `Auto`.
+    #[serde(skip)]
+    pub mode: Mode,
     pub components: Vec<Component>,
     pub bucket_bytes: u64,
     /// None: blocks are on the disk of one process.
     pub requests_per_day: Option<Requests>,
-    /// Of a cluster.
+    /// Not of one process.
     pub kafka: Option<Kafka>,
     /// Of one process: `ingest_log.embedded.max_bytes`.
     pub ingest_log_gib: Option<u64>,
@@ -106,19 +109,25 @@ impl Plan {
     /// The error says why there is none.
     pub fn new(load: &Workload) -> Result<Self, String> {
         let (process, log_gib) = single::plan(load);
-        let is_single = match load.mode {
-            Mode::Auto => process.cpus <= MOST_SINGLE_CPUS,
-            mode => mode == Mode::Monolithic,
+        let mode = match load.mode {
+            Mode::Auto if process.cpus <= MOST_SINGLE_CPUS => Mode::Monolithic,
+            Mode::Auto => Mode::Distributed,
+            mode => mode,
         };
-        let (components, kafka) = match is_single {
-            true if process.cpus > single::MOST_SHARDS => {
+        let (components, kafka) = match mode {
+            Mode::Monolithic if process.cpus > single::MOST_SHARDS => {
                 let (cpus, most) = (process.cpus, single::MOST_SHARDS);
                 return Err(format!(
                     "one process would need {cpus} CPUs, and can use {most}; use --mode distributed"
                 ));
             }
-            true => (vec![process], None),
-            false => cluster::plan(load).map(|(components, kafka)| (components, Some(kafka)))?,
+            Mode::Monolithic => (vec![process], None),
+            Mode::ScalableSingleBinary => {
+                scalable::plan(load).map(|(process, kafka)| (vec![process], Some(kafka)))?
+            }
+            Mode::Auto | Mode::Distributed => {
+                cluster::plan(load).map(|(components, kafka)| (components, Some(kafka)))?
+            }
         };
         let config = Config::default();
         let usual = &config.overrides.defaults.ingestion;
@@ -127,12 +136,13 @@ impl Plan {
         let traces = whole(load.with_headroom(load.stored() / load.spans_per_trace * active));
         let has_object_store = kafka.is_some() || load.object_store;
         Ok(Self {
+            mode,
             requests_per_day: has_object_store
                 .then(|| Requests::new(load, &components, kafka.as_ref())),
             components,
             bucket_bytes: whole(load.bucket_bytes()),
             kafka,
-            ingest_log_gib: is_single.then_some(log_gib),
+            ingest_log_gib: (mode == Mode::Monolithic).then_some(log_gib),
             rate_limit_bytes: bytes.max(usual.rate_limit_bytes),
             max_traces_per_user: traces.max(usual.max_traces_per_user),
         })

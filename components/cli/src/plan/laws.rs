@@ -24,8 +24,9 @@ pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
 
 // The others are those of docs/operate/sizing.md and docs/concepts/sampling.md.
 
-/// A span is compacted about four times, at up to 2.4 each.
-pub const COMPACTION_CPU: f64 = 4.0 * 2.4;
+/// A span is compacted once or twice, at up to 2.4 each.
+pub const COMPACTIONS: f64 = 2.0;
+pub const COMPACTION_CPU: f64 = COMPACTIONS * 2.4;
 
 /// Spans a second for one partition: 32 take a million.
 pub const PARTITION_RATE: f64 = 1e6 / 32.0;
@@ -37,7 +38,7 @@ pub const LIVE_SPAN_BYTES: f64 = 20.0;
 pub const LIVE_INDEX_BYTES: f64 = 25.0;
 
 /// A sampler's memory for a recent trace that came in two requests, and for a kept trace.
-pub const RECENT_TRACE_BYTES: f64 = 112.0 + 2.0 * 28.0;
+pub const RECENT_TRACE_BYTES: f64 = 120.0 + 2.0 * 28.0;
 pub const KEPT_TRACE_BYTES: f64 = 64.0;
 
 /// Memory of a query over whole traces, for each trace that is not in a block yet, and for how long that is so at most.

@@ -5,6 +5,7 @@ mod deployment;
 mod laws;
 mod quantity;
 mod requests;
+mod scalable;
 mod single;
 mod text;
 mod values;

@@ -5,6 +5,8 @@ use serde::Serialize;
 use vivace_config::Config;
 
 use crate::plan::deployment::{Component, Kafka, whole};
+use crate::plan::laws::COMPACTIONS;
+use crate::plan::scalable::TARGET;
 use crate::plan::workload::Workload;
 
 const DAY: f64 = 86_400.0;
@@ -21,8 +23,7 @@ const PART_BYTES: f64 = 8.0 * MIB;
 const PAGE_KEYS: f64 = 1000.0;
 /// A compacted block is full with so many traces, and then has so many objects. Any block has the third number.
 const FULL_BLOCK: (f64, f64, f64) = (6e6, 70.0, 5.0);
-/// Times that a span is compacted, and the fewest and the most inputs of a merge.
-const COMPACTIONS: f64 = 3.0;
+/// The fewest and the most inputs of a merge.
 const INPUTS: (f64, f64) = (4.0, 32.0);
 /// Seconds after which new blocks are merged anyway, and for which a new block's objects stay.
 const MERGE_WAIT: f64 = 600.0;
@@ -81,7 +82,7 @@ impl Requests {
         let polls = DAY / config.storage.trace.blocklist_poll.as_std().as_secs_f64();
         // A scheduler has two lists, and shares one a quarter more often.
         let listers =
-            replicas(&["all", "backend-worker"]) + 2.25 * replicas(&["backend-scheduler"]);
+            replicas(&["all", TARGET, "backend-worker"]) + 2.25 * replicas(&["backend-scheduler"]);
 
         // A new block: data, bloom filter, the meta under its three names. A merged one has an index, a sidecar and a job too.
         let mut put = 5.0 * blocks + 10.0 * merged + by_size + 2.0 * tenants * polls;
@@ -90,6 +91,7 @@ impl Requests {
         list += 2.0 * merged;
         let mut get = (6.0 + listers) * (blocks + merged);
         let redactions = [
+            TARGET,
             "query-frontend",
             "querier",
             "block-builder",
@@ -98,6 +100,7 @@ impl Requests {
         ];
         let policies = [
             "all",
+            TARGET,
             "query-frontend",
             "backend-scheduler",
             "sampler-gateway",
@@ -107,7 +110,7 @@ impl Requests {
         // The routing schedule of sampling is read half as often.
         get += (readers + replicas(&["sampler-gateway"]) / 2.0) * DAY / DOCUMENT_PERIOD;
         if kafka.is_some() {
-            let watchers = replicas(&["query-frontend", "querier", "backend-scheduler"]);
+            let watchers = replicas(&[TARGET, "query-frontend", "querier", "backend-scheduler"]);
             put += 2.0 * sections;
             list += sections + watchers * DAY / COMMITS_PERIOD;
             get += sections;

@@ -5,13 +5,13 @@ use crate::plan::deployment::{Component, Plan};
 use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
 use crate::plan::quantity::{bytes, grouped, percent, time};
 use crate::plan::requests::{READ_PRICE, WRITE_PRICE};
-use crate::plan::workload::Workload;
+use crate::plan::workload::{Mode, Workload};
 
 pub fn title(load: &Workload, plan: &Plan) -> String {
-    let kind = if plan.kafka.is_some() {
-        "A cluster"
-    } else {
-        "One process"
+    let kind = match plan.mode {
+        Mode::Monolithic => "One process",
+        Mode::ScalableSingleBinary => "Three processes",
+        Mode::Auto | Mode::Distributed => "A cluster",
     };
     let (rate, retention) = (grouped(load.spans_per_second), time(load.kept_for()));
     format!("{kind} for {rate} spans/s, kept for {retention}")
@@ -34,6 +34,11 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
             ));
         }
     }
+    if plan.mode == Mode::ScalableSingleBinary {
+        lines.push(
+            "Each has the costs of a cluster's components, and can do all the work that any one of them may get.".to_owned(),
+        );
+    }
     if plan.kafka.is_some() {
         lines.push(
             "Caches, and the processors of the metrics generator, are not included.".to_owned(),
@@ -45,7 +50,7 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
 
 fn table(plan: &Plan) -> Vec<String> {
     let row = |name: &str, [replicas, cpus, memory, disk]: [String; 4]| {
-        format!("{name:20} {replicas:>8} {cpus:>9} {memory:>12} {disk:>12}")
+        format!("{name:22} {replicas:>8} {cpus:>9} {memory:>12} {disk:>12}")
     };
     let cells = |[replicas, cpus, memory, disk]: [u64; 4]| {
         let count = |number: u64| grouped(number as f64);
@@ -73,7 +78,7 @@ fn table(plan: &Plan) -> Vec<String> {
             cells([one.replicas, one.cpus, one.memory_gib, one.disk_gib]),
         ));
     }
-    if plan.components.len() > 1 {
+    if plan.mode != Mode::Monolithic {
         let sum = |of: fn(&Component) -> u64| {
             let all = plan
                 .components
@@ -121,8 +126,12 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
         let sampling = kafka
             .adaptive_partitions
             .map(|count| format!("; {count} in each topic of sampling"));
+        let consumers = match plan.mode {
+            Mode::ScalableSingleBinary => "of which each process is a live store",
+            _ => "each with a block builder and a live store in two zones",
+        };
         lines.push(format!(
-            "Partitions  {}, each with a block builder and a live store in two zones{}",
+            "Partitions  {}, {consumers}{}",
             kafka.partitions,
             sampling.unwrap_or_default()
         ));
@@ -165,7 +174,7 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
         (
             format!("--keep {}", percent(load.keep)),
             format!(
-                "{sampling} {} spans/s, each compacted at {COMPACTION_CPU} us in all",
+                "{sampling} {} spans/s, each compacted at {COMPACTION_CPU:.1} us in all",
                 grouped(load.stored())
             ),
         ),

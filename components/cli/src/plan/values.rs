@@ -2,13 +2,15 @@
 
 use crate::plan::deployment::{Component, Plan};
 use crate::plan::text::{assumptions, title};
-use crate::plan::workload::Workload;
+use crate::plan::workload::{Mode, Workload};
 
 /// How the file is given to Helm.
 pub fn usage(plan: &Plan) -> &'static str {
-    match plan.kafka {
-        Some(_) => "Pass it to Helm with -f, after values-distributed.yaml and values-pinned.yaml.",
-        None => "Pass it to Helm with -f, after values-pinned.yaml if you use that.",
+    match plan.mode {
+        Mode::Distributed => {
+            "Pass it to Helm with -f, after values-distributed.yaml and values-pinned.yaml."
+        }
+        _ => "Pass it to Helm with -f, after values-pinned.yaml if you use that.",
     }
 }
 
@@ -23,26 +25,28 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
         flags.join(" "),
         usage(plan)
     );
-    text += match plan.kafka {
-        Some(_) => "mode: distributed\n",
-        None => "mode: monolithic\n",
+    text += match plan.mode {
+        Mode::Monolithic => "mode: monolithic\n",
+        Mode::ScalableSingleBinary => "mode: scalable-single-binary\n",
+        Mode::Auto | Mode::Distributed => "mode: distributed\n",
     };
     // An empty key would remove the chart's defaults.
-    if load.retention.is_some() || plan.kafka.is_none() {
+    if load.retention.is_some() || plan.mode != Mode::Distributed {
         text += "tempo:\n";
     }
     // A default would override a longer retention, and traces would be deleted.
     if let Some(retention) = load.retention {
         text += &format!("  retention: {}h\n", retention.as_secs().div_ceil(3600));
     }
-    if let (Some(log), [process]) = (plan.ingest_log_gib, plan.components.as_slice()) {
+    if let [process] = plan.components.as_slice() {
         text += &resources(process);
-        text += &format!(
-            "  structuredConfig:\n    ingest_log:\n      embedded:\n        max_bytes: {log}GiB\n"
-        );
+        if let Some(log) = plan.ingest_log_gib {
+            text += &format!(
+                "  structuredConfig:\n    ingest_log:\n      embedded:\n        max_bytes: {log}GiB\n"
+            );
+        }
         text += &format!("persistence:\n  size: {}Gi\n", process.disk_gib);
-    }
-    if let Some(kafka) = &plan.kafka {
+    } else if let Some(kafka) = &plan.kafka {
         for one in &plan.components {
             text += &component(one, kafka.partitions);
         }

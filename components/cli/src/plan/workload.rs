@@ -21,6 +21,9 @@ pub enum Mode {
     /// One process.
     #[value(alias = "single")]
     Monolithic,
+    /// Three equal processes around Kafka, highly available.
+    #[value(alias = "scalable")]
+    ScalableSingleBinary,
     /// Microservices around Kafka, highly available.
     #[value(alias = "cluster")]
     Distributed,
@@ -68,7 +71,7 @@ pub struct Workload {
     /// One process with --object-store: the longest outage of the store that its log holds.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = quantity::duration)]
     pub outage: Duration,
-    /// A cluster: how long Kafka keeps records.
+    /// Three processes or a cluster: how long Kafka keeps records.
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = quantity::duration)]
     pub kafka_retention: Duration,
 }

@@ -47,15 +47,15 @@ fn a_million_spans_are_sized_as_in_the_manual() {
     assert_eq!(live, [64, 1, 2, 14]);
     assert_eq!(
         (cpus(&plan, "distributor"), cpus(&plan, "compactor")),
-        (4, 12)
+        (4, 8)
     );
     assert_eq!(cpus(&plan, "sampler"), 0);
 }
 
 #[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
-    // Each has 9.6 for compaction beside its measured cost.
-    for (spans, expected) in [(2000, 18), (500, 18), (100, 23), (10, 63)] {
+    // Each has 4.8 for compaction beside its measured cost.
+    for (spans, expected) in [(2000, 13), (500, 13), (100, 18), (10, 58)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
@@ -68,6 +68,26 @@ fn one_process_costs_what_was_measured_for_its_requests() {
         (of(&remote, "all", "disk_gib"), &remote["ingest_log_gib"]),
         (79, &52.into())
     );
+}
+
+#[test]
+fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
+    let line = "--mode scalable-single-binary --spans-per-second";
+    let size = |plan: &Value| {
+        ["replicas", "cpus", "memory_gib"].map(|key| of(plan, "scalable-single-binary", key))
+    };
+    let plain = plan(&format!("{line} 20k"));
+    assert_eq!(size(&plain), [3, 2, 2]);
+    assert_eq!(plain["kafka"]["partitions"], 1);
+    let values = run(&format!("{line} 20k --values -")).1;
+    let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 14Gi\noverrides:";
+    assert!(values.contains(part), "{values}");
+
+    // What is stored has to fit into one partition.
+    let (code, text) = run(&format!("{line} 200k"));
+    assert!(code == 2 && text.contains("--mode distributed"), "{text}");
+    let [_, cpus, memory] = size(&plan(&format!("{line} 300k --keep 5%")));
+    assert!(cpus > 2 && memory > 2, "{cpus} {memory}");
 }
 
 #[test]
@@ -163,7 +183,7 @@ fn any_input_gives_a_plan_or_an_error() {
         ("retention", &["1h", "100y", "9999999999999999999w"]),
         ("keep", &["1e-300", "1%", "1"]),
         ("headroom", &["0", "1000%"]),
-        ("mode", &["auto", "single", "cluster"]),
+        ("mode", &["auto", "single", "scalable", "cluster"]),
     ];
     let mut plans = 0;
     for _ in 0..2000 {
