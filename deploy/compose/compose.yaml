@@ -3,7 +3,7 @@
 name: vivace
 
 x-vivace: &vivace
-  image: ${VIVACE_IMAGE:-vivace:0.1.0}
+  image: ${VIVACE_IMAGE:-vivace:0.2.0}
   read_only: true
   cap_drop: [ALL]
   # The default profile refuses io_uring.

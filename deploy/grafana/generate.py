@@ -65,8 +65,8 @@ def once(metric: str, by: str, name: str = "") -> Query:
     return gauge(f"max by (cluster, namespace, tenant) ({selector(metric)})", by, name)
 
 
-def lag(groups: str, by: str = "partition") -> Query:
-    return gauge(f'tempo_ingest_group_partition_lag_seconds{{group=~"{groups}"}}', by, how="max")
+def lag(groups: str, by: str = "partition", match: str = "=~") -> Query:
+    return gauge(f'tempo_ingest_group_partition_lag_seconds{{group{match}"{groups}"}}', by, how="max")
 
 
 def requests(routes: str, by: str, where: str) -> Query:
@@ -160,12 +160,13 @@ WRITE_PATH = Dashboard("Writes", "From the receivers through the ingest log to b
     ],
     "Kafka (cluster only)": [
         Panel("Block builder lag", "s", "By partition. Up to consume_cycle_duration is normal, and more for the first record after an idle period.", [lag("block-builder")], limit=900),
-        Panel("Live store lag", "s", "By zone, in the slowest partition. A few seconds are normal.", [lag("live-store.*", "group")], limit=120),
+        Panel("Live store lag", "s", "By zone, in the slowest partition. A few seconds are normal.", [lag("block-builder|metrics-generator", "group", "!~")], limit=120),
         Panel("Kafka errors", "cps", "Errors that clients retried. Lag is not updated while Kafka is unreachable.", [or_zero(rate("vivace_kafka_errors_total", "client, error"))]),
         Panel("Producer buffer used", "percentunit", "Peak in the last minute. Writes get 429 when it is full.", [
             top(ratio(gauge('tempo_distributor_buffered_produce_bytes{quantile=~"1|1.0"}', PROCESS), gauge("tempo_distributor_buffered_produce_bytes_limit", PROCESS))),
         ], limit=0.8),
         Panel("Partitions", "none", "Only active partitions receive spans.", [gauge("tempo_partition_ring_partitions", "state", how="max")]),
+        Panel("Block builders", "none", "Partitions by process. Of three equal processes, one builds all blocks.", [top(gauge("tempo_block_builder_owned_partitions", PROCESS))], stacked=True),
         Panel("Live stores in the ring", "none", "Unhealthy members send no heartbeats.", [gauge('tempo_ring_members{name="live-store"}', "state", how="max")]),
     ],
     "Metrics generator (if enabled)": [

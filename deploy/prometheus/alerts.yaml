@@ -1,4 +1,4 @@
-# Alerts for a single process and for clusters. Load the file with `rule_files` in Prometheus; docs/operate/monitoring.md has the setup.
+# Alerts for one process, three processes and clusters. Load the file with `rule_files` in Prometheus; docs/operate/monitoring.md has the setup.
 #
 # - An installation is a pair of the target labels `cluster` and `namespace`. Both are optional, and job names do not matter.
 # - Every process exports vivace_memory_limit_bytes. Rules on names that Tempo or Prometheus also export use it to select Vivace.
@@ -288,10 +288,11 @@ groups:
           description: Queries of recent spans fail. The page /live-store/ring shows which live stores are missing.
           runbook: docs/operate/troubleshooting.md#vivacelivestoremissing
       # A live store that cannot reach Kafka reports no lag, but its copy ends before those of other consumers.
+      # One of three equal processes can also be the block builder and the metrics generator.
       - alert: VivaceLiveStoreLagging
         expr: |
           (
-            max by (cluster, namespace, job, instance, partition) (tempo_ingest_group_partition_lag_seconds) > 120
+            max by (cluster, namespace, job, instance, partition) (tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator"}) > 120
             or max by (cluster, namespace, job, instance, partition) (vivace_ingest_log_end_offset)
               < on (cluster, namespace, partition) group_left max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 2m)
           ) and on (cluster, namespace, job, instance, partition) vivace_live_store_block_builder_missing
@@ -307,7 +308,7 @@ groups:
           unless on (cluster, namespace, partition) (
             vivace_live_store_block_builder_missing
             unless on (cluster, namespace, job, instance, partition) (
-              tempo_ingest_group_partition_lag_seconds > 120
+              tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator"} > 120
               or vivace_ingest_log_end_offset
                 < on (cluster, namespace, partition) group_left max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 2m)
             )
@@ -594,6 +595,15 @@ groups:
           summary: "{{ $labels.instance }} of the job {{ $labels.job }} cannot be scraped."
           description: The process is down, or its metrics need credentials.
           runbook: docs/operate/troubleshooting.md#vivaceprocessdown
+      # Only -target=scalable-single-binary has this metric. A pod that cannot be scheduled is no target, so `up` misses it.
+      - alert: VivaceReplicaMissing
+        expr: count by (cluster, namespace) (vivace_block_builder_active) < 3
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Only {{ $value }} of the three processes are running.
+          description: The traces that the missing process samples wait for it in Kafka. Start it, also with an empty disk.
+          runbook: docs/operate/troubleshooting.md#vivacereplicamissing
       - alert: VivaceProcessRestarting
         expr: |
           changes(process_start_time_seconds[30m]) >= 3

@@ -56,6 +56,27 @@ def test_the_services_fit_together(services):
     assert list(Path(mount["source"]).glob("*.json"))
 
 
+def test_three_processes_differ_only_in_name_and_ports():
+    files = "-f", "compose.yaml", "-f", "compose.scalable.yaml"
+    services = json.loads(run(*os.environ["VIVACE_TEST_COMPOSE"].split(), *files, "config", "--format=json", cwd=FOLDER))["services"]
+    processes = [services[name] for name in ("vivace", "vivace-1", "vivace-2")]
+    names = [process.pop("hostname") for process in processes]
+    assert [process.pop("environment")["NAME"] for process in processes] == names
+    published = [port["published"] for process in processes for port in process.pop("ports") if port["host_ip"] == "127.0.0.1"]
+    assert len(set(published)) == 9
+    assert processes[0] == processes[1] == processes[2]
+
+    def mounted(service, target):
+        (source,) = [mount["source"] for mount in service["volumes"] if mount["target"] == target]
+        return yaml.safe_load(Path(source).read_text())
+
+    config = mounted(processes[0], "/etc/vivace/vivace.yaml")
+    assert config["memberlist"]["join_members"] == [f"{name}:7946" for name in names]
+    assert config["ingest"]["kafka"]["address"] in services["kafka"]["environment"]["KAFKA_ADVERTISED_LISTENERS"]
+    (job,) = mounted(services["prometheus"], "/etc/prometheus/prometheus.yaml")["scrape_configs"]
+    assert job["static_configs"][0]["targets"] == [f"{name}:3200" for name in names]
+
+
 @pytest.mark.usefixtures("image")
 def test_the_load_generator_fills_vivace(podman, services):
     start(podman, services, "vivace")

@@ -45,6 +45,7 @@ LAG = 'tempo_ingest_group_partition_lag_seconds{{instance="{}", group="{}", part
 INCIDENTS = 'at_anomaly_open_incidents{{instance="{}", tenant="t", service="s", incident="1f"}} {}'.format
 EPISODES = 'at_anomaly_open_episodes{{instance="{}", tenant="t", service="s", type="{}"}} {}'.format
 LIVE_STORES = [f'vivace_live_store_block_builder_missing{{instance="{name}", partition="0"}} 0x60' for name in "ab"]
+BUILDER = 'vivace_block_builder_active{{instance="{}"}} {}'.format
 RING = 'tempo_ring_members{{instance="{}", name="live-store", state="ACTIVE"}} {}'.format
 UPSTREAM = 'vivace_gateway_upstream_requests_total{{upstream="distributor", result="{}"}} {}'.format
 VULTURE = 'tempo_vulture_trace_error_total{{error="{}"}} {}'.format
@@ -241,11 +242,13 @@ CASES = {
         quiet("scraped a moment earlier", *LIVE_STORES, END("a", "0+10x60"), END("b", "5+10x60")),
         quiet("a replay after a restart", *LIVE_STORES, END("a", "0+10x19 0x5 260+10x34"), END("b", "0+10x60")),
         quiet("a block builder lags", *LIVE_STORES, LAG("builder", "block-builder", "300x60"), END("builder", "0x60"), END("a", "9x60"), END("b", "9x60")),
+        quiet("the same process builds blocks", *LIVE_STORES, LAG("a", "vivace-0", "5x60"), LAG("a", "block-builder", "300x60")),
     ],
     "VivaceAllLiveStoresLagging": [
         fires(5, P0, "both zones", *LIVE_STORES, LAG("a", "live-store-zone-a", "300x60"), LAG("b", "live-store-zone-b", "300x29 5x30"), resolves=30),
         fires(10, P0, "both are cut off from Kafka", *LIVE_STORES, END("a", "0x60"), END("b", "0x60"), END("builder", "0+10x60")),
         quiet("one zone", *LIVE_STORES, LAG("a", "live-store-zone-a", "300x60"), LAG("b", "live-store-zone-b", "5x60")),
+        quiet("the same processes have other roles", *LIVE_STORES, LAG("a", "block-builder", "300x60"), LAG("b", "metrics-generator", "300x60")),
         quiet("idle", *LIVE_STORES, END("a", "9x60"), END("b", "9x60")),
     ],
     "VivaceBlocklistStale": with_tempo(
@@ -385,6 +388,11 @@ CASES = {
         fires(10, A, "a new pod never starts", "up 0x60", 'vivace_memory_limit_bytes{instance="b"} 100x60', vivace=False),
         quiet("a restart", "up 1x9 0x4 1x45"),
         quiet("another job", 'up{job="kafka"} 0x60', "vivace_memory_limit_bytes 100x60", vivace=False),
+    ],
+    "VivaceReplicaMissing": [
+        fires(25, "", "one stays away", BUILDER("a", "1x60"), BUILDER("b", "0x60"), BUILDER("c", "0x9 stale _x28 0x20"), resolves=40),
+        quiet("a restart", BUILDER("a", "1x9 stale _x3 0x45"), BUILDER("b", "0x9 1x50"), BUILDER("c", "0x60")),
+        quiet("another target", *LIVE_STORES),
     ],
     "VivaceProcessRestarting": with_tempo(
         fires(20, A, "a crash loop", "process_start_time_seconds 0x9 600x4 900x4 1200x40", resolves=45),

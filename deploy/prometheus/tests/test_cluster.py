@@ -31,11 +31,12 @@ from sources import (
 CLUSTER, ONE_PROCESS = "eu", ""
 # The load is over its rate limit. The others depend on what else the machine does.
 TOLERATED = {"VivaceSpansDiscarded", "VivaceCPUThrottled", "VivaceShardSaturated", "VivaceQueriesSlow"}
-# These appear with a fault that the tests do not cause, or with adaptive_traces.forward, other receivers than OTLP, or the vulture.
+# These appear with a fault that the tests do not cause, or with adaptive_traces.forward, other receivers than OTLP, the vulture, or three processes.
 NOT_SEEN = {
     "at_forward_dropped_spans_total",
     "tempo_backend_scheduler_jobs_failed_total",
     "tempo_vulture_trace_error_total",
+    "vivace_block_builder_active",
     "vivace_gateway_invalid_assertions_total",
     "vivace_gateway_unsigned_requests_total",
     "vivace_kafka_receiver_assigned_partitions",
