@@ -32,14 +32,18 @@ pub const READ_BYTES: usize = 2 << 20;
 /// Bytes that the partitions of one consumer may have waiting; one fetch may go beyond it.
 pub const CONSUMER_BYTES: usize = 64 << 20;
 
-/// Partitions of the first consumer. Each further one has four times as many, with a quarter of the bytes for each.
+/// Partitions of the first shared consumer. Each further one has four times as many, with a quarter of the bytes for each.
 pub const FIRST_CONSUMER_PARTITIONS: usize = 16;
 
-/// Consumers of a process.
+/// Consumers of a process that several partitions share. There may be as many that have one partition each.
 pub const CONSUMERS: usize = 5;
 
-/// How long a broker holds a fetch that finds no records. A partition with a backlog that missed this fetch waits as long.
-pub const FETCH_WAIT: Duration = Duration::from_millis(50);
+/// How long a broker holds a shared consumer's fetch that finds no records. A partition with a backlog that missed this fetch waits as long.
+pub const SHARED_FETCH_WAIT: Duration = Duration::from_millis(50);
+
+/// The same for a consumer of one partition, where no record waits for it. A reader that begins anew does, and so does a position
+/// behind a transaction marker.
+pub const SOLE_FETCH_WAIT: Duration = Duration::from_millis(500);
 
 /// How long a partition whose queue is full waits before it is considered for a fetch again.
 pub const FETCH_BACKOFF: Duration = Duration::from_millis(10);

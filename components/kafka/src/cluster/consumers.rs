@@ -1,6 +1,8 @@
 //! The consumers of a process, and the partitions that they read.
 //!
 //! A partition has one place in a consumer. Readers of the same partition get a place in different ones.
+//!
+//! Most processes read one partition. Their readers get a consumer each, whose fetches can wait long at the broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,12 +26,20 @@ pub enum Delivery {
     Stopped(String),
 }
 
-/// Makes the `n`-th consumer.
-type Make = Box<dyn Fn(usize) -> KafkaResult<Arc<BaseConsumer<Context>>> + Send>;
+/// Whether a consumer has room for more than one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sharing {
+    Sole,
+    /// The `n`-th of those that have.
+    Shared(usize),
+}
+
+/// Makes a consumer.
+type Make = Box<dyn Fn(Sharing) -> KafkaResult<Arc<BaseConsumer<Context>>> + Send>;
 
 pub struct Consumers {
     make: Make,
-    /// How many partitions the `n`-th has room for.
+    /// How many partitions the `n`-th shared one has room for.
     room: fn(usize) -> usize,
     topic: String,
     /// Is woken when something was fetched.
@@ -38,6 +48,7 @@ pub struct Consumers {
 }
 
 struct Consumer {
+    sharing: Sharing,
     feeds: BTreeMap<u32, Feed>,
     client: Arc<BaseConsumer<Context>>,
 }
@@ -77,30 +88,49 @@ impl Consumers {
         from: u64,
         to: &flume::Sender<Delivery>,
     ) -> Result<(), String> {
-        let has_place = |(n, consumer): (usize, &Consumer)| {
-            let feeds = &consumer.feeds;
-            feeds.len() < (self.room)(n) && !feeds.contains_key(&partition)
-        };
-        let place = self.all.iter().enumerate().position(has_place);
-        let place = match place {
-            Some(place) => place,
-            None if self.all.len() == CONSUMERS => {
-                return Err(format!(
-                    "all {CONSUMERS} consumers are at their partition limit"
-                ));
-            }
-            None => {
-                let client = (self.make)(self.all.len()).map_err(|error| error.to_string())?;
-                self.all.push(Consumer {
-                    feeds: BTreeMap::new(),
-                    client,
-                });
-                self.all.len() - 1
-            }
-        };
+        let place = self.place(partition)?;
         let thread = self.thread.clone();
         let wake = move || thread.unpark();
         self.all[place].add(&self.topic, partition, from, to.clone(), wake)
+    }
+
+    /// The consumer for another reader of a partition. It is made if none has room.
+    fn place(&mut self, partition: u32) -> Result<usize, String> {
+        let mut read = self.all.iter().flat_map(|consumer| consumer.feeds.keys());
+        let is_only_partition = read.all(|other| *other == partition);
+        let soles = self.all.iter().filter(|one| one.sharing == Sharing::Sole);
+        let (soles, shared) = (soles.clone().count(), self.all.len() - soles.count());
+        let wants_sole = is_only_partition && soles < CONSUMERS;
+        let is_free = |one: &Consumer| one.sharing == Sharing::Sole && one.feeds.is_empty();
+        let has_room = |one: &Consumer| match one.sharing {
+            Sharing::Sole => false,
+            Sharing::Shared(n) => {
+                one.feeds.len() < (self.room)(n) && !one.feeds.contains_key(&partition)
+            }
+        };
+        let found = match self.all.iter().position(is_free) {
+            None if !wants_sole => self.all.iter().position(has_room),
+            free => free,
+        };
+        if let Some(place) = found {
+            return Ok(place);
+        }
+        let sharing = if wants_sole {
+            Sharing::Sole
+        } else if shared < CONSUMERS {
+            Sharing::Shared(shared)
+        } else {
+            return Err(format!(
+                "all {CONSUMERS} consumers are at their partition limit"
+            ));
+        };
+        let client = (self.make)(sharing).map_err(|error| error.to_string())?;
+        self.all.push(Consumer {
+            sharing,
+            feeds: BTreeMap::new(),
+            client,
+        });
+        Ok(self.all.len() - 1)
     }
 
     /// Hands over what was fetched, to those who have taken what they were given before. False: there was nothing to do.
@@ -226,5 +256,44 @@ impl Feed {
             },
         };
         self.to.try_send(delivery).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rdkafka::ClientConfig;
+    use rdkafka::config::FromClientConfigAndContext as _;
+
+    use super::*;
+
+    #[test]
+    fn readers_share_consumers_once_there_is_a_second_partition() {
+        use Sharing::{Shared, Sole};
+        openssl_sys::init();
+        // Without brokers, a client connects to nothing.
+        let make = |_: Sharing| {
+            let mut config = ClientConfig::new();
+            config.set("group.id", "test");
+            BaseConsumer::from_config_and_context(&config, Context::new("test", None)).map(Arc::new)
+        };
+        let mut consumers = Consumers::new(Box::new(make), |_| 2, "t", std::thread::current());
+        let mut read = |partition: u32| {
+            let (to, feed) = flume::bounded(1);
+            consumers.read(partition, 0, to);
+            let held = |one: &Consumer| (one.sharing, one.feeds.keys().copied().collect());
+            let all: Vec<(Sharing, Vec<u32>)> = consumers.all.iter().map(held).collect();
+            (feed, all)
+        };
+        let mut feeds = Vec::from([7, 7, 1, 2].map(|partition| read(partition).0));
+        // The consumer of a reader that is gone is used again.
+        feeds.remove(0);
+        feeds.extend([3, 7].map(|partition| read(partition).0));
+        let expected = [
+            (Sole, vec![3]),
+            (Sole, vec![7]),
+            (Shared(0), vec![1, 2]),
+            (Shared(1), vec![4, 7]),
+        ];
+        assert_eq!(read(4).1, expected);
     }
 }

@@ -98,8 +98,9 @@ impl Cluster {
             let settings = Arc::clone(&settings);
             move |thread| {
                 let topic = settings.topic.clone();
-                let make = move |n| {
-                    settings.certified(|| new_client(&settings.consumer(n), "consumer", &settings))
+                let make = move |sharing| {
+                    let config = settings.consumer(sharing);
+                    settings.certified(|| new_client(&config, "consumer", &settings))
                 };
                 Consumers::new(Box::new(make), settings::partitions, &topic, thread)
             }

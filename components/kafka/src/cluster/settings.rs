@@ -11,13 +11,14 @@ use vivace_config::blocks::ingest::{Kafka, ProducerCompression};
 
 use super::access;
 use super::certificates::Certificates;
+use super::consumers::Sharing;
 use super::native::token;
 use super::oauth::{Source, Tokens};
 use crate::error::Error;
 use crate::limits::{
-    BUFFERED_BYTES, CONSUMER_BYTES, FETCH_BACKOFF, FETCH_WAIT, FIRST_CONSUMER_PARTITIONS, LINGER,
-    OVERHEAD_BYTES, RECORD_BYTES, REQUEST_TIMEOUT, REVOKE_WAIT, SESSION, SHORT_SESSION,
-    SOCKET_TIMEOUT, WRITE_GRACE,
+    BUFFERED_BYTES, CONSUMER_BYTES, FETCH_BACKOFF, FIRST_CONSUMER_PARTITIONS, LINGER,
+    OVERHEAD_BYTES, RECORD_BYTES, REQUEST_TIMEOUT, REVOKE_WAIT, SESSION, SHARED_FETCH_WAIT,
+    SHORT_SESSION, SOCKET_TIMEOUT, SOLE_FETCH_WAIT, WRITE_GRACE,
 };
 use crate::member::Membership;
 
@@ -98,8 +99,8 @@ impl Settings {
             patience: kafka.last_produced_offset_retry_timeout.as_std(),
             lag_interval: kafka.consumer_group_lag_metric_update_interval.as_std(),
             compression: match kafka.producer_compression {
-                // What Tempo's client begins with.
-                ProducerCompression::Unset => ProducerCompression::Snappy,
+                // Brokers decompress each batch to validate it, and take less CPU time for this than for Tempo's snappy.
+                ProducerCompression::Unset => ProducerCompression::Lz4,
                 chosen => chosen,
             },
         })
@@ -152,11 +153,14 @@ impl Settings {
         config
     }
 
-    /// Of the `n`-th consumer.
-    pub fn consumer(&self, n: usize) -> ClientConfig {
-        let bytes = partition_bytes(n);
+    /// Of a consumer that readers use.
+    pub fn consumer(&self, sharing: Sharing) -> ClientConfig {
+        let (bytes, wait) = match sharing {
+            Sharing::Sole => (partition_bytes(0), SOLE_FETCH_WAIT),
+            Sharing::Shared(n) => (partition_bytes(n), SHARED_FETCH_WAIT),
+        };
         let mut config = self.fetching();
-        config.set("fetch.wait.max.ms", millis(FETCH_WAIT));
+        config.set("fetch.wait.max.ms", millis(wait));
         config.set("queued.max.messages.kbytes", (bytes >> 10).to_string());
         config.set("max.partition.fetch.bytes", bytes.to_string());
         config.set("fetch.max.bytes", (CONSUMER_BYTES / 4).to_string());
@@ -234,7 +238,7 @@ fn brokers(kafka: &Kafka) -> String {
     all.join(",")
 }
 
-/// Partitions of the `n`-th consumer.
+/// Partitions of the `n`-th shared consumer.
 pub fn partitions(n: usize) -> usize {
     FIRST_CONSUMER_PARTITIONS << (2 * n)
 }
@@ -357,9 +361,19 @@ mod tests {
         let kafka = self::kafka();
         let settings = Settings::new(&kafka).unwrap();
         assert_eq!(settings.buffered_bytes, BUFFERED_BYTES);
-        assert_eq!(settings.compression, ProducerCompression::Snappy);
+        assert_eq!(settings.compression, ProducerCompression::Lz4);
         let plain = settings.producer(1_000_000);
         assert_eq!(plain.get("security.protocol"), Some("plaintext"));
+    }
+
+    #[test]
+    fn only_a_consumer_of_one_partition_waits_long() {
+        let settings = Settings::new(&kafka()).unwrap();
+        for (sharing, wait) in [(Sharing::Sole, "500"), (Sharing::Shared(0), "50")] {
+            let consumer = settings.consumer(sharing);
+            assert_eq!(consumer.get("fetch.wait.max.ms"), Some(wait));
+            assert_eq!(consumer.get("max.partition.fetch.bytes"), Some("4194304"));
+        }
     }
 
     #[test]

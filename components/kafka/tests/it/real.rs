@@ -216,7 +216,9 @@ async fn backlog(cluster: &Cluster) -> Result {
     kafka.open().await?;
     let record = noise(1 << 20, 1);
     try_join_all((0..60).map(|_| kafka.produce(0, "t", vec![record.clone()]))).await?;
-    let (_idle, mut reader) = (kafka.read(1, 0)?, kafka.read(0, 0)?);
+    // The first partition has a consumer of its own.
+    let _idle = (kafka.read(2, 0)?, kafka.read(1, 0)?);
+    let mut reader = kafka.read(0, 0)?;
     let began = Instant::now();
     while reader.fetch().await?.next_offset < 60 {
         // Slower than the broker, so that the queue fills.
