@@ -84,6 +84,13 @@ impl Samples {
         values.next().map_or(0.0, |(_, value)| value)
     }
 
+    /// The busy seconds of every stage that the server has.
+    pub fn stages(&self) -> Vec<(String, f64)> {
+        let all = self.of(STAGE_SECONDS);
+        all.filter_map(|(labels, seconds)| Some((label(labels, "stage")?.to_owned(), seconds)))
+            .collect()
+    }
+
     /// For reports.
     pub fn stored(&self) -> Stored {
         Stored {

@@ -14,8 +14,6 @@ const VERIFIED: usize = 2_000;
 /// How long the load may take, and then the blocks, in seconds.
 const LOAD_MAX: u64 = 3_600;
 const SETTLE_MAX: u64 = 1_800;
-/// A fixed rate lasts at least that long, so that blocks are made meanwhile.
-const RATE_SECONDS: u64 = 60;
 /// The live window of a partition: the segment that is written, the one reserved behind it, and those not yet deleted.
 const SEGMENTS_MOST: f64 = 4.0;
 /// Microseconds of CPU for a span from OTLP to its block in the bucket: a tenth of Tempo's 89.
@@ -25,19 +23,8 @@ pub const BUILD_CPU: f64 = 2.5;
 
 /// All spans as fast as answers come back, then blocks, then traces.
 pub fn full_speed(options: &Options) -> Result<Vec<Measured>, Error> {
-    measure(options, options.block_spans, 0)
-}
-
-/// The same at the fixed rate.
-pub fn at_rate(options: &Options) -> Result<Vec<Measured>, Error> {
-    let spans = options.rate * options.seconds.max(RATE_SECONDS);
-    measure(options, spans, options.rate)
-}
-
-fn measure(options: &Options, spans: u64, rate: u64) -> Result<Vec<Measured>, Error> {
     let server = Server::start(options)?;
-    let rate = arguments(&[("rate", rate)]);
-    let report = all_in_blocks(&server, options, spans, VERIFIED, &rate)?;
+    let report = all_in_blocks(&server, options, options.block_spans, VERIFIED, &[])?;
     let mut measured = vec![
         Measured::new("spans", "", report.spans as f64),
         Measured::new("throughput", "spans/s", report.spans_per_second),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use vivace_shards::time::unix_nanos;
 
 use super::Error;
-use super::connection::{Connection, escape};
+use super::connection::Connection;
 use super::ingest::load;
 use super::options::Options;
 use super::server::{Server, Setup, sibling};
@@ -30,13 +30,13 @@ const PAUSE: Duration = Duration::from_millis(250);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 /// A span that is not found by then never is.
 const FOUND_MAX: Duration = Duration::from_secs(30);
-/// Searches for the cost of a query.
-const SEARCHES: usize = 200;
 
 /// The Kafka that was named, or that of the tests.
-pub fn kafka_home(options: &Options) -> Option<PathBuf> {
+pub fn kafka_home(options: &Options) -> Result<PathBuf, Error> {
     let named = options.kafka_home.clone();
-    named.or_else(|| std::env::var_os("VIVACE_TEST_KAFKA").map(PathBuf::from))
+    let home = named.or_else(|| std::env::var_os("VIVACE_TEST_KAFKA").map(PathBuf::from));
+    let missing = "a cluster needs Apache Kafka: --kafka-home names its folder";
+    home.ok_or_else(|| Error::Failed(missing.into()))
 }
 
 /// The script that starts and stops it.
@@ -49,7 +49,6 @@ struct Cluster {
 
 impl Cluster {
     fn start(options: &Options) -> Result<Self, Error> {
-        let missing = "the cluster needs Apache Kafka: --kafka-home names its folder";
         let folder = match &options.data {
             Some(data) => tempfile::tempdir_in(data),
             None => tempfile::tempdir(),
@@ -58,7 +57,7 @@ impl Cluster {
             script: Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/cluster/cluster.sh"),
             folder: folder.map_err(Error::io("data folder"))?,
             program: sibling("vivace")?,
-            kafka: kafka_home(options).ok_or_else(|| Error::Failed(missing.into()))?,
+            kafka: kafka_home(options)?,
         };
         cluster.tell("start")?;
         Ok(cluster)
@@ -123,7 +122,7 @@ fn kind(name: &str) -> String {
     }
 }
 
-/// Ingest at the rate with single spans beside it that are looked for at once, then searches.
+/// Ingest at the rate with single spans beside it that are looked for at once.
 pub fn cluster(options: &Options) -> Result<Vec<Measured>, Error> {
     let cluster = Cluster::start(options)?;
     let other = Options {
@@ -134,7 +133,8 @@ pub fn cluster(options: &Options) -> Result<Vec<Measured>, Error> {
         ..options.clone()
     };
     let server = Server::start_with(&other, &Setup::default())?;
-    taken_in()?;
+    let otlp = SocketAddr::from(OTLP_HTTP).to_string();
+    taken_in(&otlp, Duration::ZERO)?;
     let before = cluster.used()?;
     let stop = AtomicBool::new(false);
     let arguments = ["--rate", &options.rate.to_string(), "--seconds"].map(str::to_owned);
@@ -143,7 +143,7 @@ pub fn cluster(options: &Options) -> Result<Vec<Measured>, Error> {
         .chain([options.seconds.to_string()])
         .collect();
     let (report, found) = std::thread::scope(|scope| {
-        let looking = scope.spawn(|| look(&stop));
+        let looking = scope.spawn(|| look(&otlp, QUERIES, &stop));
         let report = load(&server, Protocol::Http, options, &arguments);
         stop.store(true, Ordering::Relaxed);
         let found = looking.join();
@@ -170,47 +170,29 @@ pub fn cluster(options: &Options) -> Result<Vec<Measured>, Error> {
         measured.push(Measured::new(format!("CPU of {kind}"), "us/span", each));
     }
     measured.push(Measured::new("CPU of all without kafka", "us/span", all));
-    measured.extend(searches(&cluster)?);
     Ok(measured)
 }
 
-/// What a search costs that looks at recent spans of both partitions and at blocks.
-fn searches(cluster: &Cluster) -> Result<Vec<Measured>, Error> {
-    let mut connection = Connection::new(QUERIES)?;
-    let path = format!(
-        "/api/search?limit=20&q={}",
-        escape("{ resource.service.name = \"payment\" && status = error }")
+/// The ID of a new trace of one span that has this age, and its OTLP/JSON.
+fn single_span(age: Duration) -> (String, String) {
+    let now = unix_nanos() - age.as_nanos() as u64;
+    let trace = format!("{:016x}{now:016x}", 0x5eed_u64);
+    let body = format!(
+        r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"traceId":"{trace}","spanId":"{now:016x}","name":"look","startTimeUnixNano":"{now}","endTimeUnixNano":"{now}"}}]}}]}}]}}"#
     );
-    let before = cluster.used()?;
-    let mut took = Vec::with_capacity(SEARCHES);
-    for _ in 0..SEARCHES {
-        let began = Instant::now();
-        connection.fetch(&path)?;
-        took.push(began.elapsed().as_secs_f64() * 1e3);
-    }
-    let after = cluster.used()?;
-    let cost = |kind: &str| {
-        let of = |all: &BTreeMap<String, Duration>| all.get(kind).copied().unwrap_or_default();
-        (of(&after) - of(&before)).as_secs_f64() * 1e3 / SEARCHES as f64
-    };
-    Ok(vec![
-        Measured::new("search p50", "ms", quantile(&took, 0.5)),
-        Measured::new(
-            "search, CPU of query-frontend",
-            "ms",
-            cost("query-frontend"),
-        ),
-        Measured::new("search, CPU of querier", "ms", cost("querier")),
-        Measured::new("search, CPU of live-store", "ms", cost("live-store")),
-    ])
+    (trace, body)
 }
 
 /// Waits until clients are answered: partitions become active some time after their live stores have come.
-fn taken_in() -> Result<(), Error> {
-    let mut clients = Connection::new(&format!("http://{}", SocketAddr::from(OTLP_HTTP)))?;
-    let body = br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"00000000000000000000000000005eed","spanId":"0000000000005eed","name":"look"}]}]}]}"#;
+pub fn taken_in(otlp: &str, age: Duration) -> Result<(), Error> {
+    let mut clients = Connection::new(otlp)?;
     let began = Instant::now();
-    while clients.post("/v1/traces", "application/json", body)?.0 != 200 {
+    let (_, body) = single_span(age);
+    while clients
+        .post("/v1/traces", "application/json", body.as_bytes())?
+        .0
+        != 200
+    {
         if began.elapsed() > FOUND_MAX {
             return Err(Error::Failed("no span is taken in".into()));
         }
@@ -220,16 +202,12 @@ fn taken_in() -> Result<(), Error> {
 }
 
 /// Sends single spans until told to stop. Milliseconds from the moment before a span is sent until the front end has it.
-fn look(stop: &AtomicBool) -> Result<Vec<f64>, Error> {
-    let mut clients = Connection::new(&format!("http://{}", SocketAddr::from(OTLP_HTTP)))?;
-    let mut queries = Connection::new(QUERIES)?;
+pub fn look(otlp: &str, query: &str, stop: &AtomicBool) -> Result<Vec<f64>, Error> {
+    let mut clients = Connection::new(otlp)?;
+    let mut queries = Connection::new(query)?;
     let mut took = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        let now = unix_nanos();
-        let trace = format!("{:016x}{now:016x}", 0x5eed_u64);
-        let body = format!(
-            r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"traceId":"{trace}","spanId":"{now:016x}","name":"look","startTimeUnixNano":"{now}","endTimeUnixNano":"{now}"}}]}}]}}]}}"#
-        );
+        let (trace, body) = single_span(Duration::ZERO);
         let began = Instant::now();
         let (status, said) = clients.post("/v1/traces", "application/json", body.as_bytes())?;
         if status != 200 {

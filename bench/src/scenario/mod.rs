@@ -26,6 +26,7 @@ mod shards;
 mod small_tenants;
 mod stages;
 mod start;
+mod steady;
 mod storage;
 mod summary;
 mod whole_traces;
@@ -37,6 +38,7 @@ pub use options::{Options, Scenario};
 pub use results::{deciding, rewrite};
 pub use scale::ScaleOptions;
 pub use server::{External, S3, Server, Setup};
+pub use steady::SteadyOptions;
 pub use summary::{Measured, Row, Summary, Table, TableRow, Target};
 pub use whole_traces::WholeTracesOptions;
 
@@ -104,7 +106,6 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Mixed => times(repeat, &ingest::mixed),
         Scenario::Everyday => times(repeat, &everyday::everyday),
         Scenario::Blocks => times(repeat, &blocks::full_speed),
-        Scenario::BlocksRateHttp => times(repeat, &blocks::at_rate),
         Scenario::Shards => times(repeat, &shards::shards),
         Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
         Scenario::Fair => times(repeat, &fair::fair),
@@ -113,6 +114,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Receivers => times(repeat, &receivers::receivers),
         Scenario::Gateway => times(repeat, &gateway::gateway),
         Scenario::SmallTenants => times(repeat, &small_tenants::small_tenants),
+        Scenario::Steady => steady::steady(options),
         // Its data is the same each time.
         Scenario::Storage => Ok(vec![storage::storage(options)?]),
         // These repeat by themselves.

@@ -9,6 +9,7 @@ use super::Error;
 use super::cluster::kafka_home;
 use super::scale::ScaleOptions;
 use super::server::{External, sibling};
+use super::steady::SteadyOptions;
 use super::whole_traces::WholeTracesOptions;
 use crate::load::Protocol;
 
@@ -33,8 +34,8 @@ pub enum Scenario {
     Replay,
     /// As fast as answers come back over OTLP/HTTP, until everything is in blocks; then traces from there.
     Blocks,
-    /// The same at the fixed rate, for a minute at least.
-    BlocksRateHttp,
+    /// Live traffic until every span is in its final block, and searches over recent data. Runs only when it is named.
+    Steady,
     /// As fast as answers come back on 1, 2 and as many shards as there are CPUs, until everything is in blocks.
     Shards,
     /// What a span takes in the bucket, by file and by column.
@@ -93,6 +94,12 @@ pub struct Options {
     /// Spans per second of the everyday load.
     #[arg(long, default_value_t = 20_000)]
     pub everyday_rate: u64,
+    /// Seconds of each of its loads, and of the warm-up. Below 30, fewer spans go into blocks than come in.
+    #[arg(long, default_value_t = 30)]
+    pub everyday_seconds: u64,
+    /// Which of its loads run, by the spans of a request (comma-separated).
+    #[arg(long, value_delimiter = ',', default_value = "500,100,10")]
+    pub everyday_spans: Vec<u64>,
     /// Spans of cut traces.
     #[arg(long, default_value_t = 283_000)]
     pub cut_spans: u64,
@@ -117,9 +124,12 @@ pub struct Options {
     /// Tenants of the small-tenants scenario.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub tenants: u64,
-    /// The vivace binary that whole-traces and small-tenants measure [default: the one beside this program].
+    /// The vivace binary that steady, everyday, whole-traces and small-tenants measure [default: the one beside this program].
     #[arg(long)]
     pub binary: Option<PathBuf>,
+    /// A vivace binary that steady, everyday and scale compare with.
+    #[arg(long, alias = "scale-baseline", conflicts_with = "external_http")]
+    pub baseline: Option<PathBuf>,
     /// Spans per second of the fair scenario; 0 = half of what full speed is.
     #[arg(long, default_value_t = 0)]
     pub mixed_rate: u64,
@@ -147,7 +157,7 @@ pub struct Options {
     /// Its process on this machine, for its CPU.
     #[arg(long, requires = "query_url")]
     pub query_pid: Option<u32>,
-    /// A folder with Apache Kafka, for the cluster [default: that of VIVACE_TEST_KAFKA].
+    /// A folder with Apache Kafka, for clusters [default: that of VIVACE_TEST_KAFKA].
     #[arg(long)]
     pub kafka_home: Option<PathBuf>,
     /// Spans per second of the sampling scenario.
@@ -192,6 +202,9 @@ pub struct Options {
     /// Its bucket, where that is a folder of this machine.
     #[arg(long, requires = "external_http")]
     pub external_bucket: Option<PathBuf>,
+    /// Those of the steady scenario.
+    #[command(flatten)]
+    pub steady: SteadyOptions,
     /// Those of the scale scenario.
     #[command(flatten)]
     pub scale: ScaleOptions,
@@ -220,15 +233,25 @@ impl Options {
         }
     }
 
+    /// The binary that is measured, then the baseline if there is one.
+    pub(super) fn programs(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut programs = vec![self.binary()?];
+        if let Some(path) = &self.baseline {
+            programs.push(path.canonicalize().map_err(Error::at(path))?);
+        }
+        Ok(programs)
+    }
+
     /// What is to be run.
     pub fn scenarios(&self) -> Vec<Scenario> {
         let usual = |scenario: &&Scenario| match scenario {
             Scenario::Explorer
             | Scenario::Sampling
             | Scenario::Gateway
+            | Scenario::Steady
             | Scenario::Scale
             | Scenario::WholeTraces => false,
-            Scenario::Cluster => kafka_home(self).is_some(),
+            Scenario::Cluster => kafka_home(self).is_ok(),
             _ => true,
         };
         if self.query_url.is_some() {
@@ -252,6 +275,7 @@ impl Options {
             Scenario::Sampling,
             Scenario::Gateway,
             Scenario::Receivers,
+            Scenario::Steady,
             Scenario::Scale,
             Scenario::WholeTraces,
             Scenario::SmallTenants,

@@ -27,6 +27,9 @@ const LOG: &str = "wal";
 /// For [`Setup::yaml`], where building a block would fall into one measured time and not into the next.
 pub const NO_BLOCKS: &str = "live_store: {max_block_duration: 100h, max_trace_live: 100h, max_block_bytes: 1000000000000}\n";
 
+/// An entry of `overrides.defaults`: a bench that is refused measures nothing.
+pub const NO_LIMITS: &str = "ingestion: {max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}";
+
 /// What is different from the plain server.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
@@ -207,7 +210,6 @@ impl Server {
             "always"
         };
         let keeps = setup.keeps_blocks || options.no_compaction;
-        // No limits: a bench that is refused measures nothing.
         let yaml = format!(
             "shards: {shards}\n\
              runtime: {{pin: {pin}}}\n\
@@ -215,7 +217,7 @@ impl Server {
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{{receivers}otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
              storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
-             overrides: {{defaults: {{compaction: {{compaction_disabled: {keeps}}}, ingestion: {{max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}}}}}}\n{extra}",
+             overrides: {{defaults: {{compaction: {{compaction_disabled: {keeps}}}, {NO_LIMITS}}}}}\n{extra}",
             http.port(),
             grpc.port(),
         );
@@ -336,7 +338,7 @@ pub fn sibling(name: &str) -> Result<PathBuf, Error> {
 }
 
 /// Whether `/ready` answers 200.
-fn probe(address: SocketAddr) -> bool {
+pub fn probe(address: SocketAddr) -> bool {
     let ask = || -> std::io::Result<bool> {
         let mut stream = TcpStream::connect_timeout(&address, PROBE_MAX)?;
         stream.set_read_timeout(Some(PROBE_MAX))?;
@@ -348,8 +350,14 @@ fn probe(address: SocketAddr) -> bool {
     ask().unwrap_or(false)
 }
 
-/// Ports that were free a moment ago, below the range that outgoing connections take theirs from.
+/// As many as one server needs.
 pub fn free_ports() -> Result<[SocketAddr; 4], Error> {
+    let free = some_free_ports(4)?;
+    Ok(std::array::from_fn(|at| free[at]))
+}
+
+/// Ports that were free a moment ago, below the range that outgoing connections take theirs from.
+pub fn some_free_ports(count: usize) -> Result<Vec<SocketAddr>, Error> {
     let mut free = Vec::new();
     // Runs that start together have adjacent process IDs, and must not take the ports of each other's restarting servers.
     let from = 12_000 + (std::process::id() % 281 * 64) as u16;
@@ -358,8 +366,8 @@ pub fn free_ports() -> Result<[SocketAddr; 4], Error> {
         if TcpListener::bind(address).is_ok() {
             free.push(address);
         }
-        if let [a, b, c, d] = free[..] {
-            return Ok([a, b, c, d]);
+        if free.len() == count {
+            return Ok(free);
         }
     }
     Err(Error::Failed("no free ports".into()))

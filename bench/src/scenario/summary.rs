@@ -52,6 +52,40 @@ impl Measured {
     }
 }
 
+/// What a figure should be, where there may be a baseline.
+#[derive(Debug, Clone, Copy)]
+pub enum Aim {
+    /// This or less.
+    AtMost(f64),
+    /// At most this many times the baseline's.
+    Ratio(f64),
+}
+
+/// The figures of the first run, with the aims of those that `aims` names. If there is a second run, the baseline's, each is followed by
+/// the baseline's figure and their ratio, unless the two are equal and the ratio has no aim.
+pub fn beside_baseline(runs: Vec<Vec<Measured>>, aims: &[(&str, Aim)]) -> Vec<Measured> {
+    let mut runs = runs.into_iter();
+    let own = runs.next().unwrap_or_default();
+    let baseline = runs.next().unwrap_or_default();
+    let mut all = Vec::new();
+    for figure in own {
+        let (name, value) = (figure.name.clone(), figure.value);
+        let (most, ratio) = match aims.iter().find(|(of, _)| *of == name) {
+            Some((_, Aim::AtMost(most))) => (Some(Target::AtMost(*most)), None),
+            Some((_, Aim::Ratio(most))) => (None, Some(Target::AtMost(*most))),
+            None => (None, None),
+        };
+        all.push(figure.target(most));
+        let other = baseline.iter().find(|other| other.name == name);
+        if let Some(other) = other.filter(|other| other.value != value || ratio.is_some()) {
+            let (theirs, relative) = (format!("{name}, baseline"), format!("{name}, ratio"));
+            all.push(Measured::new(theirs, other.unit, other.value));
+            all.push(Measured::new(relative, "", value / other.value).target(ratio));
+        }
+    }
+    all
+}
+
 /// One figure of all runs.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
@@ -163,7 +197,7 @@ impl Summary {
                 Some(false) => "  MISSED",
             };
             format!(
-                "  {:36} {:>10} {:8} ({} to {}){mark}\n",
+                "  {:52} {:>10} {:8} ({} to {}){mark}\n",
                 row.name,
                 number(row.median),
                 row.unit,
@@ -266,6 +300,35 @@ mod tests {
         );
         assert!(even.text().contains("MISSED"));
         assert!(Summary::new(Scenario::Start, &[]).rows.is_empty());
+    }
+
+    #[test]
+    fn aims_apply_to_figures_or_to_their_ratios() {
+        let run = |cpu: f64, rss: f64| {
+            vec![
+                Measured::new("spans", "", 9.0),
+                Measured::new("CPU", "us", cpu),
+                Measured::new("RSS", "MiB", rss),
+            ]
+        };
+        let aims = [("CPU", Aim::Ratio(0.5)), ("RSS", Aim::AtMost(3.0))];
+        let rows = |runs: Vec<Vec<Measured>>| {
+            let summary = Summary::new(Scenario::Steady, &[beside_baseline(runs, &aims)]);
+            let row = |row: &Row| format!("{} {} {:?}", row.name, row.median, row.reached());
+            summary.rows.iter().map(row).collect::<Vec<_>>()
+        };
+        let alone = ["spans 9 None", "CPU 2 None", "RSS 4 Some(false)"];
+        assert_eq!(rows(vec![run(2.0, 4.0)]), alone);
+        let both = [
+            "spans 9 None",
+            "CPU 2 None",
+            "CPU, baseline 8 None",
+            "CPU, ratio 0.25 Some(true)",
+            "RSS 4 Some(false)",
+            "RSS, baseline 2 None",
+            "RSS, ratio 2 None",
+        ];
+        assert_eq!(rows(vec![run(2.0, 4.0), run(8.0, 2.0)]), both);
     }
 
     #[test]

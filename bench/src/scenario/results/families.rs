@@ -16,7 +16,7 @@ pub fn place(column: &str) -> Option<(usize, usize)> {
     let of = |scenario: &Scenario| {
         let has_variants = matches!(
             scenario,
-            Scenario::Queries | Scenario::CutTraces | Scenario::WholeTraces
+            Scenario::Steady | Scenario::Queries | Scenario::CutTraces | Scenario::WholeTraces
         );
         let rest = column.strip_prefix(&scenario.name());
         rest.is_some_and(|rest| rest.is_empty() || (has_variants && rest.starts_with('-')))
@@ -28,28 +28,47 @@ pub fn place(column: &str) -> Option<(usize, usize)> {
 /// In the order of the page.
 pub const FAMILIES: &[Family] = &[
     Family {
+        title: "Steady state",
+        scenarios: &[Scenario::Steady],
+        figures: &[
+            "spans",
+            "throughput, spans/s",
+            "ack p50, ms",
+            "ack p99, ms",
+            "CPU, us/span",
+            "stage's time, us/span",
+            "shards ready but without a CPU, %",
+            "component's CPU, us/span",
+            "Kafka's CPU, us/span",
+            "Kafka's log, B/span",
+            "peak RSS, MiB",
+            "write amplification",
+            "bucket, B/span",
+            "waited for compaction, s",
+            "blocks at the end",
+            "bytes never merged, %",
+            "send to found p50, ms",
+            "send to found p99, ms",
+            "recent searches, geometric mean, ms",
+            "recent search, ms",
+            "count of recent spans, ms",
+        ],
+    },
+    Family {
         title: "Scale",
         scenarios: &[Scenario::Scale],
         figures: &[
             "31 queries, ms",
-            "31 queries, % of baseline",
-            "the worst of them, % of baseline",
-            "31 queries, cold, % of baseline",
-            "31 queries, cold, object store, % of baseline",
             "searches with a limit, worst time ratio",
             "tags, worst time ratio",
             "`order=newest`, worst time ratio",
             "metrics with rollups, worst time ratio",
-            "metrics without rollups, CPU, % of baseline",
             "`rate()` without rollups, CPU, ns/span",
             "five queries, CPU, % of ClickHouse",
             "the worst of them, % of ClickHouse",
             "the worst of all in SQL, % of ClickHouse",
-            "cold needles, bytes read, worst % of baseline",
             "ingest CPU, us/span",
-            "ingest CPU, % of baseline",
             "peak RSS, MiB",
-            "bucket size, % of baseline",
         ],
     },
     Family {
@@ -102,7 +121,12 @@ pub const FAMILIES: &[Family] = &[
     Family {
         title: "Everyday load",
         scenarios: &[Scenario::Everyday],
-        figures: &["server CPU, us/span", "ack p99, ms"],
+        figures: &[
+            "server CPU, us/span",
+            "ack p99, ms",
+            "1 waiting client: throughput, spans/s",
+            "16 waiting clients: throughput, spans/s",
+        ],
     },
     Family {
         title: "Receivers",
@@ -129,7 +153,7 @@ pub const FAMILIES: &[Family] = &[
     },
     Family {
         title: "From OTLP to blocks",
-        scenarios: &[Scenario::Blocks, Scenario::BlocksRateHttp],
+        scenarios: &[Scenario::Blocks],
         figures: &[
             "spans",
             "throughput, spans/s",
@@ -244,10 +268,6 @@ pub const FAMILIES: &[Family] = &[
             "CPU of backend-worker, us/span",
             "CPU of all without kafka, us/span",
             "CPU of kafka, us/span",
-            "search p50, ms",
-            "search, CPU of query-frontend, ms",
-            "search, CPU of querier, ms",
-            "search, CPU of live-store, ms",
         ],
     },
     Family {

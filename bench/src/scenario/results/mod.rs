@@ -1,7 +1,8 @@
-//! RESULTS.md: one page with the last run of each scenario.
+//! RESULTS.md: the main figures, then the last run of each scenario. Targets and baselines are only on the screen and in the JSON.
 
 mod details;
 mod families;
+mod headlines;
 mod page;
 
 use std::fs::{self, File};
@@ -10,7 +11,7 @@ use std::path::Path;
 use self::page::{Column, LOAD, MACHINE, MEASURED, OPTIONS, Page};
 use super::Error;
 use super::machine::Machine;
-use super::summary::{Row, Summary, Table, Target, number};
+use super::summary::{Row, Summary, Table, number};
 
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
@@ -73,6 +74,13 @@ pub fn deciding(words: impl IntoIterator<Item = String>) -> String {
         match (ASIDE.contains(&name), value) {
             (true, None) => drop(words.next()),
             (true, Some(_)) => {}
+            // It runs beside the measured binary. Which one it is decides no figure of the page.
+            (false, _) if name.ends_with("-baseline") => {
+                if value.is_none() {
+                    words.next();
+                }
+                kept.push("--baseline …".to_owned());
+            }
             (false, _) => kept.push(word),
         }
     }
@@ -117,24 +125,13 @@ fn hardware(machine: &Machine) -> String {
     format!("{cpus} × {cpu}, {memory:.0} GiB, Linux {kernel}")
 }
 
-/// The median, the lowest and highest run, and how the median stands to its target.
+/// The median, and the lowest and highest run.
 fn figure(row: &Row) -> String {
-    let (low, high) = (number(row.low), number(row.high));
-    let mut text = number(row.median);
-    if low != high {
-        text.push_str(&format!(" ({low}–{high})"));
+    let (median, low, high) = (number(row.median), number(row.low), number(row.high));
+    match low == high {
+        true => median,
+        false => format!("{median} ({low}–{high})"),
     }
-    let (Some(target), Some(reached)) = (row.target, row.reached()) else {
-        return text;
-    };
-    let (sign, wanted) = match (target, reached) {
-        (Target::AtMost(most), true) => ("≤", most),
-        (Target::AtMost(most), false) => (">", most),
-        (Target::AtLeast(least), true) => ("≥", least),
-        (Target::AtLeast(least), false) => ("<", least),
-    };
-    let text = format!("{text} {sign} {}", number(wanted));
-    if reached { text } else { format!("**{text}**") }
 }
 
 /// Figures of a table, each named after its line and its column. A line is known by its note, if it has one.

@@ -1,6 +1,7 @@
-//! The page as it is written: what stands above the first section, then for each family a table and the text below it.
+//! The page as it is written: the part for users, then for each family a table and the text below it.
 
 use super::families::{FAMILIES, Family, place};
+use super::headlines::{HEADING, HEADLINES};
 
 /// Lines of every table, above the figures.
 pub const MEASURED: &str = "measured";
@@ -31,7 +32,9 @@ pub struct Page {
 
 impl Page {
     pub fn read(text: &str) -> Self {
-        let (head, rest) = text.split_once("\n## ").unwrap_or((text, ""));
+        let start = |family: &Family| text.find(&format!("\n## {}\n", family.title));
+        let first = FAMILIES.iter().filter_map(start).min();
+        let (head, rest) = text.split_at(first.unwrap_or(text.len()));
         let parts: Vec<&str> = rest.split("\n## ").collect();
         let sections = FAMILIES.iter().map(|family| {
             let mut parts = parts.iter();
@@ -58,7 +61,7 @@ impl Page {
     }
 
     pub fn text(&self) -> String {
-        let mut text = format!("{}\n", self.head);
+        let mut text = self.head_with_headlines();
         for (family, section) in FAMILIES.iter().zip(&self.sections) {
             if section.columns.is_empty() {
                 continue;
@@ -73,6 +76,33 @@ impl Page {
             }
         }
         text
+    }
+
+    /// The table below its heading is renewed. All else in the head is written by hand.
+    fn head_with_headlines(&self) -> String {
+        let head = format!("{}\n", self.head);
+        let Some((above, below)) = head.split_once(HEADING) else {
+            return head;
+        };
+        let mut text = format!("{above}{HEADING}| figure | value | measured |\n|---|---|---|\n");
+        for &(what, name, figure) in HEADLINES {
+            let mut columns = self.sections.iter().flat_map(|section| &section.columns);
+            if let Some(column) = columns.find(|column| column.name == name)
+                && let (Some(value), Some(measured)) = (column.cell(figure), column.cell(MEASURED))
+            {
+                text.push_str(&line(what, [value, measured].into_iter()));
+            }
+        }
+        let lines = below.split_inclusive('\n');
+        text.extend(lines.skip_while(|row| row.starts_with('|')));
+        text
+    }
+}
+
+impl Column {
+    fn cell(&self, figure: &str) -> Option<&str> {
+        let cell = self.cells.iter().find(|(name, _)| name == figure);
+        cell.map(|(_, cell)| cell.as_str())
     }
 }
 
@@ -107,10 +137,8 @@ impl Section {
         text.push_str(&"|---".repeat(self.columns.len() + 1));
         text.push_str("|\n");
         for figure in self.figures(family) {
-            let cells = self.columns.iter().map(|column| {
-                let cell = column.cells.iter().find(|(name, _)| name == figure);
-                cell.map_or("", |(_, cell)| cell.as_str())
-            });
+            let columns = self.columns.iter();
+            let cells = columns.map(|column| column.cell(figure).unwrap_or_default());
             text.push_str(&line(figure, cells));
         }
         text

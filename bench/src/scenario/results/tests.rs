@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 use super::families::{FAMILIES, place};
 use super::*;
-use crate::scenario::{Measured, Scenario, TableRow};
+use crate::scenario::{Measured, Scenario, TableRow, Target};
 
 /// Bytes of RESULTS.md at most: it is one page.
 const PAGE: usize = 25_000;
@@ -89,7 +89,7 @@ fn a_run_takes_the_place_of_the_one_before() -> Result<(), Error> {
         | measured | 2026-11-27, abc, 1 run | 2026-11-27, abc, 1 run |\n\
         | machine | 2 × Intel Xeon @ 2.00GHz, 24 GiB, Linux 6.18.44 | 2 × Intel Xeon @ 2.00GHz, 24 GiB, Linux 6.18.44 |\n\
         | load average before | 0.10 | 0.10 |\n\
-        | ack p99, ms | **12 > 10** | 4 ≤ 10 |\n";
+        | ack p99, ms | 12 | 4 |\n";
     assert_eq!(first, expected);
     assert_eq!(written(&path, "", &both)?, first);
 
@@ -105,11 +105,30 @@ fn a_run_takes_the_place_of_the_one_before() -> Result<(), Error> {
         second.starts_with("# Results\n\nOne machine.\n\n## Ingest\n"),
         "{second}"
     );
-    let rows = "| options | `--seconds 5` |  |\n| ack p50, ms | 8 ≤ 10 |  |\n| ack p99, ms |  | 4 ≤ 10 |\n\n\
+    let rows = "| options | `--seconds 5` |  |\n| ack p50, ms | 8 |  |\n| ack p99, ms |  | 4 |\n\n\
         The disk limits it.\n\nNothing else.\n\n## Start\n";
     assert!(second.contains(rows), "{second}");
     assert!(!second.contains("Gone"), "{second}");
     assert_eq!(written(&path, "--seconds 5", &again)?, second);
+    Ok(())
+}
+
+#[test]
+fn the_main_figures_follow_the_runs() -> Result<(), Error> {
+    let folder = tempfile::tempdir().map_err(Error::io("folder"))?;
+    let path = folder.path().join("RESULTS.md");
+    let head = "# Results\n\n## Current figures\n\n| old | 1 |\n\n## Method\n\n| by hand |\n";
+    fs::write(&path, head).map_err(Error::io("write"))?;
+    for value in [3.0, 4.0] {
+        let run = one(Scenario::Steady, "ack p99", value).named("steady-process-50000");
+        let text = written(&path, "", &[run])?;
+        let expected = format!(
+            "# Results\n\n## Current figures\n\n| figure | value | measured |\n|---|---|---|\n\
+             | There: acknowledgement p99, ms | {value} | 2026-11-27, abc, 1 run |\n\n\
+             ## Method\n\n| by hand |\n\n## Steady state\n"
+        );
+        assert!(text.starts_with(&expected), "{text}");
+    }
     Ok(())
 }
 
@@ -132,7 +151,7 @@ fn figures_stand_in_the_order_of_their_family() -> Result<(), Error> {
     let expected = "| 1 shard: ack p99, ms | 2 |\n\
         | 2 shards: ack p99, ms | 1.90 (1–3) |\n\
         | 1 shard: peak RSS, MiB | 1.90 (1–3) |\n\
-        | 2 shards to 1, spans carried | 1.90 (1–3) ≥ 1.80 |\n";
+        | 2 shards to 1, spans carried | 1.90 (1–3) |\n";
     assert!(text.ends_with(expected), "{text}");
     assert_eq!(Page::read(&text).text(), text);
     Ok(())
@@ -175,4 +194,10 @@ fn a_command_is_told_by_what_decides_figures() {
         "--only fair --seconds 15 --results=bench/RESULTS.md --repeat 3 --data /mnt --rate=9";
     assert_eq!(deciding(line), "--seconds 15 --rate=9");
     assert_eq!(deciding("--only"), "");
+    for line in [
+        "--baseline /old/vivace --rate=9",
+        "--baseline=/old --rate=9",
+    ] {
+        assert_eq!(deciding(line), "--baseline … --rate=9");
+    }
 }

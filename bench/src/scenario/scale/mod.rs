@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use self::clickhouse::ClickHouse;
-pub use self::dataset::Dataset;
+pub use self::dataset::{Dataset, entries};
 pub use self::ingest::Subject;
 use self::list::{LARGE, NEEDLES, Query};
 pub use self::measure::{Cost, Vivace};
@@ -96,7 +96,7 @@ fn subjects(options: &Options, dataset: &Dataset) -> Result<Vec<Subject>, Error>
         folder: dataset.folder.join(name),
     };
     let mut subjects = vec![subject("current", sibling("vivace")?)];
-    if let Some(baseline) = &options.scale.scale_baseline {
+    if let Some(baseline) = &options.baseline {
         subjects.push(subject("baseline", absolute(baseline)?));
     }
     Ok(subjects)

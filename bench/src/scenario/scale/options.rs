@@ -30,9 +30,6 @@ pub struct ScaleOptions {
     /// Its phases (comma-separated); all if not given.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub scale_phases: Vec<Phase>,
-    /// A vivace binary to compare with.
-    #[arg(long)]
-    pub scale_baseline: Option<PathBuf>,
     /// A folder that keeps its buckets and their ingest figures for later runs; a temporary folder if not given.
     #[arg(long)]
     pub scale_keep: Option<PathBuf>,

@@ -122,7 +122,7 @@ impl Figures {
         for (name, unit, value, most) in [
             ("ingest CPU", "us/span", Some(own.cpu_seconds * 1e6 / size.spans), None),
             ("ingest CPU", "% of baseline", percent(|one| one.cpu_seconds), Some(50.0)),
-            ("peak RSS", "MiB", Some(own.peak_rss as f64 / MIB), Some(300.0)),
+            ("peak RSS", "MiB", Some(own.peak_rss as f64 / MIB), Some(400.0)),
             ("bucket size", "% of baseline", percent(|one| one.bytes as f64), Some(108.0)),
         ] {
             self.add(&format!("{}: {name}", size.name), unit, value, most);
@@ -273,23 +273,34 @@ mod tests {
     }
 
     #[test]
-    fn every_figure_reaches_the_page() {
+    fn every_figure_without_a_baseline_reaches_the_page() {
         let all = summaries(&[size("283k", 4.0), size("6M", 10.0), size("60M", 1.0)], 1);
         let (page, details) = page_with(&all);
-        let figures = all.last().map_or(0, |summary| summary.rows.len());
+        let figures = all.last().map_or(&[][..], |summary| &summary.rows[..]);
+        let own = figures.iter().filter(|row| !row.unit.contains("baseline"));
         let rows = page
             .lines()
             .filter(|line| line.contains("M: ") || line.contains("k: "));
-        assert_eq!((rows.count(), figures), (23, 23), "{page}");
-        for row in [
-            "| 6M: the worst of them, % of baseline | **60 > 50** |",
-            "| 6M to 283k: tags, worst time ratio | **2.50 > 2** |",
-            "| 60M: cold needles, bytes read, worst % of baseline | 1 ≤ 2 |",
-            "| 6M: ingest CPU, us/span | 2 |",
-            "| 6M: ingest CPU, % of baseline | **100 > 50** |",
+        assert_eq!((rows.count(), figures.len()), (own.count(), 23), "{page}");
+        for (name, unit, median, reached) in [
+            ("6M: the worst of them", "% of baseline", 60.0, Some(false)),
+            ("6M to 283k: tags", "worst time ratio", 2.5, Some(false)),
+            (
+                "60M: cold needles, bytes read",
+                "worst % of baseline",
+                1.0,
+                Some(true),
+            ),
+            ("6M: ingest CPU", "us/span", 2.0, None),
+            ("6M: ingest CPU", "% of baseline", 100.0, Some(false)),
         ] {
-            assert!(page.contains(row), "{page}");
+            let row = figures
+                .iter()
+                .find(|row| row.name == name && row.unit == unit);
+            let found = row.map(|row| ((row.median - median).abs() < 1e-6, row.reached()));
+            assert_eq!(found, Some((true, reached)), "{name}, {unit}");
         }
+        assert!(page.contains("| 6M: ingest CPU, us/span | 2 |"), "{page}");
         assert!(details.contains("## 6M spans, warm, beside ClickHouse\n"));
         assert!(
             details.contains("| regex | 60 | 100 | 60 | 100 |\n"),

@@ -1,0 +1,208 @@
+//! The shop's spans at a fixed rate, as they happen. Each request is encoded once, and sent to every deployment.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use vivace_shards::time::unix_nanos;
+
+use super::joined;
+use crate::data::shop::{self, CHUNK_SPANS, Window};
+use crate::scenario::Error;
+use crate::scenario::connection::Connection;
+use crate::scenario::queries::post;
+
+pub const SEED: u64 = 20_261_229;
+/// Connections to each deployment.
+const SENDERS: usize = 16;
+/// Requests that may wait for a deployment. Beyond them the rate falls, for all deployments alike.
+const WAITING: usize = 256;
+/// Half of the services deliver their spans so much later, so block boundaries cut traces.
+const LAG: Duration = Duration::from_secs(1);
+
+/// One of the two requests of a chunk.
+#[derive(Clone)]
+struct Request {
+    chunk: u64,
+    due: Instant,
+    body: Arc<Vec<u8>>,
+}
+
+/// What one deployment has acknowledged.
+#[derive(Default)]
+struct Acknowledged {
+    /// The chunks before this one have both requests acknowledged.
+    whole: u64,
+    /// Acknowledged requests of each further chunk.
+    ahead: VecDeque<u8>,
+    /// From when each request was due.
+    milliseconds: Vec<f64>,
+}
+
+impl Acknowledged {
+    fn add(&mut self, chunk: u64) {
+        let at = (chunk - self.whole) as usize;
+        self.ahead.resize(self.ahead.len().max(at + 1), 0);
+        self.ahead[at] += 1;
+        while self.ahead.pop_front_if(|count| *count == 2).is_some() {
+            self.whole += 1;
+        }
+    }
+}
+
+pub struct Traffic {
+    /// Between two chunks.
+    period: Duration,
+    /// When the first trace starts, in Unix nanoseconds.
+    pub from: u64,
+    /// Chunks of which a request may have been sent.
+    begun: AtomicU64,
+    is_stopped: AtomicBool,
+    /// With the address for OTLP/HTTP.
+    receivers: Vec<(String, Mutex<Acknowledged>)>,
+}
+
+impl Traffic {
+    /// `rate` is in spans per second. A trace has started `age` before it is sent.
+    pub fn new(rate: u64, age: Duration, addresses: impl Iterator<Item = String>) -> Self {
+        let receivers = addresses.map(|address| (address, Mutex::default()));
+        Self {
+            period: Duration::from_nanos(CHUNK_SPANS * 1_000_000_000 / rate),
+            from: unix_nanos() - age.as_nanos() as u64,
+            begun: AtomicU64::new(0),
+            is_stopped: AtomicBool::new(false),
+            receivers: receivers.collect(),
+        }
+    }
+
+    /// When the traces of a chunk start.
+    pub fn window(&self, chunk: u64) -> Window {
+        let at = |chunk: u64| self.from + chunk * self.period.as_nanos() as u64;
+        Window {
+            from: at(chunk),
+            to: at(chunk + 1),
+        }
+    }
+
+    /// Chunks of which a request may have been sent.
+    pub fn begun(&self) -> u64 {
+        self.begun.load(SeqCst)
+    }
+
+    /// A deployment has acknowledged all spans of the chunks before this one.
+    pub fn acknowledged(&self, deployment: usize) -> u64 {
+        self.of(deployment).whole
+    }
+
+    pub fn ack_milliseconds(&self, deployment: usize) -> Vec<f64> {
+        self.of(deployment).milliseconds.clone()
+    }
+
+    fn of(&self, deployment: usize) -> MutexGuard<'_, Acknowledged> {
+        let (_, acknowledged) = &self.receivers[deployment];
+        acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn stop(&self) {
+        self.is_stopped.store(true, SeqCst);
+    }
+
+    /// Sends until `length` has passed or it is stopped. Returns when all chunks that were begun are acknowledged.
+    pub fn send(&self, length: Duration) -> Result<(), Error> {
+        std::thread::scope(|scope| {
+            let (mut queues, mut senders) = (Vec::new(), Vec::new());
+            for deployment in 0..self.receivers.len() {
+                let (queue, requests) = flume::bounded(WAITING);
+                queues.push(queue);
+                for requests in std::iter::repeat_n(requests, SENDERS) {
+                    senders.push(scope.spawn(move || {
+                        let delivered = self.deliver(deployment, &requests);
+                        delivered.inspect_err(|_| self.stop())
+                    }));
+                }
+            }
+            self.generate(length, &queues);
+            drop(queues);
+            // All of them have to end before the first failure is told.
+            let outcomes: Vec<Result<(), Error>> = senders.into_iter().map(joined).collect();
+            outcomes.into_iter().collect()
+        })
+    }
+
+    fn generate(&self, length: Duration, queues: &[flume::Sender<Request>]) {
+        let began = Instant::now();
+        let queue = |chunk: u64, due: Instant, body: Vec<u8>| {
+            let body = Arc::new(body);
+            let request = Request { chunk, due, body };
+            // No deployment is always the first.
+            for turn in 0..queues.len() {
+                let queue = &queues[(chunk as usize + turn) % queues.len()];
+                // Fails only when its senders have ended, which tell why.
+                let _ = queue.send(request.clone());
+            }
+        };
+        let lag = LAG.div_duration_f64(self.period) as usize;
+        let (mut late, mut due, mut chunk) = (VecDeque::new(), began, 0);
+        while began.elapsed() < length && !self.is_stopped.load(SeqCst) {
+            let [first, second] = shop::chunk(SEED, chunk, self.window(chunk));
+            late.push_back((chunk, second));
+            self.begun.store(chunk + 1, SeqCst);
+            sleep_until(due);
+            queue(chunk, due, first);
+            if late.len() > lag
+                && let Some((earlier, second)) = late.pop_front()
+            {
+                let halfway = due + self.period / 2;
+                sleep_until(halfway);
+                queue(earlier, halfway, second);
+            }
+            (due, chunk) = (due + self.period, chunk + 1);
+        }
+        for (earlier, second) in late {
+            sleep_until(due);
+            queue(earlier, due, second);
+            due += self.period / 2;
+        }
+    }
+
+    fn deliver(&self, deployment: usize, requests: &flume::Receiver<Request>) -> Result<(), Error> {
+        let (address, _) = &self.receivers[deployment];
+        let mut connection = Connection::new(address)?;
+        for request in requests.iter() {
+            post(&mut connection, &request.body)?;
+            let took = request.due.elapsed().as_secs_f64() * 1e3;
+            let mut acknowledged = self.of(deployment);
+            acknowledged.add(request.chunk);
+            acknowledged.milliseconds.push(took);
+        }
+        Ok(())
+    }
+}
+
+fn sleep_until(moment: Instant) {
+    std::thread::sleep(moment.saturating_duration_since(Instant::now()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chunk_counts_when_it_and_all_before_it_are_whole() {
+        let mut acknowledged = Acknowledged::default();
+        for (chunk, whole) in [
+            (1, 0),
+            (0, 0),
+            (1, 0),
+            (3, 0),
+            (0, 2),
+            (3, 2),
+            (2, 2),
+            (2, 4),
+        ] {
+            acknowledged.add(chunk);
+            assert_eq!(acknowledged.whole, whole);
+        }
+    }
+}
