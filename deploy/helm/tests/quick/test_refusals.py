@@ -1,7 +1,16 @@
 """Values that fail the render, each with its reason. Those that depend on an installed release are in the soak."""
 
 import pytest
-from chart import CLUSTER, DISTRIBUTED, EXTERNAL, LAYOUTS, PINNED, SCALABLE, Refused, render
+from chart import (
+    CLUSTER,
+    DISTRIBUTED,
+    EXTERNAL,
+    LAYOUTS,
+    PINNED,
+    SCALABLE,
+    Refused,
+    render,
+)
 
 PINNED_CLUSTER = LAYOUTS["distributed-pinned"]
 

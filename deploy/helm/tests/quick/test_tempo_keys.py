@@ -34,6 +34,7 @@ def test_the_copy_of_the_schema_is_current():
     """),
     (PLAIN, """
     rbac: {create: false}
+    ingress: {enabled: false, hosts: [t.example]}
     enterprise: {enabled: false, image: {repository: other}}
     memcachedBloom: {enabled: false, replicas: 2}
     tempo: {revisionHistoryLimit: 10, memberlist: {appProtocol: null, service: {annotations: {}}}}
@@ -69,7 +70,7 @@ def test_moved_values_do_what_their_successors_do():
     old = """
     extraLabels: {team: a}
     queryFrontend: {mcp_server: {enabled: true}}
-    metricsGenerator: {walEmptyDir: {medium: Memory}, persistence: {enabled: false}}
+    metricsGenerator: {walEmptyDir: {medium: Memory}, persistence: {enabled: false}, config: {storage_remote_write: [{url: a}]}}
     liveStore: {statefulStrategy: {type: OnDelete}}
     compactor: {autoscaling: {enabled: true, maxReplicas: 9, hpa: {enabled: true, targetCPUUtilizationPercentage: 90}}}
     distributor: {config: {cost_attribution: {enabled: true}, search_tags_deny_list: [a]}}
@@ -78,7 +79,7 @@ def test_moved_values_do_what_their_successors_do():
     new = """
     global: {commonLabels: {team: a}}
     mcp: {enabled: true}
-    metricsGenerator: {emptyDir: {medium: Memory}, persistence: {enabled: false}}
+    metricsGenerator: {emptyDir: {medium: Memory}, persistence: {enabled: false}, config: {storage: {remote_write: [{url: a}]}}}
     liveStore: {strategy: {type: OnDelete}}
     compactor: {autoscaling: {enabled: true, maxReplicas: 9, targetCPUUtilizationPercentage: 90}}
     distributor: {config: {usage: {cost_attribution: {enabled: true}}}}

@@ -12,6 +12,7 @@
 
 - {key: '(tempo\.)?revisionHistoryLimit', ignored: Kubernetes' default of 10 applies, stock: 10}
 - {key: 'search|tempo\.searchEnabled', ignored: search is always on}
+- {key: 'tests', ignored: '`helm test` always works, and `vulture.enabled` checks for lost traces'}
 - {key: 'rbac', ignored: the pods do not call the Kubernetes API}
 - {key: 'rollout_operator|liveStore\.zoneAwareReplication\.maxUnavailable', ignored: zones roll one after the other without an operator}
 - {key: 'querier\.(maxSurge|rollingUpdate)', ignored: 'new pods start first, unless `querier.strategy` says otherwise'}
@@ -37,6 +38,8 @@
 - {key: '\w+\.lifecycle', refused: 'the image has no shell. To serve on after SIGTERM, set `shutdownDelaySeconds` in that component'}
 - {key: '\w+\.dnsConfigOverides', refused: 'move its `dnsConfig` one level up'}
 - {key: '\w+\.autoscaling\.keda', refused: 'put the ScaledObject in `extraObjects`'}
+- {key: 'ingress', refused: 'use `gateway.ingress`, with `gateway.enabled`, and make each host `{host: NAME}`'}
+- {key: '\w+\.securityContext', refused: 'use `podSecurityContext` or `containerSecurityContext` in that component, or drop it'}
 - {key: '(\w+\.)?route', refused: 'put the route in `extraObjects`'}
 - {key: '\w+\.service\.(additionalPorts|grpcNodePort)', refused: 'the Service has the gRPC and OTLP ports. For others, or a fixed node port, put a Service in `extraObjects`'}
 - {key: 'prometheusRule\.groups', refused: '`prometheusRule.enabled` installs the alerts of Vivace. Put a PrometheusRule with your own in `extraObjects`'}

@@ -42,14 +42,14 @@ advice, so values.schema.json marks objects as `closed` instead of refusing addi
 {{- $_ = set . "schema" (.root.Files.Get "files/schema.json" | fromJson) }}
 {{- $_ = set . "rules" (.root.Files.Get "files/tempo-values.yaml" | fromYamlArray) }}
 {{- $_ = set . "moved" dict }}
-{{- include "vivace.migrate.keys" (dict "state" . "values" $v "schema" .schema "prefix" "") }}
-{{- include "vivace.merge" (list $v .moved) }}
-{{- range $key := list "liveStore" "blockBuilder" "backendScheduler" "backendWorker" }}
+{{- range $key := list "distributor" "liveStore" "blockBuilder" "queryFrontend" "querier" "backendScheduler" "backendWorker" }}
   {{- if eq (toString (get $v $key | default dict).enabled) "false" }}
     {{- include "vivace.ignore" (list $ (printf "%s.enabled" $key) "Vivace needs that component") }}
     {{- $_ = unset (get $v $key) "enabled" }}
   {{- end }}
 {{- end }}
+{{- include "vivace.migrate.keys" (dict "state" . "values" $v "schema" .schema "prefix" "") }}
+{{- include "vivace.merge" (list $v .moved) }}
 {{- end }}
 
 {{/* Takes `state`, a map of `values` with its `schema` and the `prefix` of its paths, and `off` below a section that is switched off. */}}
@@ -57,7 +57,7 @@ advice, so values.schema.json marks objects as `closed` instead of refusing addi
 {{- $s := .state }}
 {{- $known := .schema.properties | default dict }}
 {{- if .schema.allOf }}{{ $known = merge dict $known $s.schema.definitions.component.properties }}{{ end }}
-{{- $off := or .off (and (hasKey .values "enabled") (not .values.enabled) (not (regexMatch `^(|liveStore\.|blockBuilder\.|backend\w+\.)$` .prefix))) }}
+{{- $off := or .off (and (hasKey .values "enabled") (not .values.enabled) .prefix) }}
 {{- range $key, $value := omit .values "_ignored" }}
   {{- $path := print $.prefix $key }}
   {{- if hasKey $known $key }}
@@ -185,6 +185,7 @@ this chart has no such value. Drop it{{ with $guesses }}, or did you mean `{{ jo
 {{- range $from, $to := dict
       "distributor.cost_attribution" "distributor.usage.cost_attribution"
       "distributor.log_received_traces" "distributor.log_received_spans.enabled"
+      "metrics_generator.storage_remote_write" "metrics_generator.storage.remote_write"
       "backend_worker.backend_scheduler_client" "backend_scheduler_client" }}
   {{- $steps := splitList "." $from }}
   {{- $block := get $config (first $steps) | default dict }}
