@@ -35,7 +35,7 @@ pub struct SteadyOptions {
     #[arg(long, default_value_t = 9, value_parser = value_parser!(u64).range(1..))]
     pub steady_search_runs: u64,
     /// Seconds of the traffic whose cost is measured; 0 = only searches.
-    #[arg(long, default_value_t = 3_600)]
+    #[arg(long, default_value_t = 1_200)]
     pub steady_seconds: u64,
     /// Seconds after the last span at which its last merges are due. With fewer than the default, they are left out.
     #[arg(long, default_value_t = LAST_MERGES)]

@@ -274,6 +274,7 @@ mod tests {
         let make = |_: Sharing| {
             let mut config = ClientConfig::new();
             config.set("group.id", "test");
+            config.set("enable.auto.commit", "false");
             BaseConsumer::from_config_and_context(&config, Context::new("test", None)).map(Arc::new)
         };
         let mut consumers = Consumers::new(Box::new(make), |_| 2, "t", std::thread::current());
