@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the alerts and the dashboards, and installs what that needs. Further arguments go to pytest.
 #   deploy/prometheus/test.sh quick    promtool fires and silences each alert; runbooks, metric names and the dashboards' JSON are checked
-#   deploy/prometheus/test.sh soak     a real Prometheus scrapes a cluster and a single process, under load and in an outage
+#   deploy/prometheus/test.sh soak     a real Prometheus scrapes a cluster, a single process and three equal ones, under load and in an outage
 # The soak runs the program that VIVACE_BIN names, in a network namespace of its own.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -32,4 +32,4 @@ command -v ip >/dev/null || { echo "test.sh: please install iproute2" >&2; exit 
 namespace=(unshare --net --pid --mount-proc --kill-child)
 [ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
 # The shell stays as the first process of the namespace, which would ignore signals.
-exec "${namespace[@]}" sh -c 'ip link set lo up && "$@"; exit' sh "${pytest[@]}" deploy/prometheus/tests/test_cluster.py
+exec "${namespace[@]}" sh -c 'ip link set lo up && "$@"; exit' sh "${pytest[@]}" deploy/prometheus/tests/test_{cluster,scalable}.py
