@@ -220,6 +220,11 @@ impl Sim {
         self.world.crash(process);
     }
 
+    /// Pauses or resumes a process, as SIGSTOP and SIGCONT do: its connections stay open, and its timers expire.
+    pub fn set_paused(&self, process: ProcessId, is_paused: bool) {
+        self.world.process(process).is_paused.set(is_paused);
+    }
+
     /// Crashes the process at its k-th I/O step from now on (1 is the next one), in the middle of
     /// that step; 0 means not at all.
     pub fn crash_at_io(&self, process: ProcessId, k: u64) {

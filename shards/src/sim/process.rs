@@ -23,6 +23,8 @@ pub(crate) struct Process {
     running: RefCell<Option<Running>>,
     /// Asked for by a task; carried out between polls.
     crash_wanted: Cell<bool>,
+    /// None of its tasks is polled.
+    pub(super) is_paused: Cell<bool>,
     io_steps: Cell<u64>,
     crash_at: Cell<u64>,
     durable: RefCell<BTreeMap<TypeId, Rc<dyn Durable>>>,
@@ -44,6 +46,7 @@ impl Process {
             memory_limit: Cell::new(0),
             running: RefCell::new(None),
             crash_wanted: Cell::new(false),
+            is_paused: Cell::new(false),
             io_steps: Cell::new(0),
             crash_at: Cell::new(0),
             durable: RefCell::default(),
@@ -76,6 +79,7 @@ impl Process {
 
     pub(super) fn set_running(&self, running: Option<Running>) {
         self.crash_wanted.set(false);
+        self.is_paused.set(false);
         let old = self.running.replace(running);
         drop(old);
     }

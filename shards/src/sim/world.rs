@@ -264,6 +264,9 @@ impl World {
     fn pick(&self) -> Option<(Rc<Shard>, exec::Runnable)> {
         let mut ready: Vec<(Rc<Shard>, usize)> = Vec::new();
         for process in self.processes.borrow().iter() {
+            if process.is_paused.get() {
+                continue;
+            }
             process.with_shards(|shards| {
                 for shard in shards {
                     let drain = || {
