@@ -1,5 +1,6 @@
 //! How workers, status pages and gRPC calls on any shard reach the scheduler.
 
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -8,8 +9,9 @@ use vivace_boxed::boxed;
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::grpc::{Code, Server, Status};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender, oneshot};
+use vivace_shards::time::Instant;
 
-use crate::{SchedulerRefusal, SchedulerStatus, grpc};
+use crate::{RedactionRelay, SchedulerRefusal, SchedulerStatus, grpc};
 
 /// Capacity of the mailbox.
 const WAITING_MAX: usize = 256;
@@ -31,6 +33,11 @@ pub(crate) enum Request {
     Call {
         request: grpc::SchedulerCall,
         reply: Reply<Result<Bytes, Status>>,
+    },
+    /// Until when no other instance can assign a job again.
+    Exclusive {
+        job: String,
+        reply: Reply<Option<Instant>>,
     },
     /// The content of the status page.
     Status { reply: Reply<SchedulerStatus> },
@@ -84,6 +91,18 @@ impl SchedulerHandle {
         self.ask(|reply| Request::Status { reply }).await
     }
 
+    /// Until when no other instance can assign a job again that this one has assigned. None: one may already.
+    #[boxed]
+    pub async fn exclusive_until(&self, job: String) -> Option<Instant> {
+        self.ask(|reply| Request::Exclusive { job, reply }).await?
+    }
+
+    pub(crate) async fn call(&self, request: grpc::SchedulerCall) -> Result<Bytes, Status> {
+        let answer = self.ask(|reply| Request::Call { request, reply });
+        let stopping = || Status::new(Code::Unavailable, "the server is stopping");
+        answer.await.ok_or_else(stopping)?
+    }
+
     async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Option<T> {
         let (reply, answer) = oneshot();
         self.requests.send(request(reply)).await.ok()?;
@@ -98,14 +117,24 @@ impl SchedulerHandle {
 }
 
 /// Adds the methods that Tempo's workers and command line call, on every shard.
-pub fn add_methods(handle: &Arc<SchedulerHandle>, server: Server) -> Server {
-    let handle = Arc::clone(handle);
+pub fn add_methods(
+    handle: &Arc<SchedulerHandle>,
+    relay: Option<RedactionRelay>,
+    server: Server,
+) -> Server {
+    let (handle, relay) = (Arc::clone(handle), relay.map(Rc::new));
     grpc::add_with(server, move |request| {
-        let handle = Arc::clone(&handle);
+        let (handle, relayed) = (
+            Arc::clone(&handle),
+            relay.clone().zip(request.as_redaction()),
+        );
         async move {
-            let answer = handle.ask(|reply| Request::Call { request, reply });
-            let stopping = || Status::new(Code::Unavailable, "the server is stopping");
-            answer.await.ok_or_else(stopping)?
+            match (handle.call(request).await, relayed) {
+                (Err(refusal), Some((relay, redaction))) if refusal.code == Code::Unavailable => {
+                    relay.submit(redaction, refusal).await
+                }
+                (answer, _) => answer,
+            }
         }
         .boxed_local()
     })

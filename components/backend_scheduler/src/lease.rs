@@ -56,6 +56,8 @@ pub(crate) struct Held {
     pub requests: Requests,
     /// What the lease said when it was written last.
     pub on_request: Cell<bool>,
+    /// When the last request began that showed the lease to be this instance's, and nobody to be waiting for a renewal.
+    pub confirmed: Cell<Option<Instant>>,
 }
 
 /// Another instance's lease, as one that stands by has seen it.
@@ -222,9 +224,11 @@ impl Inner {
     async fn write_lease(&self, held: &Held) -> Result<Option<String>, BoxError> {
         let (bytes, version) = (self.print_lease(held, true), held.lease.borrow().clone());
         let is_own = |there: &[u8]| LeaseJson::is_of(there, &self.run);
+        let began = Instant::now();
         let written = overwrite_own(&self.deps.store, KEY, bytes, version, is_own).await?;
         Ok(match written {
             VerifiedWrite::Stored(version) => {
+                held.confirmed.set(Some(began));
                 *held.lease.borrow_mut() = Some(version);
                 None
             }

@@ -68,7 +68,7 @@ impl Inner {
 
     /// Whether nobody has asked for a renewal, and the lease is still ours.
     async fn is_undisturbed(&self, held: &Held) -> Result<bool, BoxError> {
-        let store = &self.deps.store;
+        let (store, began) = (&self.deps.store, Instant::now());
         let found = store.get(KEY).await?;
         let request = found.and_then(|(bytes, _)| serde_json::from_slice::<Request>(&bytes).ok());
         let request = request.filter(|request| request.run == self.run);
@@ -78,6 +78,10 @@ impl Inner {
             return Ok(false);
         }
         let lease = store.get(lease::KEY).await?;
-        Ok(lease.is_some_and(|(bytes, _)| LeaseJson::is_of(&bytes, &self.run)))
+        let is_own = lease.is_some_and(|(bytes, _)| LeaseJson::is_of(&bytes, &self.run));
+        if is_own {
+            held.confirmed.set(Some(began));
+        }
+        Ok(is_own)
     }
 }

@@ -110,6 +110,9 @@ async fn answer(scheduler: Scheduler, requests: Receiver<Request>) {
                         let _ = reply.send(answer);
                     }
                 }
+                Request::Exclusive { job, reply } => {
+                    let _ = reply.send(scheduler.exclusive_until(&job));
+                }
                 Request::Status { reply } => {
                     let _ = reply.send(scheduler.status());
                 }

@@ -15,7 +15,7 @@ use vivace_shards::time::{Instant, timeout};
 use crate::compactors::{is_compactor, worker_label};
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, name_of};
-use crate::limits::{STATUS_JOBS, WORKER_NAME_BYTES};
+use crate::limits::{LEASE, LEASE_LOOK, STATUS_JOBS, WORKER_NAME_BYTES};
 use crate::state::Asking;
 use crate::status::{JobState, JobSummary, SchedulerStatus};
 use crate::unrecorded::is_unrecorded;
@@ -134,6 +134,18 @@ impl Scheduler {
         inner.check_open()?;
         inner.end(job, outcome)?;
         inner.persist(job).await
+    }
+
+    /// See [`crate::SchedulerHandle::exclusive_until`].
+    pub(crate) fn exclusive_until(&self, job: &str) -> Option<Instant> {
+        // Whoever waits takes the lease no sooner than `LEASE` after it was confirmed. The rest is for requests in flight.
+        let lasts = LEASE - LEASE_LOOK;
+        if is_unrecorded(job) {
+            return Some(Instant::now() + lasts);
+        }
+        self.inner.check_open().ok()?;
+        let held = self.inner.held.borrow().clone()?;
+        Some(held.confirmed.get()? + lasts)
     }
 
     /// What a job is about.

@@ -29,5 +29,5 @@ mod worker;
 
 pub use admission::MergeSlots;
 pub use context::WorkerContext;
-pub use jobs::{CompactorJobs, JobSource, OwnScheduler, RemoteScheduler};
+pub use jobs::{CompactorJobs, JobSource, OwnScheduler, RemoteScheduler, ReplicaJobs};
 pub use start::start_worker;

@@ -70,7 +70,8 @@ impl RingSettings {
             remove_owner_on_shutdown: live_store.remove_owner_on_shutdown,
             distributors: config.distributor.ring.clone(),
             distributors_key: config.distributor.override_ring_key.clone(),
-            is_distributor: matches!(config.target.as_str(), "distributor" | "sampler-gateway")
+            is_distributor: (matches!(config.target.as_str(), "distributor" | "sampler-gateway")
+                || config.is_scalable_single_binary())
                 && config.overrides.defaults.ingestion.rate_strategy == RateStrategy::Global,
             is_observer: config.target == "querier"
                 || config.target.starts_with("metrics-generator"),

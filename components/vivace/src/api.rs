@@ -4,16 +4,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ::http::Method;
+use bytes::Bytes;
+use vivace_backend_scheduler::RELAY_VERSION;
 use vivace_protocol::access::Part;
 use vivace_protocol::internal::wire;
 use vivace_querier::RequestMetrics;
 use vivace_querier_io::{JOIN, JoinMessage, QueryService};
 use vivace_query_frontend::Frontend;
+use vivace_sampler_io::MESSAGE_VERSION;
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Methods, Router};
 use vivace_shards::limits::PEER_MESSAGE_BYTES;
 use vivace_shards::{BoxError, peer};
 
+use crate::cluster::Cluster;
+use crate::modules::Module;
 use crate::process::Process;
 use crate::request_log::RequestLog;
 use crate::start::{GatewayProxy, Shard};
@@ -108,7 +113,7 @@ fn server_info(process: &Process) -> vivace_explorer::ServerInfo {
         config: Arc::clone(&process.config),
         limits: Arc::clone(&process.limits),
         policies: process.policies.clone(),
-        blocklist: Arc::clone(&process.store.blocklist),
+        blocklist: Arc::clone(&process.store.query_blocklist),
         receives_spans: process.target.receives(),
         receivers: receivers.map(|one| (one.name, one.address)).collect(),
         memory_limit_bytes: process.memory.process,
@@ -167,17 +172,25 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
         server = forwarder.add_methods(server, Part::BackendScheduler, largest);
     }
     if let Some(answers) = served.answers.clone() {
-        let versions = wire::VERSION..=wire::VERSION;
+        let newest = match process.target {
+            Target::Replica => RELAY_VERSION,
+            _ => wire::VERSION,
+        };
         let metrics = Rc::new(RequestMetrics::new(&process.config.http_api_prefix));
-        server = peer::add(server, versions, async move |message| {
-            answers.answer(message, Rc::clone(&metrics)).await
-        });
+        let own = Arc::clone(process);
+        // The version of a message also tells which component of a replica it is for.
+        server = peer::add(
+            server,
+            wire::VERSION..=newest,
+            async move |message: Bytes| match message.first().copied() {
+                Some(MESSAGE_VERSION) => own.sampling.answer(message).await,
+                Some(RELAY_VERSION) => own.backend.scheduler.answer_relayed(message).await,
+                _ => answers.answer(message, Rc::clone(&metrics)).await,
+            },
+        );
     }
     if process.target == Target::Sampler {
-        let (sampling, version) = (
-            Arc::clone(&process.sampling),
-            vivace_sampler_io::MESSAGE_VERSION,
-        );
+        let (sampling, version) = (Arc::clone(&process.sampling), MESSAGE_VERSION);
         server = peer::add(server, version..=version, async move |message| {
             sampling.answer(message).await
         });
@@ -187,11 +200,12 @@ pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Serv
         server = server.unary(JOIN, async move |call: Call| {
             let joining = JoinMessage::decode(&call.message)?;
             queriers.heard(call.peer.ip(), &joining)?;
-            Ok(bytes::Bytes::new())
+            Ok(Bytes::new())
         });
     }
-    if matches!(process.target, Target::All | Target::BackendScheduler) {
-        server = vivace_backend_scheduler::add_methods(&process.backend.scheduler, server);
+    if process.target.has(Module::BackendScheduler) {
+        let relay = process.cluster.as_ref().and_then(Cluster::redaction_relay);
+        server = vivace_backend_scheduler::add_methods(&process.backend.scheduler, relay, server);
     }
     Ok(server)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_config::Config;
 use vivace_gateway::Authenticator;
-use vivace_gateway_proxy::{AssertionVerifier, ClusterKeys, Upstreams};
+use vivace_gateway_proxy::{AssertionVerifier, ClientsAndPeers, ClusterKeys, Upstreams};
 use vivace_shards::BoxError;
 use vivace_tenants::{Authority, TableGate, TenantHeader};
 
@@ -19,12 +19,20 @@ pub fn authority(process: &Arc<Process>) -> Result<Rc<dyn Authority>, BoxError> 
     if !config.gateway.enabled {
         return Ok(Rc::new(TenantHeader::of(config)));
     }
-    if let Some(gateway) = process.gateway()? {
-        return Ok(Rc::new(Authenticator::new(gateway)));
+    let clients = (process.gateway()?).map(|gateway| Rc::new(Authenticator::new(gateway)));
+    if let Some(clients) = clients
+        .clone()
+        .filter(|_| process.target != Target::Replica)
+    {
+        return Ok(clients);
     }
     let keys = process.cluster()?.keys()?;
     vivace_gateway_proxy::sign_calls(config, keys.clone());
-    Ok(Rc::new(AssertionVerifier::new(config, keys)))
+    let peers = AssertionVerifier::new(config, keys);
+    match clients {
+        Some(clients) => Ok(Rc::new(ClientsAndPeers { clients, peers })),
+        None => Ok(Rc::new(peers)),
+    }
 }
 
 /// The gate of one listener.

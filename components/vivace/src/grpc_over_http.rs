@@ -53,7 +53,8 @@ fn is_sent_to_http_port(config: &Config, method: &str) -> bool {
         && match method {
             JOIN => has_port(&config.querier.frontend_worker.frontend_address),
             peer::METHOD => {
-                config.target == "live-store" && config.live_store.ring.instance_port == port
+                (config.target == "live-store" || config.is_scalable_single_binary())
+                    && config.live_store.ring.instance_port == port
             }
             "/tempopb.BackendScheduler/Next"
             | "/tempopb.BackendScheduler/UpdateJob"

@@ -6,6 +6,7 @@
 //! | the rest | the budgets of the shards, in equal parts |
 //! | 3/8 of a shard; 40 MiB at most without `memory.limit` | live batches; older ones are read back from the log |
 //! | 1/8 of a shard | the index of live traces; when it is full, ingest is refused |
+//! | 1/4 and 1/4 of a shard | those two in a replica of `scalable-single-binary`, where one shard has all live data |
 //! | 1/32 of a shard, `live_store.max_block_bytes` at most; 24 MiB without both | a section that becomes blocks. Building takes three times its size |
 //! | 1/8 of a shard; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |
 //! | 1/16 of a shard | series that are made of its spans; then new labels share one series |
@@ -79,7 +80,10 @@ impl MemoryPlan {
         } else {
             shard
         };
-        let live = known / 8 * 3;
+        let (live, index) = match config.is_scalable_single_binary() {
+            true => (known / 4, known / 4),
+            false => (known / 8 * 3, known / 8),
+        };
         Self {
             process,
             is_configured,
@@ -89,7 +93,7 @@ impl MemoryPlan {
             } else {
                 live.min(LIVE_WITHOUT_LIMIT)
             },
-            index: known / 8,
+            index,
             section: section(config, shard),
             generator: known / 16,
             anomalies: (known * shards as u64 / 16).min(ANOMALIES_MOST),

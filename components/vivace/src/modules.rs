@@ -98,7 +98,7 @@ struct Table {
     since: BTreeMap<Module, u64>,
     failure: Option<(String, String)>,
     /// What keeps a module from running, though it has not failed.
-    missing: Option<(Module, String)>,
+    missing: BTreeMap<Module, String>,
     stopping: bool,
 }
 
@@ -158,12 +158,12 @@ impl Modules {
 
     /// A module cannot do its work in this configuration, or not yet: the process goes on with the others, and is not ready.
     pub fn lacks(&self, module: Module, why: &str) {
-        self.with(|table| table.missing = Some((module, why.to_owned())));
+        self.with(|table| table.missing.insert(module, why.to_owned()));
     }
 
     /// What a module lacked is there.
-    pub fn lacks_nothing(&self) {
-        self.with(|table| table.missing = None);
+    pub fn lacks_nothing(&self, module: Module) {
+        self.with(|table| table.missing.remove(&module));
     }
 
     /// A module gave up; the first failure is the one that is told.
@@ -194,7 +194,7 @@ impl Modules {
             if let Some((module, why)) = &table.failure {
                 return Err(format!("{module} failed: {why}\n"));
             }
-            if let Some((module, why)) = &table.missing {
+            if let Some((module, why)) = table.missing.first_key_value() {
                 return Err(format!("{module} is not ready: {why}\n"));
             }
             let mut counts: BTreeMap<State, usize> = BTreeMap::new();
@@ -233,10 +233,9 @@ impl Modules {
     pub fn table(&self) -> String {
         self.with(|table| {
             let rows = self.modules.iter().map(|module| {
-                let failure = match (&table.failure, &table.missing) {
-                    (Some((failed, why)), _) if failed == module.name() => why.clone(),
-                    (_, Some((lacking, why))) if lacking == module => why.clone(),
-                    _ => String::new(),
+                let failure = match &table.failure {
+                    Some((failed, why)) if failed == module.name() => why.clone(),
+                    _ => table.missing.get(module).cloned().unwrap_or_default(),
                 };
                 [
                     module.name().to_owned(),
@@ -297,7 +296,10 @@ mod tests {
             Err("distributor is not ready: no receiver\n".to_owned())
         );
         assert!(modules.table().contains("no receiver"));
-        modules.lacks_nothing();
+        modules.lacks(Module::LiveStore, "catching up");
+        modules.lacks_nothing(Module::Distributor);
+        assert!(modules.readiness().unwrap_err().contains("catching up"));
+        modules.lacks_nothing(Module::LiveStore);
         assert_eq!(modules.readiness(), Ok("ready\n"));
     }
 

@@ -66,6 +66,8 @@ pub struct Process {
     pub distributor: DistributorState,
     pub live_store: LiveStoreState,
     pub store: Store,
+    /// Those of a replica's block builder and worker. Empty in other targets.
+    pub component_stores: Vec<Store>,
     pub backend: BackendState,
     pub generator: Arc<vivace_metrics_generator::service::SharedGeneratorState>,
     /// None unless the environment asks for traces of the process itself.
@@ -87,6 +89,10 @@ impl Process {
         let host = host.nodename().to_string_lossy().into_owned();
         // Its name has been checked with the configuration.
         let target = Target::parse(&config.target).unwrap_or(Target::All);
+        let config = match target {
+            Target::Replica => Arc::new(config.of_replica(&host)),
+            _ => config,
+        };
         let cluster = match target.is_microservice() {
             true => Some(Cluster::start(&config, target, &host)?),
             false => None,
@@ -112,6 +118,13 @@ impl Process {
             shards,
             memory.anomalies,
         )?;
+        let store = Store::new(&config, target, cluster.as_ref(), &memory, redactions);
+        let components: &[Target] = match target {
+            Target::Replica => &[Target::BlockBuilder, Target::BackendWorker],
+            _ => &[],
+        };
+        let component_stores = components.iter().map(|one| store.for_component(*one));
+        let component_stores = component_stores.collect();
         let identity = self_tracing::ResourceDefaults {
             target: &config.target,
             version: crate::version::VIVACE_VERSION,
@@ -123,7 +136,8 @@ impl Process {
             target,
             since: unix_nanos(),
             memory,
-            store: Store::new(&config, target, cluster.as_ref(), &memory, redactions),
+            store,
+            component_stores,
             cluster,
             endpoints: OnceLock::new(),
             gateway: OnceLock::new(),
@@ -156,7 +170,7 @@ impl Process {
 
     /// What authenticates clients, made by the shard that asks first. None where that is off, or done by another process.
     pub fn gateway(&self) -> Result<Option<Arc<Gateway>>, String> {
-        let is_here = matches!(self.target, Target::All | Target::Gateway);
+        let is_here = self.config.authenticates_clients();
         let make = || {
             Gateway::new(Arc::clone(&self.config), &self.host).map_err(|error| error.to_string())
         };

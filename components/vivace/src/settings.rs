@@ -70,10 +70,14 @@ pub fn live_store(config: &Config, memory: &MemoryPlan) -> live_store::Config {
     }
 }
 
+fn builds_from_kafka(config: &Config) -> bool {
+    config.target == "block-builder" || config.is_scalable_single_binary()
+}
+
 /// The block builder of a shard.
 pub fn block_builder(config: &Config, memory: &MemoryPlan) -> block_builder::Config {
     let live = &config.live_store;
-    if config.target == "block-builder" {
+    if builds_from_kafka(config) {
         let own = &config.block_builder;
         return block_builder::Config {
             folder: local_blocks(config).into(),
@@ -100,7 +104,7 @@ pub fn block_builder(config: &Config, memory: &MemoryPlan) -> block_builder::Con
 
 /// Where blocks lie until they are uploaded: where the configuration says, else beside what the process keeps anyway.
 pub fn local_blocks(config: &Config) -> String {
-    if config.target == "block-builder" {
+    if builds_from_kafka(config) {
         return format!(
             "{}/blocks",
             config.block_builder.wal.path.trim_end_matches('/')

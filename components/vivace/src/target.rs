@@ -1,11 +1,13 @@
-//! What this process is (`target`): the whole server, or one component of a cluster.
+//! What this process is (`target`): the whole server, one of its replicas, or one component of a cluster.
 
 use crate::modules::Module::{self, *};
 
-/// The targets of Tempo 3, those of sampling, the compactor and the gateway.
+/// The targets of Tempo 3, the scalable single binary, those of sampling, the compactor and the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     All,
+    /// `scalable-single-binary`: one of several equal processes around Kafka.
+    Replica,
     Distributor,
     LiveStore,
     BlockBuilder,
@@ -21,7 +23,7 @@ pub enum Target {
 }
 
 /// Modules by target, in the order in which they start.
-const MODULES: [(Target, &str, &[Module]); 13] = [
+const MODULES: [(Target, &str, &[Module]); 14] = [
     (
         Target::All,
         "all",
@@ -37,6 +39,25 @@ const MODULES: [(Target, &str, &[Module]); 13] = [
             Distributor,
             BackendScheduler,
             BackendWorker,
+        ],
+    ),
+    (
+        Target::Replica,
+        vivace_config::SCALABLE_SINGLE_BINARY,
+        &[
+            Server,
+            Overrides,
+            Store,
+            IngestLog,
+            LiveStore,
+            PartitionRing,
+            Sampler,
+            MetricsGenerator,
+            Distributor,
+            QueryFrontend,
+            BackendScheduler,
+            BackendWorker,
+            BlockBuilder,
         ],
     ),
     (
@@ -136,7 +157,7 @@ impl Target {
 
     /// Whether it takes spans from clients.
     pub fn receives(self) -> bool {
-        matches!(self, Self::All | Self::Distributor | Self::SamplerGateway)
+        self.has(Distributor)
     }
 
     /// Whether it opens the listeners of `distributor.receivers`.
@@ -146,7 +167,7 @@ impl Target {
 
     /// Whether spans pass through it on their way to sampling, or from it.
     pub fn samples(self) -> bool {
-        matches!(self, Self::All | Self::SamplerGateway | Self::Sampler)
+        self.has(Sampler) || self == Self::SamplerGateway
     }
 
     /// Whether it needs the sampling policies: to sample, or to ask samplers.

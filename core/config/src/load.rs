@@ -117,7 +117,9 @@ pub fn load(
     };
     if !problems.is_empty() {
         // What else is wrong may follow from these; but for the target, which stands for itself.
-        if !given.by_flag("target") {
+        let has_flag = |path| given.by_flag(path);
+        let needs_flags = config.is_scalable_single_binary() && has_flag("ingest.kafka.topic");
+        if !has_flag("target") && !needs_flags {
             problems.extend(check::target(&config).into_iter().map(placed));
         }
         return Err(Error::Parse(Problems {
@@ -126,6 +128,7 @@ pub fn load(
         }));
     }
     apply(&invocation.settings, &mut config)?;
+    crate::scalable::apply_defaults(&mut config, &given);
     let fatal = check::fatal(&config);
     if !fatal.is_empty() {
         let list = fatal.into_iter().map(placed).collect();

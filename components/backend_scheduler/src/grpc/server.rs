@@ -39,6 +39,25 @@ pub struct SchedulerCall {
     tenant: String,
 }
 
+impl SchedulerCall {
+    /// A call of `SubmitRedaction` whose grant has been checked.
+    pub(crate) fn redaction(tenant: String, message: Bytes) -> Self {
+        Self {
+            method: Method::SubmitRedaction,
+            message,
+            merges_any: false,
+            merges_wide: false,
+            tenant,
+        }
+    }
+
+    /// The tenant and the message, if it is one.
+    pub(crate) fn as_redaction(&self) -> Option<(String, Bytes)> {
+        matches!(self.method, Method::SubmitRedaction)
+            .then(|| (self.tenant.clone(), self.message.clone()))
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Method {
     Next,

@@ -3,6 +3,7 @@
 mod compactor;
 mod own;
 mod remote;
+mod replica;
 
 use futures_util::future::LocalBoxFuture;
 use vivace_protocol::backend_work::{Assigned, Outcome};
@@ -11,6 +12,7 @@ use vivace_shards::BoxError;
 pub use self::compactor::CompactorJobs;
 pub use self::own::OwnScheduler;
 pub use self::remote::RemoteScheduler;
+pub use self::replica::ReplicaJobs;
 
 /// A source of jobs.
 pub trait JobSource {

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use vivace_config::Config;
 use vivace_config::blocks::gateway::StateBackend;
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_config::blocks::object_stores::StoreKind;
+use vivace_config::{Config, SCALABLE_SINGLE_BINARY};
 use vivace_kafka::TopicRights;
 
 /// What a directory is used for.
@@ -28,8 +28,11 @@ pub struct Folder {
 }
 
 pub fn folders(config: &Config) -> Vec<Folder> {
-    let is = |targets: &[&str]| targets.contains(&config.target.as_str());
-    let is_all = is(&["all"]);
+    let is_all = config.target == "all";
+    // A replica has all components.
+    let is = |targets: &[&str]| {
+        targets.contains(&config.target.as_str()) || config.is_scalable_single_binary()
+    };
     let has_generator = is(&["all", "sampler"]) || config.target.starts_with("metrics-generator");
     let (trace, live) = (&config.storage.trace, &config.live_store);
     let has_own_wal = live.wal.path != LiveStore::default().wal.path;
@@ -126,8 +129,13 @@ pub enum Access {
 
 pub fn bucket(config: &Config) -> Option<Access> {
     match config.target.as_str() {
-        "all" | "block-builder" | "backend-scheduler" | "backend-worker" | "compactor"
-        | "sampler" => Some(Access::Write),
+        "all"
+        | "block-builder"
+        | "backend-scheduler"
+        | "backend-worker"
+        | "compactor"
+        | "sampler"
+        | SCALABLE_SINGLE_BINARY => Some(Access::Write),
         "query-frontend" => Some(Access::Admin),
         "gateway" if config.gateway.store.backend == StateBackend::Object => Some(Access::Admin),
         "querier" | "sampler-gateway" => Some(Access::Read),
@@ -169,6 +177,11 @@ pub fn topics(config: &Config) -> Vec<Topic> {
         "sampler-gateway" => vec![topic(&sampling.topic, false, "w", None)],
         "sampler" => vec![
             topic(&sampling.topic, false, "r", Some(&sampling.consumer_group)),
+            topic(&sampling.decisions_topic, false, "rw", None),
+        ],
+        SCALABLE_SINGLE_BINARY => vec![
+            ingest("rw", Some("block-builder")),
+            topic(&sampling.topic, false, "rw", Some(&sampling.consumer_group)),
             topic(&sampling.decisions_topic, false, "rw", None),
         ],
         _ => Vec::new(),

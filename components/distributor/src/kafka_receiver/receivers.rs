@@ -38,8 +38,7 @@ impl KafkaReceivers {
     pub fn start(config: &Config) -> Result<Self, Error> {
         let mut all = Vec::new();
         // Components that share the gateway's file would take partitions from it, and bypass its access policy.
-        let is_behind_gateway =
-            config.gateway.enabled && !matches!(config.target.as_str(), "all" | "gateway");
+        let is_behind_gateway = config.gateway.enabled && !config.authenticates_clients();
         for (name, receiver) in &config.distributor.receivers.0 {
             if let Receiver::Kafka(kafka) = receiver
                 && config.starts_receivers_without_credentials()

@@ -16,4 +16,4 @@ pub use addresses::{UpstreamConfigError, Upstreams};
 pub use forward::ReverseProxy;
 pub use keys::{ClusterKeyError, ClusterKeys};
 pub use signer::sign_calls;
-pub use verifier::AssertionVerifier;
+pub use verifier::{AssertionVerifier, ClientsAndPeers};

@@ -98,6 +98,42 @@ impl Authority for AssertionVerifier {
     }
 }
 
+/// The authority of a process that authenticates clients itself, and is also called by other processes. An assertion opens only the
+/// methods of peers, and a client's credential only the others.
+pub struct ClientsAndPeers {
+    pub clients: Rc<dyn Authority>,
+    pub peers: AssertionVerifier,
+}
+
+impl Authority for ClientsAndPeers {
+    fn check<'a>(
+        &'a self,
+        endpoint: &'static Endpoint,
+        need: Need,
+        request: &'a Asking<'a>,
+    ) -> Check<'a> {
+        match need {
+            Need::Peer => self.peers.check(endpoint, need, request),
+            _ => self.clients.check(endpoint, need, request),
+        }
+    }
+
+    fn grant_of_policy(
+        &self,
+        policy: &str,
+        tenant: Option<&str>,
+        source: IpAddr,
+        bytes: u64,
+    ) -> Result<Rc<Grant>, Rejection> {
+        self.clients.grant_of_policy(policy, tenant, source, bytes)
+    }
+
+    fn strip(&self, headers: &mut HeaderMap) {
+        self.clients.strip(headers);
+        self.peers.strip(headers);
+    }
+}
+
 fn refusal(need: Need, error: Error) -> Rejection {
     match need {
         // Components sign these themselves. While keys or clocks differ they must retry, not drop their work.

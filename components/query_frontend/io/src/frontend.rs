@@ -36,7 +36,7 @@ pub struct FrontendDeps {
 /// From now on `sources` answers queries.
 pub fn connect(sources: &DeferredSources, deps: FrontendDeps) -> ShardQueries {
     // In a cluster the queriers count their requests.
-    let requests = matches!(deps.workers, Workers::Shards { .. })
+    let requests = matches!(deps.workers.of_blocks(), Workers::Shards { .. })
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
     let (querier, redactions) = (deps.querier.clone(), Arc::clone(&deps.redactions));
     let live = Arc::clone(&deps.live_store);

@@ -306,7 +306,7 @@ impl TraceSource for Traces {
                 trace: lookup.trace_id,
                 sink,
             };
-            let found = match self.queries.workers() {
+            let found = match self.queries.workers().of_blocks() {
                 Workers::Shards { .. } => self.of_own_querier(caller, lookup, &mut sink).await?,
                 Workers::Others(others) => {
                     let request = Request::Find {

@@ -6,12 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt as _, stream};
 use vivace_follower::Retrier;
 use vivace_model::{SpanBatch, TraceId};
+use vivace_querier::Querier;
+use vivace_querier::dedup::{BatchOrigin, Stored as _, StoredSpans, without_rows};
 use vivace_redaction::Redactions;
 use vivace_sampler::{AdaptiveRecord, Copier, RowSelection, Rows, Sampled, Step, TenantStep};
 use vivace_shards::breathe;
+use vivace_shards::time::timeout;
 
 use crate::destination::SpanDestination;
-use crate::limits::FORWARDS_AT_ONCE;
+use crate::limits::{FORWARDS_AT_ONCE, STORED_SPANS_TIMEOUT};
 use crate::recent::RecentStore;
 
 pub struct KeptSpanSender<'f> {
@@ -20,6 +23,8 @@ pub struct KeptSpanSender<'f> {
     pub redactions: &'f Redactions,
     /// One for the shard.
     pub copier: &'f RefCell<Copier>,
+    /// Spans that its blocks have are not forwarded.
+    pub blocks: Option<&'f Querier>,
 }
 
 impl KeptSpanSender<'_> {
@@ -129,7 +134,40 @@ impl KeptSpanSender<'_> {
         }
     }
 
-    async fn deliver(&self, copies: Vec<(&str, SpanBatch)>) {
+    /// None: blocks have all of its spans. If they cannot be read, it is forwarded whole, and the block builder deduplicates it.
+    async fn not_stored(
+        &self,
+        querier: &Querier,
+        tenant: &str,
+        batch: SpanBatch,
+    ) -> Option<SpanBatch> {
+        let (partition, batches) = (self.recent.partition, [(0, batch)]);
+        let stored = StoredSpans {
+            querier: querier.clone(),
+            log_id: None,
+        };
+        let origin = BatchOrigin {
+            tenant,
+            partition,
+            known_from: 0,
+        };
+        let find = async || stored.find(origin, &batches).await;
+        let found = Retrier::new(partition).retry("look for forwarded spans in blocks", find);
+        let found = timeout(STORED_SPANS_TIMEOUT, found)
+            .await
+            .unwrap_or_default();
+        let copies = found.into_iter().filter(|rows| !rows.is_empty());
+        let left = without_rows(batches.into(), copies.map(|rows| (0, rows)).collect());
+        left.await.pop().map(|(_, batch)| batch)
+    }
+
+    async fn deliver(&self, mut copies: Vec<(&str, SpanBatch)>) {
+        if let Some(querier) = self.blocks {
+            for (tenant, batch) in std::mem::take(&mut copies) {
+                let left = self.not_stored(querier, tenant, batch).await;
+                copies.extend(left.map(|batch| (tenant, batch)));
+            }
+        }
         let deliver = |(tenant, batch)| {
             self.destination
                 .deliver(self.recent.partition, tenant, batch)

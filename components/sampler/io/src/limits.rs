@@ -71,6 +71,9 @@ pub const INDEX_MARK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Batches of one partition that are on their way to the ingest log or the endpoint.
 pub const FORWARDS_AT_ONCE: usize = 16;
+/// A replica that forwards a step of this age again first looks for its spans in blocks, for at most so long a batch.
+pub const OLD_STEP: Duration = Duration::from_secs(60);
+pub const STORED_SPANS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// One request to Kafka that a step or a lookup waits for.
 pub const KAFKA_PATIENCE: Duration = Duration::from_secs(3);

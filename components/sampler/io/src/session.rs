@@ -21,7 +21,7 @@ use vivace_shards::{BoxError, breathe};
 use crate::forward::KeptSpanSender;
 use crate::index::{Marks, Restored};
 use crate::limits::{
-    BUSY_PAUSE, CLOSE_AFTER, COMMIT_INTERVAL, IDLE_CONFIRMATION, IDLE_PAUSE, LINGER,
+    BUSY_PAUSE, CLOSE_AFTER, COMMIT_INTERVAL, IDLE_CONFIRMATION, IDLE_PAUSE, LINGER, OLD_STEP,
 };
 use crate::node::Context;
 use crate::pin::PinQueue;
@@ -202,7 +202,16 @@ impl<'s, L: Logs> Session<'s, L> {
     }
 
     async fn work(mut self, last: Step, stop: &Signal) -> Result<(), BoxError> {
-        self.forwarder().step_again(&last).await;
+        // Live stores may have forgotten the first copy. Only the sampler of a replica can read blocks.
+        let (config, deps) = (&self.context.shared.config, &self.context.deps);
+        let is_old = Duration::from_nanos(unix_nanos().saturating_sub(last.time)) >= OLD_STEP;
+        let stores = config.is_scalable_single_binary()
+            && config.adaptive_traces.forward.endpoint.is_empty();
+        let forwarder = KeptSpanSender {
+            blocks: (is_old && stores).then_some(&deps.querier),
+            ..self.forwarder()
+        };
+        forwarder.step_again(&last).await;
         self.note_forwarded(&last);
         if last.number > 0 {
             self.logs.finished(&last).await;
@@ -252,6 +261,7 @@ impl<'s, L: Logs> Session<'s, L> {
             destination: &self.context.deps.destination,
             redactions: &self.context.shared.redactions,
             copier: &self.context.copier,
+            blocks: None,
         }
     }
 

@@ -71,9 +71,11 @@ impl Redactions {
             .unwrap_or_default()
     }
 
-    /// What this process has read or written itself. All redactions begin in it.
+    /// What this process has read or written itself. Where others may begin redactions too, it is valid no longer than the last reading.
     pub fn replace(&self, all: ByTenant) {
-        self.set(Known { all, until: None });
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = known.as_ref().and_then(|known| known.until);
+        *known = Some(Known { all, until });
     }
 
     /// What was read at some time, while others may begin redactions.

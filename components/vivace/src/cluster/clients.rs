@@ -49,7 +49,11 @@ impl Clients {
     }
 
     fn of(config: &Config, target: Target) -> (Self, Vec<ClientError>) {
-        let asks_live_stores = [Target::QueryFrontend, Target::BackendScheduler];
+        let asks_live_stores = [
+            Target::QueryFrontend,
+            Target::BackendScheduler,
+            Target::Replica,
+        ];
         let speaks_of_queries = [Target::QueryFrontend, Target::Querier];
         let mut problems = Vec::new();
         let mut client = |needed_by: &[Target], section, tls: &SwitchedTls| {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use vivace_backend_scheduler::RedactionRelay;
 use vivace_block_builder::partition::ReportedSkips;
 use vivace_commits::Mirror;
 use vivace_config::Config;
@@ -15,10 +16,10 @@ use vivace_gateway_proxy::{ClusterKeys, Upstreams};
 use vivace_kafka::{Kafka, TopicMetadata};
 use vivace_messages::Shortfalls;
 use vivace_metrics_generator_io::GroupAssignment;
-use vivace_query_frontend_io::Joined;
+use vivace_query_frontend_io::{Connections, Joined};
 use vivace_ring::{Instance, RingSettings, Rings};
-use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
+use vivace_shards::{BoxError, Class};
 
 pub use self::clients::Clients;
 use crate::modules::Module;
@@ -47,6 +48,7 @@ pub struct Cluster {
     pub assigned: Arc<GroupAssignment>,
     /// This process as a live store.
     instance: Arc<Instance>,
+    is_replica: bool,
     /// Before this offset of its partition no query needs a live store.
     pub released: Arc<AtomicU64>,
     /// What this process has left out as a live store.
@@ -107,6 +109,7 @@ impl Cluster {
         let upstreams = || Upstreams::new(config).map(Arc::new);
         Ok(Self {
             instance: Arc::new(settings.instance()),
+            is_replica: target == Target::Replica,
             kafka: has_kafka
                 .then(|| ingest_topic(config, target))
                 .transpose()?,
@@ -142,8 +145,11 @@ impl Cluster {
         &self.instance
     }
 
-    /// The partition of a live store: the number at the end of its name.
+    /// The partition of a live store: the number at the end of its name. Replicas all have the first one.
     pub fn live_store_partition(&self) -> Result<u32, BoxError> {
+        if self.is_replica {
+            return Ok(0);
+        }
         let id = &self.instance.id;
         let number = id.rsplit_once('-').and_then(|(_, last)| last.parse().ok());
         number.ok_or_else(|| {
@@ -151,10 +157,25 @@ impl Cluster {
         })
     }
 
-    /// The consumer group of a live store: its name without the number, so that each zone is one.
+    /// The consumer group of a live store: its name without the number, so that each zone is one. Each replica is a zone.
     pub fn live_store_group(&self) -> &str {
         let id = &self.instance.id;
-        id.rsplit_once('-').map_or(id, |(group, _)| group)
+        let parts = id.rsplit_once('-').filter(|_| !self.is_replica);
+        parts.map_or(id, |(group, _)| group)
+    }
+
+    /// The way from a replica's scheduler to those of the others.
+    pub fn redaction_relay(&self) -> Option<RedactionRelay> {
+        let rings = self.rings.clone().filter(|_| self.is_replica)?;
+        let own = Arc::clone(&self.instance);
+        Some(RedactionRelay {
+            connections: Connections::new(Class::Background, self.clients.live_stores.clone()),
+            others: Box::new(move || {
+                let all = rings.instances();
+                let others = all.iter().filter(|one| one.id != own.id);
+                others.map(|one| one.address.clone()).collect()
+            }),
+        })
     }
 
     /// The rings of a target that has them.

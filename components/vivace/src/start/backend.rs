@@ -32,7 +32,7 @@ impl BackendState {
     pub fn new(target: Target, shards: usize, has_retention: bool) -> Self {
         Self {
             scheduler: Arc::default(),
-            merge_slots: MergeSlots::new(shards, !target.is_microservice()),
+            merge_slots: MergeSlots::new(shards, target.receives()),
             has_retention,
         }
     }

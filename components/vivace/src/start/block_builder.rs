@@ -2,14 +2,18 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use vivace_block_builder::ShardBlockWriter;
-use vivace_block_builder::partition::{Builder, PartitionBuilderDeps};
+use vivace_block_builder::partition::{
+    Builder, PartitionBuilderDeps, build_with_lease, require_conditional_writes,
+};
 use vivace_follower::HealthReporter;
 use vivace_live_store_io::{BlockDeps, remove_copies};
 use vivace_querier::Querier;
-use vivace_shards::{BoxError, rand, shard_count};
+use vivace_shards::time::timeout;
+use vivace_shards::{BoxError, Class, rand, shard_count, shutdown, spawn};
 use vivace_storage::Storage;
 
 use super::{RunningModule, Shard, Store};
@@ -18,6 +22,8 @@ use crate::modules::{Module, State};
 use crate::{settings, version};
 
 const MODULE: Module = Module::BlockBuilder;
+/// Ingest must not wait for a store that is down.
+const STORE_CHECK_MAX: Duration = Duration::from_secs(5);
 
 fn writer(shard: &Shard, storage: Storage, health: HealthReporter) -> ShardBlockWriter {
     let limits = Rc::clone(&shard.limits);
@@ -52,14 +58,72 @@ pub async fn start_microservice(
     querier: Querier,
 ) -> Result<RunningModule, BoxError> {
     shard.set(MODULE, State::Starting);
-    let health = shard.health(MODULE);
-    cluster.topic(&health).await?;
+    cluster.topic(&shard.health(MODULE)).await?;
     if shard.id == 0 {
         // Earlier releases kept copies of partitions there.
         remove_copies(shard.config.block_builder.wal.path.clone().into(), None).await?;
     }
+    let lowest = all.iter().copied().min().unwrap_or(0);
+    let deps = deps(shard, store, cluster, querier, lowest)?;
+    let own: Vec<u32> = all
+        .into_iter()
+        .skip(shard.id)
+        .step_by(shard_count())
+        .collect();
+    let builder = Builder::start(deps, &own, shard.id == 0);
+    shard.set(MODULE, State::Running);
+    Ok(RunningModule::new(MODULE, async move {
+        builder.stop().await;
+        Ok(())
+    }))
+}
+
+/// Refuses a store without conditional writes. If the store is away, the builder finds that out later.
+pub async fn check_store(shard: &Shard, store: &Store) -> Result<(), BoxError> {
+    let storage = store.storage()?;
+    if shard.id == 0 {
+        let checked = timeout(STORE_CHECK_MAX, require_conditional_writes(&storage));
+        checked.await.unwrap_or(Ok(()))?;
+    }
+    Ok(())
+}
+
+/// The builder of a replica. It runs while the process has the lease, on the last shard: the first one has the live store.
+pub fn start_in_replica(
+    shard: &Shard,
+    store: &Store,
+    cluster: &Cluster,
+    querier: Querier,
+) -> Result<RunningModule, BoxError> {
+    let mut building = None;
+    if shard.id + 1 == shard_count() {
+        let partition = cluster.live_store_partition()?;
+        let deps = deps(shard, store, cluster, querier, partition)?;
+        building = Some(spawn(Class::Background, async move {
+            // The lease is released at the signal, while the process still serves.
+            let outcome = build_with_lease(deps, partition, shutdown::signal()).await;
+            outcome.inspect_err(|error| shutdown::trigger(error.to_string()))
+        }));
+    }
+    shard.set(MODULE, State::Running);
+    Ok(RunningModule::new(MODULE, async move {
+        if let Some(building) = building {
+            building.await?;
+        }
+        Ok(())
+    }))
+}
+
+fn deps(
+    shard: &Shard,
+    store: &Store,
+    cluster: &Cluster,
+    querier: Querier,
+    lowest_partition: u32,
+) -> Result<PartitionBuilderDeps, BoxError> {
     let (storage, redactions) = (store.storage()?, Arc::clone(&store.redactions));
-    let deps = PartitionBuilderDeps {
+    let health = shard.health(MODULE);
+    Ok(PartitionBuilderDeps {
         kafka: cluster.kafka()?.clone(),
         writer: writer(shard, storage.clone(), health.clone()),
         querier,
@@ -76,19 +140,8 @@ pub async fn start_microservice(
         health,
         skips: Arc::clone(&cluster.skips),
         identity: identity(shard),
-        lowest_partition: all.iter().copied().min().unwrap_or(0),
-    };
-    let own: Vec<u32> = all
-        .into_iter()
-        .skip(shard.id)
-        .step_by(shard_count())
-        .collect();
-    let builder = Builder::start(deps, &own, shard.id == 0);
-    shard.set(MODULE, State::Running);
-    Ok(RunningModule::new(MODULE, async move {
-        builder.stop().await;
-        Ok(())
-    }))
+        lowest_partition,
+    })
 }
 
 /// Tells this process from one with the same name, also on the same host.

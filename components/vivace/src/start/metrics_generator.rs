@@ -9,7 +9,7 @@ use vivace_metrics_generator::service::SharedGeneratorState;
 use vivace_metrics_generator_io::{EmbeddedLog, GeneratorContext, InputTopic, RunningGenerator};
 use vivace_policy_store::PolicyStore;
 use vivace_sampler_io::ShardSamplers;
-use vivace_shards::BoxError;
+use vivace_shards::{BoxError, shard_count};
 
 use super::{RunningModule, STEP_MAX, Shard};
 use crate::cluster::{self, Cluster};
@@ -72,6 +72,28 @@ pub async fn start_in_sampler(
     let topic = open(shard, kafka).await?;
     let partitions = Box::new(move || samplers.partitions());
     let generator = RunningGenerator::in_sampler(context, topic, partitions)?;
+    Ok(running(shard, generator))
+}
+
+/// The generator of a replica, which reads both topics.
+pub async fn start_in_replica(
+    shard: &Shard,
+    context: Option<GeneratorContext>,
+    cluster: &Cluster,
+    adaptive: Option<&Kafka>,
+    samplers: ShardSamplers,
+) -> Result<RunningModule, BoxError> {
+    let (Some(context), Some(adaptive)) = (context, adaptive) else {
+        return Ok(RunningModule::holding(MODULE, ()));
+    };
+    let sampled: Box<dyn Fn() -> Vec<u32>> = Box::new(move || samplers.partitions());
+    // The first shard has the live store.
+    let own = Some(cluster.live_store_partition()?).filter(|_| shard.id + 1 == shard_count());
+    let generator = RunningGenerator::in_replica(
+        context,
+        (open(shard, adaptive).await?, sampled),
+        (open(shard, cluster.kafka()?).await?, Vec::from_iter(own)),
+    )?;
     Ok(running(shard, generator))
 }
 

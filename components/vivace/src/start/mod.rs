@@ -180,7 +180,7 @@ impl Shard {
         let (modules, is_lacking) = (Arc::clone(&self.modules), Cell::new(false));
         Rc::new(move |why| match (why, is_lacking.replace(why.is_some())) {
             (Some(why), _) => modules.lacks(module, why),
-            (None, true) => modules.lacks_nothing(),
+            (None, true) => modules.lacks_nothing(module),
             (None, false) => {}
         })
     }

@@ -32,15 +32,16 @@ pub fn poll_bucket(
     store: &Store,
 ) -> Result<RunningModule, BoxError> {
     let (policies, storage) = (policies.clone(), store.storage()?);
+    let is = |target| shard.target == target || shard.target == Target::Replica;
     let redactions = (shard.target == Target::Sampler)
         .then(|| Arc::clone(&store.redactions).load(storage.clone(), true));
     let redactions = redactions.map(|loading| spawn(Class::Background, loading));
-    let discovery = (shard.target == Target::QueryFrontend).then(|| {
+    let discovery = is(Target::QueryFrontend).then(|| {
         let (shared, storage) = (Arc::clone(sampling), storage.clone());
         let discovery = async move { shared.discover_samplers(&storage).await };
         spawn(Class::Background, discovery)
     });
-    let routing = (shard.target == Target::SamplerGateway).then(|| {
+    let routing = is(Target::SamplerGateway).then(|| {
         let (shared, storage) = (Arc::clone(sampling), storage.clone());
         let routing = async move { shared.follow_routing(&storage).await };
         spawn(Class::Background, routing)
@@ -59,7 +60,7 @@ pub fn detect_anomalies(
     sampling: &Arc<SamplingState>,
     store: &Store,
 ) -> Result<RunningModule, BoxError> {
-    let in_cluster = shard.target == Target::Sampler;
+    let in_cluster = shard.target.is_microservice();
     let ordinal = in_cluster.then(|| ordinal(&shard.config, &shard.host));
     let service = AnomalyService::new(Arc::clone(sampling), store.storage()?, ordinal.transpose()?);
     let service = Rc::new(service);

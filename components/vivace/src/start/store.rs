@@ -33,12 +33,13 @@ const FIRST_POLL_MAX: Duration = Duration::from_secs(10);
 const FIRST_POLL_STEP: Duration = Duration::from_millis(2);
 
 /// The bucket and what the process knows of it, for all shards.
+#[derive(Clone)]
 pub struct Store {
     config: Arc<Config>,
     target: Target,
     /// The ingest topic of a cluster, which tells what block builders have committed.
     kafka: Option<Kafka>,
-    storage: OnceLock<Result<Storage, StorageError>>,
+    storage: Arc<OnceLock<Result<Storage, StorageError>>>,
     /// The blocks that this process works on.
     pub blocklist: Arc<Blocklist>,
     /// The blocks that queries see: the same list, except in a cluster's scheduler, whose own lacks fresh blocks.
@@ -64,9 +65,9 @@ impl Store {
             config: Arc::clone(config),
             target,
             kafka: cluster.and_then(|cluster| cluster.kafka().ok().cloned()),
-            storage: OnceLock::new(),
+            storage: Arc::default(),
             query_blocklist: match target {
-                Target::BackendScheduler => Arc::new(Blocklist::new()),
+                Target::BackendScheduler | Target::Replica => Arc::new(Blocklist::new()),
                 _ => Arc::clone(&blocklist),
             },
             blocklist,
@@ -74,6 +75,23 @@ impl Store {
             caches: QuerierCaches::new(memory.block_cache),
             cache_servers: cache_servers(config, target),
         }
+    }
+
+    /// The same bucket with the blocklist of another target. Builders and workers add blocks to theirs before those count for queries or
+    /// may be compacted, so the components of a replica cannot share one.
+    pub fn for_component(&self, target: Target) -> Self {
+        let blocklist = Arc::new(Blocklist::new());
+        Self {
+            target,
+            query_blocklist: Arc::clone(&blocklist),
+            blocklist,
+            ..self.clone()
+        }
+    }
+
+    /// Whether it has the two lists of a cluster's scheduler.
+    fn schedules(&self) -> bool {
+        matches!(self.target, Target::BackendScheduler | Target::Replica)
     }
 
     /// The bucket, opened by the shard that asks first.
@@ -118,7 +136,7 @@ impl Store {
         let duties = Duties {
             // Workers write the indexes of tenants.
             index: target == Target::BackendWorker,
-            fresh: !target.is_worker() && target != Target::BackendScheduler,
+            fresh: !target.is_worker() && !self.schedules(),
             publish_after: match target {
                 // Builders what is committed, when one has crashed; both anything after a day.
                 Target::BlockBuilder | Target::BackendWorker => Some(LISTING_MOST * 2),
@@ -144,7 +162,7 @@ impl Store {
 
     /// A poller of the list that a cluster's scheduler searches for a redaction, and shares with the other processes. None: the process has one list only.
     fn query_poller(&self, storage: &Storage) -> Option<Poller> {
-        if self.target != Target::BackendScheduler {
+        if !self.schedules() {
             return None;
         }
         let duties = Duties {
@@ -163,13 +181,17 @@ impl Store {
         Some(Rc::new(commits))
     }
 
-    /// Keeps the blocklist up to date.
-    fn poll_blocks(&self, storage: &Storage, policies: &PolicyStore) -> Task<()> {
+    /// Keeps the blocklist up to date, and those of `components`.
+    fn poll_blocks(
+        &self,
+        storage: &Storage,
+        policies: &PolicyStore,
+        components: &[Self],
+    ) -> Task<()> {
         let target = self.target;
-        let pollers = self
-            .query_poller(storage)
-            .into_iter()
-            .chain([self.poller(storage)]);
+        let mut pollers = Vec::from_iter(self.query_poller(storage));
+        pollers.push(self.poller(storage));
+        pollers.extend(components.iter().map(|store| store.poller(storage)));
         let once = settings::span(self.config.storage.trace.blocklist_poll).is_zero();
         let (storage, redactions) = (storage.clone(), Arc::clone(&self.redactions));
         // The scheduler starts all redactions, and a compactor has no part in them.
@@ -189,7 +211,7 @@ impl Store {
                 }
                 poller.run(shutdown::signal().wait()).await;
             };
-            join_all(pollers.map(poll)).await;
+            join_all(pollers.into_iter().map(poll)).await;
             drop(reading);
         })
     }
@@ -199,7 +221,7 @@ impl Store {
 fn cache_servers(config: &Config, target: Target) -> Option<vivace_cache::Caches> {
     if !matches!(
         target,
-        Target::All | Target::Querier | Target::QueryFrontend
+        Target::All | Target::Replica | Target::Querier | Target::QueryFrontend
     ) {
         return None;
     }
@@ -214,16 +236,17 @@ pub async fn start(
     shard: &Shard,
     store: &Store,
     policies: &PolicyStore,
+    components: &[Store],
 ) -> Result<(RunningModule, Querier), BoxError> {
     shard.set(Module::Store, State::Starting);
     let storage = store.storage()?;
     let mut polls = None;
     if shard.id == 0 {
-        if matches!(shard.target, Target::All | Target::BlockBuilder) {
+        if shard.target == Target::All || shard.target.has(Module::BlockBuilder) {
             let folder = settings::local_blocks(&shard.config);
             vivace_block_builder::clean_folder(folder.as_ref()).await?;
         }
-        polls = Some(store.poll_blocks(&storage, policies));
+        polls = Some(store.poll_blocks(&storage, policies, components));
     } else {
         // The first shard waits for the first list.
         shard.set(Module::Store, State::Running);

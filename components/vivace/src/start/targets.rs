@@ -1,5 +1,7 @@
 //! The start sequence of each target. Modules stop in the reverse order of their start.
 
+mod replica;
+
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -31,6 +33,7 @@ pub async fn start(process: &Arc<Process>, shard: &Shard) -> Result<Vec<RunningM
     };
     match process.target {
         Target::All => sequence.all().await,
+        Target::Replica => sequence.replica().await,
         Target::Gateway => sequence.gateway().await,
         Target::Distributor => sequence.distributor().await,
         Target::SamplerGateway => sequence.sampler_gateway().await,
@@ -303,7 +306,10 @@ impl Sequence<'_> {
         let is_sampled = move |tenant: &str| policies.has_or_had(tenant);
         let frontend = (shard.target.has(Module::QueryFrontend))
             .then(|| vivace_query_frontend_io::frontend(&shard.limits, &self.sources, is_sampled));
-        let serves_peers = matches!(shard.target, Target::Querier | Target::LiveStore);
+        let serves_peers = matches!(
+            shard.target,
+            Target::Querier | Target::LiveStore | Target::Replica
+        );
         let served = Served {
             frontend: frontend.transpose()?,
             samplers: sampler::client(&process.sampling, process.cluster.as_ref()),
@@ -363,7 +369,8 @@ impl Sequence<'_> {
 
     async fn start_store(&mut self) -> Result<Querier, BoxError> {
         let (process, shard) = (self.process, self.shard);
-        Ok(self.keep(store::start(shard, &process.store, &process.policies).await?))
+        let (store, components) = (&process.store, &process.component_stores);
+        Ok(self.keep(store::start(shard, store, &process.policies, components).await?))
     }
 
     /// The ring, the topics and the receivers of a distributor or a sampler gateway.
@@ -395,7 +402,8 @@ impl Sequence<'_> {
         self.join_ring().await?;
         let querier = self.start_store().await?;
         self.wait_for_all_shards().await;
-        let workers = query_frontend::cluster_workers(shard, process.cluster()?, &process.store)?;
+        let workers =
+            query_frontend::cluster_workers(shard, process.cluster()?, &process.store, None)?;
         Ok(self.connect_queries(workers, querier))
     }
 

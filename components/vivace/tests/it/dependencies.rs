@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Of `components/vivace/src`, without `*tests.rs`.
-const MAX_BINARY_LINES: usize = 8200;
+const MAX_BINARY_LINES: usize = 8400;
 /// What is done with spans and blocks is decided below the binary, which therefore needs none of these.
 const NOT_FOR_BINARY: [&str; 6] = [
     "core/block_reader",

@@ -39,6 +39,7 @@ mod queries;
 mod readme;
 mod receivers;
 mod redaction;
+mod replicas;
 mod retention_policies;
 mod sampling;
 mod sdks;

@@ -12,6 +12,7 @@ mod flush_crashes;
 #[path = "../common/load.rs"]
 mod load;
 mod month;
+mod replicas;
 mod sampling;
 mod sampling_cluster;
 mod sampling_crashes;

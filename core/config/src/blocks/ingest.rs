@@ -94,7 +94,7 @@ block! {
         producer_max_record_size_bytes: u64 = 15_983_616;
         /// Maximum bytes of unacknowledged records before writes are rejected. The default value is treated as 64 MiB.
         producer_max_buffered_bytes: u64 = 1_073_741_824;
-        /// Compression codec of the producer. Empty means snappy.
+        /// Compression codec of the producer. Empty means lz4.
         producer_compression: ProducerCompression;
         /// Lag that a consumer aims for at start.
         #[effect(unused("consumers always read their whole backlog"))]

@@ -131,9 +131,8 @@ impl Config {
     /// components do not know the access policies.
     pub fn starts_receivers_without_credentials(&self) -> bool {
         match self.target.as_str() {
-            "all" | "gateway" => true,
             "distributor" | "sampler-gateway" => !(self.gateway.enabled && self.gateway.enforce),
-            _ => false,
+            _ => self.authenticates_clients(),
         }
     }
 }

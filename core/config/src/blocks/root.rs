@@ -25,7 +25,8 @@ use crate::types::Duration;
 block! {
     /// The whole configuration, in Tempo's order; Vivace's own blocks (`shards`, `runtime`, `ingest_log`, `explorer`, `adaptive_traces`, `gateway`) at the end.
     pub struct Config {
-        /// Component to run: `all` (monolithic mode), `distributor`, `live-store`, `block-builder`, `metrics-generator`,
+        /// Component to run: `all` (monolithic mode), `scalable-single-binary` (all components in each of three replicas),
+        /// `distributor`, `live-store`, `block-builder`, `metrics-generator`,
         /// `metrics-generator-no-local-blocks`, `querier`, `query-frontend`, `backend-scheduler`, `backend-worker`,
         /// `compactor`, `sampler-gateway`, `sampler` or `gateway`.
         target: String = "all".into();

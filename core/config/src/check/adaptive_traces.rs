@@ -75,7 +75,8 @@ fn forwards_to_itself(config: &Config) -> bool {
         own_port == port && takes_host
     };
     let receivers = config.distributor.receivers.effective();
-    matches!(config.target.as_str(), "all" | "sampler-gateway")
+    (matches!(config.target.as_str(), "all" | "sampler-gateway")
+        || config.is_scalable_single_binary())
         && matches!(
             host,
             "localhost" | "127.0.0.1" | "[::1]" | "0.0.0.0" | "[::]"

@@ -10,12 +10,14 @@ use crate::blocks::root::Config;
 use crate::blocks::server::Server;
 use crate::blocks::tenant_limits::RateStrategy;
 use crate::error::Problem;
+use crate::scalable::SCALABLE_SINGLE_BINARY;
 use crate::types::Duration;
 use crate::yaml::Mark;
 
-/// The targets of Tempo 3, those of sampling, the compactor and the gateway.
+/// The targets of Tempo 3, the scalable single binary, those of sampling, the compactor and the gateway.
 pub const TARGETS: &[&str] = &[
     "all",
+    SCALABLE_SINGLE_BINARY,
     "distributor",
     "live-store",
     "block-builder",
@@ -99,12 +101,15 @@ pub fn fatal(config: &Config) -> Vec<Problem> {
     problems
 }
 
-/// What is wrong with the target, which does not depend on anything else.
+/// What is wrong with the target, whatever else is wrong.
 pub fn target(config: &Config) -> Vec<Problem> {
     let mut found = Found::default();
     let target = config.target.as_str();
-    if target == "scalable-single-binary" {
-        let message = format!("{target} was removed in Tempo 3: use `all`, or remove the key");
+    if config.is_scalable_single_binary() && config.ingest.kafka.topic.is_empty() {
+        let message = format!(
+            "{target} needs Kafka, unlike in Tempo 2: use `all` for one process without Kafka, or set ingest.kafka.address and \
+             ingest.kafka.topic for three replicas (docs/operate/high-availability.md)"
+        );
         found.add("target", message);
     } else if !TARGETS.contains(&target) {
         let near =
@@ -126,7 +131,9 @@ fn cluster(config: &Config, found: &mut Found) {
     // These have topics of their own, and do not write to the ingest log then.
     let forwards = matches!(target, "sampler-gateway" | "sampler")
         && !config.adaptive_traces.forward.endpoint.is_empty();
-    if TARGETS.contains(&target) && !WITHOUT_KAFKA.contains(&target) && !forwards {
+    // Its missing topic is reported with the target.
+    let is_scalable = config.is_scalable_single_binary();
+    if TARGETS.contains(&target) && !WITHOUT_KAFKA.contains(&target) && !forwards && !is_scalable {
         found.add_if(
             config.ingest.kafka.topic.is_empty(),
             "ingest.kafka.topic",
@@ -144,7 +151,8 @@ fn cluster(config: &Config, found: &mut Found) {
     );
     let ring = &config.distributor.ring;
     let strategy = config.overrides.defaults.ingestion.rate_strategy;
-    if matches!(target, "distributor" | "sampler-gateway") && strategy == RateStrategy::Global {
+    let receives = is_scalable || matches!(target, "distributor" | "sampler-gateway");
+    if receives && strategy == RateStrategy::Global {
         for (name, time) in [
             ("heartbeat_period", ring.heartbeat_period),
             ("heartbeat_timeout", ring.heartbeat_timeout),

@@ -44,7 +44,7 @@ pub(super) fn gateway(config: &Config, found: &mut Found) {
             "must have an address of sampler_gateway, distributor or query_frontend",
         );
     }
-    if matches!(target, "all" | "gateway") {
+    if config.authenticates_clients() {
         periods(gateway, found);
         modes(gateway, found);
         found.add_if(

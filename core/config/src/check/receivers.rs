@@ -47,8 +47,7 @@ fn listeners(config: &Config, found: &mut Found) {
 
 /// An anonymous way in must be opened on purpose.
 fn access_policies(config: &Config, found: &mut Found) {
-    let authenticates =
-        config.gateway.enabled && matches!(config.target.as_str(), "all" | "gateway");
+    let authenticates = config.gateway.enabled && config.authenticates_clients();
     for (path, policy) in config.distributor.receivers.without_credentials() {
         found.add_if(
             authenticates && policy.is_empty(),

@@ -12,5 +12,6 @@ mod overrides;
 mod properties;
 mod reference;
 mod retention;
+mod scalable;
 mod shared;
 mod tempo2;

@@ -1,6 +1,6 @@
 //! The metrics that Tempo's block builders have (observability.md §2.3).
 
-use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
+use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{DURATION_BUCKETS, counter_vec, gauge_vec, histogram, histogram_vec};
 
 /// 64 KiB to 4 GiB.
@@ -26,13 +26,22 @@ pub struct Metrics {
     pub flushed: IntCounterVec,
     pub deduped: IntCounterVec,
     pub conflicts: IntCounter,
-    /// Under the names that a single process has for its own log.
+    /// Under the names that a single process has for its own log, unless a live store of the process sets those.
     pub consumed: IntGauge,
     pub committed: IntGauge,
+    owned: IntGaugeVec,
+    partition: String,
+}
+
+impl Drop for Metrics {
+    fn drop(&mut self) {
+        // It is missing only where builders of a simulation share the registry.
+        let _ = self.owned.remove_label_values(&[&self.partition, "Active"]);
+    }
 }
 
 impl Metrics {
-    pub fn new(partition: u32) -> Self {
+    pub fn new(partition: u32, is_beside_live_store: bool) -> Self {
         let partition = partition.to_string();
         let counter =
             |name, help| counter_vec(name, help, &["partition"]).with_label_values(&[&partition]);
@@ -46,11 +55,19 @@ impl Metrics {
             &["partition", "state"],
         );
         owned.with_label_values(&[&partition, "Active"]).set(1);
-        let consumed = gauge_vec(
-            "vivace_ingest_log_end_offset",
-            "Offset of the next record, by partition.",
-            &["partition"],
-        );
+        let (name, help, group) = match is_beside_live_store {
+            true => (
+                "vivace_block_builder_consumed_offset",
+                "Offset of the next record that the block builder consumes.",
+                "block-builder",
+            ),
+            false => (
+                "vivace_ingest_log_end_offset",
+                "Offset of the next record, by partition.",
+                "live-store",
+            ),
+        };
+        let consumed = gauge_vec(name, help, &["partition"]);
         let committed = gauge_vec(
             "vivace_ingest_log_committed_offset",
             "Committed offset, by partition and consumer group.",
@@ -58,7 +75,7 @@ impl Metrics {
         );
         Self {
             consumed: consumed.with_label_values(&[&partition]),
-            committed: committed.with_label_values(&[&partition, "live-store"]),
+            committed: committed.with_label_values(&[&partition, group]),
             fetch_seconds: seconds(
                 "tempo_block_builder_fetch_duration_seconds",
                 "Time waited for a batch of records.",
@@ -103,6 +120,8 @@ impl Metrics {
                 "vivace_block_builder_conflicts_total",
                 "Times that another block builder was found consuming the same partition.",
             ),
+            owned,
+            partition: partition.clone(),
         }
     }
 }

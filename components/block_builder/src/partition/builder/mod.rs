@@ -67,7 +67,9 @@ pub struct Builder {
 
 /// What the partitions of a shard share.
 struct Shard {
-    deps: PartitionBuilderDeps,
+    deps: Rc<PartitionBuilderDeps>,
+    /// The process is a live store of the same partitions.
+    is_beside_live_store: bool,
     /// Bytes of records in all open sections.
     buffered: Cell<u64>,
     /// Held while blocks are built: memory is planned for one section.
@@ -79,8 +81,23 @@ struct Shard {
 impl Builder {
     /// Begins to consume partitions. One shard of a process `does_upkeep` of all partitions' commits.
     pub fn start(deps: PartitionBuilderDeps, partitions: &[u32], does_upkeep: bool) -> Self {
+        Self::spawn(Rc::new(deps), partitions, does_upkeep, false)
+    }
+
+    /// The only builder of a process that is a live store too.
+    pub(super) fn beside_live_store(deps: Rc<PartitionBuilderDeps>, partition: u32) -> Self {
+        Self::spawn(deps, &[partition], true, true)
+    }
+
+    fn spawn(
+        deps: Rc<PartitionBuilderDeps>,
+        partitions: &[u32],
+        does_upkeep: bool,
+        is_beside_live_store: bool,
+    ) -> Self {
         let shard = Rc::new(Shard {
             deps,
+            is_beside_live_store,
             buffered: Cell::default(),
             building: Lock::default(),
             committing: Lock::default(),
@@ -112,7 +129,7 @@ impl Builder {
 
 /// Makes blocks of a partition until the process stops.
 async fn consume(shard: Rc<Shard>, partition: u32) {
-    let metrics = metrics::Metrics::new(partition);
+    let metrics = metrics::Metrics::new(partition, shard.is_beside_live_store);
     let mut backoff = Retrier::up_to(partition, LONGEST_PAUSE);
     let mut is_first = true;
     loop {

@@ -23,7 +23,7 @@ use super::progress::Progress;
 use super::replica::{Ended, ReplicaDeps};
 use super::routing::report_empty_log;
 use crate::blocks::COMMIT_GROUP;
-use crate::log::{LocalLog, first_original};
+use crate::log::{LocalLog, first_original, skips_backlog};
 
 /// Kafka is asked no more often.
 const PERIOD_LEAST: Duration = Duration::from_millis(100);
@@ -32,6 +32,7 @@ const COMMITS_MOST: usize = 4096;
 
 pub struct Kept {
     deps: ReplicaDeps,
+    config: Box<Config>,
     partition: TopicPartition,
     log: LocalLog,
     store: Store,
@@ -59,6 +60,7 @@ impl Kept {
         let end = owner.log.handle.end_offset(partition.number).unwrap_or(0);
         Self {
             deps: deps.clone(),
+            config: Box::new(config.clone()),
             progress: Progress::new(config, partition.number, end),
             partition,
             log: owner.log.clone(),
@@ -76,7 +78,7 @@ impl Kept {
         self.mirror.clone()
     }
 
-    /// Runs until a new generation needs records that were let go, or the copy is found damaged.
+    /// Runs until a new generation needs records that were let go, or the copy is found damaged or far behind.
     pub async fn run(&mut self) -> Ended {
         let mut backoff = Retrier::up_to(self.partition.number, PERIOD_LEAST);
         loop {
@@ -121,6 +123,9 @@ impl Kept {
                 }
             }
             if is_of_log {
+                if skips_backlog(&self.config, &self.partition, end, Some(offset)).await? {
+                    return Ok(Some(Ended::Outdated));
+                }
                 self.commits.push_back((Instant::now(), offset));
             }
         }

@@ -82,6 +82,7 @@ pub async fn open_copy(
             && !log.is_damaged()
             && let Some(checkpoints) = verify(&log, partition).await?
             && !may_lack_spans(&log, number)?
+            && !skips_backlog(config, partition, log.handle.end_offset(number)?, committed).await?
         {
             return Ok((log, checkpoints));
         }
@@ -98,6 +99,30 @@ pub async fn open_copy(
         "starting a new local copy of the Kafka partition"
     );
     Ok((log, Checkpoints::default()))
+}
+
+/// Whether a copy that ends at `end` is to be replaced, because a new one would begin behind that. A replica of `scalable-single-binary` has
+/// no memory for the spans of a long absence, and the others answer meanwhile.
+pub async fn skips_backlog(
+    config: &vivace_config::Config,
+    partition: &TopicPartition,
+    end: u64,
+    committed: Option<u64>,
+) -> Result<bool, vivace_kafka::Error> {
+    if !config.is_scalable_single_binary() || committed.is_none_or(|committed| committed <= end) {
+        return Ok(false);
+    }
+    let reach = config.live_store.complete_block_timeout.as_std();
+    let first = first_offset(partition, committed, reach).await?;
+    if end < first {
+        tracing::info!(
+            partition = partition.number,
+            from_offset = end,
+            to_offset = first,
+            "the live store is far behind; skipping records that have long been in blocks"
+        );
+    }
+    Ok(end < first)
 }
 
 /// Which spans a limit left out of a copy is known only in memory. Consuming its records again finds that out.

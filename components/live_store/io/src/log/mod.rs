@@ -12,7 +12,9 @@ use vivace_ingest_log::{Handle, LogDeps, LogService, SharedLogState};
 use vivace_ring::Placement;
 use vivace_shards::{BoxError, shard_count, shard_id};
 
-pub use self::copy::{LIMITED_GROUP, LIMITED_REACH, Stored, open_copy, remove_copies};
+pub use self::copy::{
+    LIMITED_GROUP, LIMITED_REACH, Stored, open_copy, remove_copies, skips_backlog,
+};
 pub use self::resent::first_original;
 pub use self::settings::embedded as embedded_settings;
 use crate::blocks::COMMIT_GROUP;

@@ -10,7 +10,7 @@ use vivace_metrics_generator::service::{self, CountedOffset, GROUP};
 use vivace_shards::BoxError;
 
 /// The generator knows the adaptive log's partitions by numbers from this one on. They are stored in its checkpoints.
-const FIRST_ADAPTIVE: u32 = 100_000;
+pub(super) const FIRST_ADAPTIVE: u32 = 100_000;
 const _: () = assert!(FIRST_ADAPTIVE > MAX_PARTITIONS);
 
 /// The logs of one shard of a single process.

@@ -1,6 +1,7 @@
 //! Runs the metrics generator on a shard: connects it to the log that it reads and to the queues of remote write.
 
 mod assignment;
+mod both_topics;
 mod embedded_log;
 mod leases;
 mod sinks;
@@ -27,6 +28,7 @@ use vivace_shards::{BoxError, Class, Task, shard_id, side, spawn};
 use vivace_tenants::ShardLimits;
 
 pub use self::assignment::GroupAssignment;
+use self::both_topics::BothTopics;
 pub use self::embedded_log::EmbeddedLog;
 use self::leases::Leases;
 use self::sinks::Queues;
@@ -78,7 +80,28 @@ impl GeneratorContext {
             reach: config.metrics_ingestion_time_range_slack.as_std(),
         }
     }
+
+    /// A topic of which the `wanted` partitions are counted, each while this process has its lease in `group`.
+    fn leased_log(&self, topic: InputTopic, group: String, wanted: WantedPartitions) -> TopicLog {
+        let registry = &self.config.metrics_generator.registry;
+        let leases = Leases::new(
+            topic.kafka.clone(),
+            group,
+            wanted,
+            self.instance(true),
+            registry.collection_interval.as_std(),
+        );
+        self.topic_log(topic, PartitionSource::Sampler(Box::new(leases)))
+    }
+
+    fn adaptive_log(&self, topic: InputTopic, wanted: WantedPartitions) -> TopicLog {
+        let samplers = &self.config.adaptive_traces.kafka.consumer_group;
+        self.leased_log(topic, format!("{samplers}-{GROUP}"), wanted)
+    }
 }
+
+/// Returns the partitions of a topic that this shard is to count.
+type WantedPartitions = Box<dyn Fn() -> Vec<u32>>;
 
 /// The open Kafka topic whose spans are counted.
 pub struct InputTopic {
@@ -135,16 +158,23 @@ impl RunningGenerator {
         topic: InputTopic,
         partitions: Box<dyn Fn() -> Vec<u32>>,
     ) -> Result<Self, BoxError> {
-        let samplers = &context.config.adaptive_traces.kafka.consumer_group;
-        let registry = &context.config.metrics_generator.registry;
-        let leases = Leases::new(
-            topic.kafka.clone(),
-            format!("{samplers}-{GROUP}"),
-            partitions,
-            context.instance(true),
-            registry.collection_interval.as_std(),
-        );
-        let log = context.topic_log(topic, PartitionSource::Sampler(Box::new(leases)));
+        let log = context.adaptive_log(topic, partitions);
+        Self::start(context, log, Mode::Sampler)
+    }
+
+    /// The same in a replica of `scalable-single-binary`, which also counts the `ingest` partitions while no other replica does. Their
+    /// offsets are in the group of the metrics generators, who can go on from there.
+    pub fn in_replica(
+        context: GeneratorContext,
+        adaptive: (InputTopic, WantedPartitions),
+        ingest: (InputTopic, Vec<u32>),
+    ) -> Result<Self, BoxError> {
+        let (topic, partitions) = ingest;
+        let wanted = Box::new(move || partitions.clone());
+        let log = BothTopics {
+            ingest: context.leased_log(topic, GROUP.to_owned(), wanted),
+            adaptive: context.adaptive_log(adaptive.0, adaptive.1),
+        };
         Self::start(context, log, Mode::Sampler)
     }
 

@@ -46,6 +46,8 @@ pub enum Workers {
 pub struct Others {
     /// None: jobs on blocks run in this process.
     pub queriers: Option<Arc<Joined>>,
+    /// The shards of this process, if they read the blocks in place of queriers.
+    pub shards: Option<Box<Workers>>,
     pub connections: Connections,
     pub live_stores: LiveStores,
 }
@@ -56,9 +58,17 @@ impl Workers {
         Self::Shards { shards, next }
     }
 
+    /// Those that read blocks.
+    pub(crate) fn of_blocks(&self) -> &Self {
+        match self {
+            Self::Others(others) => others.shards.as_deref().unwrap_or(self),
+            Self::Shards { .. } => self,
+        }
+    }
+
     /// How many jobs can make progress at once, at least.
     pub fn count(&self) -> usize {
-        match self {
+        match self.of_blocks() {
             Self::Shards { shards, .. } => shards.count(),
             Self::Others(others) => {
                 let queriers = others.queriers.as_ref();
@@ -75,7 +85,7 @@ impl Workers {
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        match self {
+        match self.of_blocks() {
             Self::Shards { shards, next } => {
                 let shard = next.get() % shards.count();
                 next.set((shard + 1) % shards.count());

@@ -133,7 +133,7 @@ pub async fn start_microservice(
 fn writes_ingest_topic(shard: &Shard) -> bool {
     match shard.target {
         Target::Distributor => true,
-        Target::SamplerGateway | Target::Sampler => {
+        Target::SamplerGateway | Target::Sampler | Target::Replica => {
             shard.config.adaptive_traces.forward.endpoint.is_empty()
         }
         _ => false,
@@ -163,6 +163,22 @@ pub fn watch_ingest_topic(
         move |partitions| topic::missing_partition(partitions, topic::highest_active(&rings));
     let watch = topic::watch(kafka, check, module, Arc::clone(&shard.modules));
     Ok(Some(spawn(Class::Background, watch)))
+}
+
+/// A new replica is not ready before the ring has an active partition, since it would refuse spans.
+pub fn await_active_partition(shard: &Shard, cluster: &Cluster) -> Result<Task<()>, BoxError> {
+    let (rings, health) = (
+        cluster.rings()?.clone(),
+        shard.health(Module::PartitionRing),
+    );
+    health(Some("no partition is active yet"));
+    Ok(spawn(Class::Background, async move {
+        let mut changes = rings.changes();
+        while topic::highest_active(&rings).is_none() {
+            changes.next().await;
+        }
+        health(None);
+    }))
 }
 
 /// Stops after the receivers: this distributor has no share of the limits of rates any more.

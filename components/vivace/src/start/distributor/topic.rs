@@ -36,7 +36,7 @@ pub async fn watch(
             }
             None if reported.take().is_some() => {
                 tracing::info!("the Kafka topic is usable again; the {module} is ready");
-                modules.lacks_nothing();
+                modules.lacks_nothing(module);
             }
             None => {}
         }

@@ -45,11 +45,12 @@ pub fn connect(
     queries
 }
 
-/// The queriers and live stores of a cluster.
+/// The queriers and live stores of a cluster. `shards`: those of a replica, which reads blocks itself.
 pub fn cluster_workers(
     shard: &Shard,
     cluster: &Cluster,
     store: &Store,
+    shards: Option<Workers>,
 ) -> Result<Workers, BoxError> {
     let live_stores = LiveStores::new(
         cluster.kafka().ok().cloned(),
@@ -60,6 +61,7 @@ pub fn cluster_workers(
     );
     Ok(Workers::Others(Others {
         queriers: (shard.target == Target::QueryFrontend).then(|| Arc::clone(&cluster.queriers)),
+        shards: shards.map(Box::new),
         connections: Connections::new(Class::Query, cluster.clients.queriers.clone()),
         live_stores,
     }))

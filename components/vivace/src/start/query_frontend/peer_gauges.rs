@@ -15,7 +15,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 pub async fn report_peers(target: Target, cluster: Option<Cluster>) {
     if !matches!(
         target,
-        Target::All | Target::QueryFrontend | Target::Querier
+        Target::All | Target::Replica | Target::QueryFrontend | Target::Querier
     ) {
         return;
     }
@@ -45,7 +45,8 @@ pub async fn report_peers(target: Target, cluster: Option<Cluster>) {
         let healthy = instances
             .iter()
             .filter(|one| instances.is_healthy(one, now));
-        set(healthy.count(), cluster.queriers.now().len());
+        let own = usize::from(target == Target::Replica);
+        set(healthy.count(), own + cluster.queriers.now().len());
         sleep(PERIOD).await;
     }
 }

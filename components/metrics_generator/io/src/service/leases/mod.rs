@@ -1,4 +1,5 @@
-//! Which sampler counts a partition. While `adaptive_traces.replicas` changes, two samplers are configured for it.
+//! Which sampler counts a partition. While `adaptive_traces.replicas` changes, two samplers are configured for it. The
+//! replicas of `scalable-single-binary` all want the partition of the ingest topic.
 //!
 //! The lease is in the metadata of the committed offset, so an offset and its owner change together. Kafka has no conditional commit:
 //! the last writer holds the lease, and checks that before it makes samples.
@@ -55,6 +56,9 @@ pub struct Leases {
     awaited: RefCell<BTreeMap<u32, (String, Instant)>>,
     /// From then on a lease with this name may be that of a running process, not of an earlier start.
     has_lost: Cell<bool>,
+    /// When the last check began, and the last one that got an answer.
+    attempted: Cell<Instant>,
+    confirmed: Cell<Instant>,
 }
 
 /// By partition: its commit, if it has one.
@@ -80,6 +84,8 @@ impl Leases {
             held: RefCell::default(),
             awaited: RefCell::default(),
             has_lost: Cell::new(false),
+            attempted: Cell::new(Instant::now()),
+            confirmed: Cell::new(Instant::now()),
         }
     }
 
@@ -99,7 +105,13 @@ impl Leases {
     pub async fn check(&self) -> Result<Option<FreePartitions>, Error> {
         // A failure starts the terms again: their holders may not have reached Kafka either.
         let mut awaited = self.awaited.take();
+        let began = Instant::now();
+        // After a pause of the process Kafka may not answer in time, and samples do not wait for it.
+        if began - self.attempted.replace(began) >= self.term && !self.held.take().is_empty() {
+            return Ok(None);
+        }
         let found = self.commits().await?;
+        self.confirmed.set(began);
         let mut held = self.held.borrow_mut();
         let is_lost = |partition: &u32, _: &mut CountedOffset| {
             found.get(partition).is_some_and(|one| !self.is_own(one))
@@ -108,7 +120,7 @@ impl Leases {
         if !lost.is_empty() {
             tracing::warn!(
                 partitions = ?lost.keys(),
-                "another sampler has taken over the span metrics of partitions; discarding the counts since the last collection and resuming from the committed offsets"
+                "another process has taken over the span metrics of partitions; discarding the counts since the last collection and resuming from the committed offsets"
             );
             self.has_lost.set(true);
             return Ok(None);
@@ -143,7 +155,7 @@ impl Leases {
                 tracing::info!(
                     partition,
                     holder,
-                    "another sampler generates the span metrics of a partition; waiting until it releases it"
+                    "another process generates the span metrics of a partition; waiting until it releases it"
                 );
                 Instant::now()
             }
@@ -170,7 +182,13 @@ impl Leases {
     /// Commits for partitions that are held, which renews their leases.
     pub async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), Error> {
         self.held.borrow_mut().extend(commits);
-        self.write(commits).await
+        if self.confirmed.get().elapsed() < self.term / 2 {
+            return self.write(commits).await;
+        }
+        // A late commit must not move back the offset of a process that has taken over.
+        let (found, mut own) = (self.commits().await?, commits.clone());
+        own.retain(|partition, _| found.get(partition).is_none_or(|one| self.is_own(one)));
+        self.write(&own).await
     }
 
     async fn write(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), Error> {

@@ -9,8 +9,8 @@ use vivace_config::blocks::tenant_limits::GeneratorLimits;
 use vivace_config::{Config, Resolver, TenantLimits};
 use vivace_kafka::sim::SimTopic;
 use vivace_metrics_generator::service::{
-    GeneratorEnvironment, Opened, OverridesSource, SampleSink, SampleSinks, SharedGeneratorState,
-    collect, read,
+    GeneratorEnvironment, InputLog, Opened, OverridesSource, SampleSink, SampleSinks,
+    SharedGeneratorState, collect, read,
 };
 use vivace_metrics_generator::{Sample, SampleValue};
 use vivace_model::{SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
@@ -21,6 +21,7 @@ use vivace_shards::time::{sleep, sleep_until, timeout, unix_nanos};
 use vivace_shards::{BoxError, shard_count, shard_id};
 use vivace_testkit::{for_each_seed, seeds, span_row};
 
+use super::super::both_topics::BothTopics;
 use super::super::topic_log::{PartitionSource, TopicLog};
 use super::*;
 
@@ -106,8 +107,13 @@ impl OverridesSource for Limits {
     }
 }
 
-/// Writes spans, and some of them again up to 20 s later.
-async fn write(kafka: Kafka, sent: Counts, stop: Signal) -> Result<(), BoxError> {
+/// Writes spans, and some of them again up to 20 s later. With an `ingest` topic, every fifth goes there.
+async fn write(
+    kafka: Kafka,
+    ingest: Option<Kafka>,
+    sent: Counts,
+    stop: Signal,
+) -> Result<(), BoxError> {
     let mut ends = Vec::new();
     while !stop.is_set() {
         sleep(SECOND / 2).await;
@@ -135,11 +141,35 @@ async fn write(kafka: Kafka, sent: Counts, stop: Signal) -> Result<(), BoxError>
                 is_sampled: false,
             };
             let record = record::encode(&header, &builder.finish().unwrap());
-            let partition = number as u32 % PARTITIONS;
+            let (kafka, partition) = match ingest.as_ref().filter(|_| number.is_multiple_of(5)) {
+                Some(ingest) => (ingest, 0),
+                None => (&kafka, number as u32 % PARTITIONS),
+            };
             kafka.produce(partition, TENANT, record).await?;
         }
     }
     Ok(())
+}
+
+async fn leased_log(
+    kafka: Kafka,
+    wanted: Box<dyn Fn() -> Vec<u32>>,
+    name: &str,
+) -> Result<TopicLog, BoxError> {
+    let leases = Leases::new(
+        kafka.clone(),
+        GROUP.into(),
+        wanted,
+        name.to_owned(),
+        INTERVAL,
+    );
+    Ok(TopicLog {
+        topic: Rc::new(Cell::new(kafka.open().await?)),
+        kafka,
+        source: PartitionSource::Sampler(Box::new(leases)),
+        reach: 30 * SECOND,
+        health: Rc::new(|_| {}),
+    })
 }
 
 /// One start of a sampler.
@@ -149,6 +179,8 @@ struct Sampler {
     ordinal: u32,
     replicas: u32,
     topic: SimTopic,
+    /// Of a replica of `scalable-single-binary`.
+    ingest: Option<SimTopic>,
     queue: Queue,
     shared: Rc<SharedGeneratorState>,
     stop: Signal,
@@ -170,15 +202,17 @@ impl Sampler {
                 .step_by(shard_count())
                 .collect::<Vec<_>>()
         });
-        let leases = Leases::new(kafka.clone(), GROUP.into(), wanted, name.clone(), INTERVAL);
-        let topic = kafka.open().await?;
-        let log = TopicLog {
-            kafka,
-            topic: Rc::new(Cell::new(topic)),
-            source: PartitionSource::Sampler(Box::new(leases)),
-            reach: 30 * SECOND,
-            health: Rc::new(|_| {}),
+        let adaptive = leased_log(kafka, wanted, &name).await?;
+        let Some(ingest) = self.ingest.clone() else {
+            return self.count(adaptive, name).await;
         };
+        let wanted = Box::new(|| Vec::from_iter((shard_id() == 0).then_some(0)));
+        let ingest = leased_log(Kafka::simulated(ingest), wanted, &name).await?;
+        self.count(BothTopics { ingest, adaptive }, name).await
+    }
+
+    async fn count(self, log: impl InputLog, name: String) -> Result<(), BoxError> {
+        let id = log.id();
         let mut config = Config::default();
         config.overrides.defaults.metrics_generator.processors = vec!["span-metrics-count".into()];
         let limits = Rc::new(Limits(Arc::clone(Resolver::new(&config, None).defaults())));
@@ -190,7 +224,7 @@ impl Sampler {
         let reading = read(&self.shared, shard_id(), log, common(), own, u64::MAX);
         let collecting = async {
             if shard_id() == 0 {
-                let sinks = (Arc::new(self.queue.clone()), topic.id);
+                let sinks = (Arc::new(self.queue.clone()), id);
                 collect(&self.shared, sinks, common(), limits, self.stop.clone()).await;
                 self.stopped.trigger("the collector has stopped");
             }
@@ -208,12 +242,33 @@ impl Sampler {
 struct World {
     sim: Sim,
     topic: SimTopic,
+    ingest: Option<SimTopic>,
     increases: Counts,
     /// By ordinal.
     samplers: Vec<Sampler>,
 }
 
 impl World {
+    /// With a writer that counts what it sends, and the signal that stops it.
+    fn new(seed: u64, ingest: Option<SimTopic>) -> (Self, Counts, Signal) {
+        let world = Self {
+            sim: Sim::new(seed).poll_budget(u64::MAX),
+            topic: SimTopic::new(PARTITIONS),
+            ingest: ingest.clone(),
+            increases: Counts::default(),
+            samplers: Vec::new(),
+        };
+        let (sent, stop) = (Counts::default(), Signal::new());
+        let (topic, own, told) = (world.topic.clone(), Arc::clone(&sent), stop.clone());
+        let writer = world.sim.add_process("writer", 1);
+        world.sim.start(writer, move || {
+            let kafka = Kafka::simulated(topic.clone());
+            let ingest = ingest.clone().map(Kafka::simulated);
+            write(kafka, ingest, Arc::clone(&own), told.clone())
+        });
+        (world, sent, stop)
+    }
+
     fn wait(&self, time: Duration) {
         self.sim.run_for(time).unwrap();
     }
@@ -229,6 +284,7 @@ impl World {
             ordinal,
             replicas,
             topic: self.topic.clone(),
+            ingest: self.ingest.clone(),
             queue: Queue {
                 folder,
                 increases: Arc::clone(&self.increases),
@@ -303,19 +359,7 @@ impl World {
 #[test]
 fn each_span_counts_once_while_samplers_come_and_go() {
     let outcome = for_each_seed(seeds(8), |seed| {
-        let mut world = World {
-            sim: Sim::new(seed).poll_budget(u64::MAX),
-            topic: SimTopic::new(PARTITIONS),
-            increases: Counts::default(),
-            samplers: Vec::new(),
-        };
-        let (sent, stop) = (Counts::default(), Signal::new());
-        let (topic, own, told) = (world.topic.clone(), Arc::clone(&sent), stop.clone());
-        let writer = world.sim.add_process("writer", 1);
-        world.sim.start(writer, move || {
-            let kafka = Kafka::simulated(topic.clone());
-            write(kafka, Arc::clone(&own), told.clone())
-        });
+        let (mut world, sent, stop) = World::new(seed, None);
         world.scale(2);
         for _ in 0..3 {
             world.wait(SECOND);
@@ -342,6 +386,47 @@ fn each_span_counts_once_while_samplers_come_and_go() {
             assert_eq!(commit.offset, world.topic.records(partition).len() as u64);
             assert!(commit.metadata.parse::<u64>().is_ok(), "{commit:?}");
         }
+        Ok(())
+    });
+    outcome.unwrap();
+}
+
+/// The one that counts the ingest topic is killed with its disk, paused, away for long, or restarted.
+#[test]
+fn replicas_count_each_span_of_both_topics_once() {
+    let outcome = for_each_seed(seeds(4), |seed| {
+        let ingest = SimTopic::new(1);
+        let (mut world, sent, stop) = World::new(seed, Some(ingest.clone()));
+        let holder = || {
+            let commit = &ingest.commits(GROUP)[&0];
+            let name = Lease::of(commit).unwrap().name;
+            usize::from(name.as_bytes()[name.len() - 1] - b'0')
+        };
+        world.scale(3);
+        world.wait(3 * INTERVAL);
+        let ordinal = holder();
+        let old = world.samplers[ordinal].clone();
+        world.wait_for_collection(&old);
+        match seed % 4 {
+            0 | 1 => world.sim.crash(old.process),
+            2 => world.sim.set_paused(old.process, true),
+            _ => assert!(old.stop.trigger("SIGTERM")),
+        }
+        world.wait(150 * SECOND);
+        assert_ne!(holder(), ordinal);
+        match seed % 4 {
+            0 => world.samplers[ordinal] = world.start(old.ordinal, 3, Arc::default()),
+            2 => world.sim.set_paused(old.process, false),
+            _ => world.samplers[ordinal] = world.start(old.ordinal, 3, old.queue.folder),
+        }
+        world.wait(3 * INTERVAL);
+        stop.trigger("the last span is written");
+        world.wait(4 * INTERVAL);
+        assert_eq!(*world.increases.lock().unwrap(), *sent.lock().unwrap());
+        assert_eq!(
+            ingest.commits(GROUP)[&0].offset,
+            ingest.records(0).len() as u64
+        );
         Ok(())
     });
     outcome.unwrap();
