@@ -278,6 +278,9 @@ fn a_replica_is_away_for_an_hour() -> Result {
         send_errors()?;
         world.go_on(50 * MINUTE)
     })?;
+    let objects = world.cluster.bucket.objects();
+    let is_compacted = |key: &String| key.ends_with("meta.compacted.json");
+    assert!(objects.keys().any(is_compacted), "no other has compacted");
     world.cluster.start(leader);
     replicas.wait_until_ready(LEADER)?;
     // Whatever it has forwarded is still live data then.
