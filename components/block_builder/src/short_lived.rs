@@ -1,5 +1,5 @@
-//! Tells which new blocks compaction is about to replace. They get no sidecar, which would cost half as much as the block, and the
-//! fastest compression.
+//! Tells which new blocks compaction is about to replace. They get no sidecar, which would cost half as much as the block, the
+//! fastest compression, and a layout that takes less memory in a merge.
 
 use std::collections::HashMap;
 use std::time::Duration;

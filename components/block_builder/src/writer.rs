@@ -177,6 +177,7 @@ impl ShardBlockWriter {
         }
         if self.short_lived.borrow_mut().observe(tenant, size, window) {
             (options.sidecar, options.zstd_level) = (false, SHORT_LIVED_ZSTD_LEVEL);
+            options.is_short_lived = true;
         }
         let (mut waiting, mut written) = (vec![batches], Written::default());
         while let Some(batches) = waiting.pop() {

@@ -6,6 +6,9 @@ pub const MAX_META_BYTES: usize = 1 << 20;
 /// Bytes of the largest `data.parquet` that gets no sidecar. The first read of such a file returns all of it.
 pub const SMALL_BLOCK_BYTES: u64 = 64 << 10;
 
+/// A first block of up to so many bytes does not fill a row group. If it has several, they are halves, or its meta states their texts.
+pub const HALVED_BLOCK_BYTES: u64 = 32 << 20;
+
 /// Decoded bytes of one trace in one block, beyond which block builders split it and the scheduler does not merge it. A merge takes
 /// three times as much memory, and a search holds the trace's dictionary whole.
 pub const ROW_BYTES: u64 = 48 << 20;

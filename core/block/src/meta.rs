@@ -8,7 +8,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 use crate::dedicated::DedicatedColumn;
-use crate::limits::{MAX_META_BYTES, SMALL_BLOCK_BYTES};
+use crate::limits::{HALVED_BLOCK_BYTES, MAX_META_BYTES, SMALL_BLOCK_BYTES};
 use crate::{Format, Origin, Replaces, UnknownFormat, meta_json};
 
 /// Spans that end this long after their block was written come from a clock that is wrong.
@@ -107,9 +107,11 @@ impl BlockMeta {
     }
 
     /// An estimate of the bytes of a full row group, or of its texts if these take more. The last one does not count, since it may be
-    /// nearly empty.
+    /// nearly empty, except in a first block that is cut into halves.
     pub fn row_group_bytes(&self) -> u64 {
-        let stored = self.size / u64::from(self.total_records.saturating_sub(1).max(1));
+        let is_even = self.origin.is_some() && self.size <= HALVED_BLOCK_BYTES;
+        let full = self.total_records.saturating_sub(u32::from(!is_even));
+        let stored = self.size / u64::from(full.max(1));
         stored.max(self.decoded.row_group_bytes)
     }
 

@@ -47,6 +47,21 @@ pub(crate) struct KeptColumn {
     dictionary: Option<Arc<Dictionary>>,
 }
 
+impl KeptColumn {
+    /// Whether the dictionary is decoded, so that its bytes are not needed again.
+    pub(crate) fn has_dictionary(&self) -> bool {
+        self.dictionary.is_some()
+    }
+
+    /// For the next reader. The dictionary also stays here, whatever becomes of that reader.
+    pub(crate) fn lend(&mut self) -> Self {
+        Self {
+            last: self.last.take(),
+            dictionary: self.dictionary.clone(),
+        }
+    }
+}
+
 /// The dictionary's bytes, when the offset index tells where they end.
 fn dictionary_range(group: &RowGroup, chunk: &Chunk) -> Option<Range<u64>> {
     let first = group.pages(chunk).first()?;

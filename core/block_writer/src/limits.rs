@@ -9,7 +9,14 @@ pub const PAGE_SLOTS: usize = 49_152;
 /// with a limit decodes whole pages. With `PAGE_SLOTS` blocks are 1 to 2 % smaller.
 pub const PAGE_OWNERS: usize = 16_384;
 
-/// The same in blocks of copied rows, which are kept for long and merged fewer at a time.
+/// The same in short-lived blocks, of which a merge holds up to 32.
+pub const SHORT_LIVED_PAGE_OWNERS: usize = 8192;
+
+/// Bytes of different texts from which a short-lived block has two row groups, so that a merge holds half of its dictionaries at a time.
+/// Each further row group would cost every query of the block another read.
+pub const HALVED_TEXT_BYTES: usize = 2 << 20;
+
+/// Owners of a page in blocks of copied rows, which are kept for long and merged fewer at a time.
 pub const COPIED_PAGE_OWNERS: usize = 24_576;
 
 /// The same for what a row has once: a reader finds a trace by its id with few bytes.

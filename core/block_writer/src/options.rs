@@ -31,6 +31,8 @@ pub struct Options {
     pub bloom_shard_bytes: u64,
     /// Whether the caller builds a sidecar from the finished block, unless that is small.
     pub sidecar: bool,
+    /// A merge is about to replace the block: it is laid out so that an open input takes little memory.
+    pub is_short_lived: bool,
     /// Commit that the writing program was built from, for the file's `created_by`.
     pub build: &'static str,
 }
@@ -92,6 +94,7 @@ impl Options {
             bloom_false_positive: 0.01,
             bloom_shard_bytes: 102_400,
             sidecar: true,
+            is_short_lived: false,
             build: "unknown",
         }
     }

@@ -68,6 +68,11 @@ impl<'b> Pool<'b> {
         }
     }
 
+    /// Whether all texts together have more than so many bytes.
+    pub(crate) fn exceeds(&self, bytes: usize) -> bool {
+        self.texts.iter().map(|text| text.len()).sum::<usize>() > bytes
+    }
+
     /// The number of a text that is known to be there; that of the empty one otherwise.
     pub(crate) fn find(&self, text: &str) -> Text {
         let hash = self.state.hash_one(text) as u32;

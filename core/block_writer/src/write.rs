@@ -7,7 +7,7 @@ use vivace_pause::{Pacer, Pause};
 
 use crate::column::PageEnd;
 use crate::file::{DataFile, Sums};
-use crate::limits::SPANS_PER_PAUSE;
+use crate::limits::{HALVED_TEXT_BYTES, PAGE_OWNERS, SHORT_LIVED_PAGE_OWNERS, SPANS_PER_PAUSE};
 use crate::pool::{Numbers, Pool};
 use crate::table::{Keys, Row, Tables};
 use crate::trace::{Ahead, Contexts, Gathered, Groups, Merge, Source};
@@ -49,7 +49,19 @@ pub async fn write_block(
         file: &mut file,
         tables: tables.ok_or(EncodeError::Format(options.format))?,
         pool: &pool,
+        owners: match options.is_short_lived {
+            true => SHORT_LIVED_PAGE_OWNERS,
+            false => PAGE_OWNERS,
+        },
     };
+    // Spans after which a row group ends in any case.
+    let mut half = (options.is_short_lived && pool.exceeds(HALVED_TEXT_BYTES)).then(|| {
+        views
+            .iter()
+            .map(|view| view.span_count() as u64)
+            .sum::<u64>()
+            / 2
+    });
 
     let mut traces = Ahead::new(&sources, Merge::new(&sources));
     let mut fragments = Vec::new();
@@ -101,9 +113,12 @@ pub async fn write_block(
         sums.add(gathered.spans.len(), facts.start, facts.end);
         estimate += cost;
         last = Some(id);
-        if estimate > options.row_group_bytes || texts > options.bounds.dictionary_bytes {
+        if estimate > options.row_group_bytes
+            || texts > options.bounds.dictionary_bytes
+            || half.is_some_and(|half| sums.spans + sums.duplicates >= half)
+        {
             writer.end_row_group(id, &mut pause).await?;
-            (estimate, last, earlier) = (0, None, pool.stored());
+            (estimate, last, earlier, half) = (0, None, pool.stored(), None);
         }
     }
     if let Some(last) = last {
@@ -117,6 +132,8 @@ struct Writer<'w, 'f, 'b> {
     file: &'w mut DataFile<'f>,
     tables: Tables<'b>,
     pool: &'w Pool<'b>,
+    /// Of a page.
+    owners: usize,
 }
 
 impl Writer<'_, '_, '_> {
@@ -128,6 +145,7 @@ impl Writer<'_, '_, '_> {
             pool: self.pool,
             pause,
             rows: 0,
+            owners: self.owners,
         };
         self.tables.end_row(&mut end).await
     }
@@ -138,6 +156,7 @@ impl Writer<'_, '_, '_> {
             pool: self.pool,
             pause,
             rows: 0,
+            owners: self.owners,
         };
         self.tables.end_page(&mut end).await?;
         let chunks = self.tables.take(&mut end).await?;

@@ -228,7 +228,7 @@ impl<'a> Stretch<'a> {
             return Ok(RowColumn::absent(shape, chunk));
         }
         let reader = ColumnReader::new(shape, group, chunk, self.fetched);
-        let reader = reader.going_on(std::mem::take(&mut self.kept[leaf]));
+        let reader = reader.going_on(self.kept[leaf].lend());
         let place = shape.part.group().place();
         let (slots, known) = (&self.slots[place], &mut self.known[place]);
         let mut noted = Vec::new();

@@ -139,7 +139,8 @@ impl Stretches<'_> {
         Ok(())
     }
 
-    /// A small row group is read whole, of a large one the pages of as many rows as would be one.
+    /// A small row group is read whole, of a large one the pages of as many rows as would be one, and the dictionaries that are
+    /// not decoded yet.
     async fn fetch(&mut self, group: &RowGroup, end: u32) -> Result<(), ReadError> {
         if end <= self.fetched_to {
             return Ok(());
@@ -156,8 +157,17 @@ impl Stretches<'_> {
         self.fetched_to = to.max(end);
         let rows = self.row..self.fetched_to;
         let mut pages = Vec::new();
-        for chunk in group.chunks.iter().filter(|chunk| !chunk.all_null()) {
+        let chunks = group.chunks.iter().enumerate();
+        for (leaf, chunk) in chunks.filter(|(_, chunk)| !chunk.all_null()) {
+            let before = pages.len();
             wanted(group, chunk, &rows, &mut pages);
+            // Ids are read without what is kept.
+            let is_decoded =
+                leaf != TRACE_ID && self.kept.get(leaf).is_some_and(KeptColumn::has_dictionary);
+            let first = group.pages(chunk).first();
+            if is_decoded && first.is_some_and(|page| chunk.start < page.offset) {
+                pages.remove(before);
+            }
         }
         self.fetched.fetch_only(file, self.ranges, pages).await
     }

@@ -92,6 +92,8 @@ pub(crate) struct PageEnd<'p, 'b> {
     pub(crate) pause: &'p mut Pacer,
     /// Rows of the page.
     pub(crate) rows: u32,
+    /// Spans, resources, scopes, events or links after which their page ends.
+    pub(crate) owners: usize,
 }
 
 impl<V: Values> Leaf<V> {

@@ -12,8 +12,8 @@ use super::weight::RowWeight;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
 use crate::file::{DataFile, Sums};
-use crate::limits::SPANS_PER_PAUSE;
 use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS, SPAN_BYTES};
+use crate::limits::{COPIED_PAGE_OWNERS, SPANS_PER_PAUSE};
 use crate::pool::Pool;
 use crate::table::Estimate;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
@@ -114,6 +114,7 @@ impl<'w> BlockCopier<'w> {
             pool: &self.pool,
             pause: &mut pause,
             rows: 0,
+            owners: COPIED_PAGE_OWNERS,
         };
         let (mut kept, mut added) = (0, 0);
         for group in &mut self.groups {
@@ -160,6 +161,7 @@ impl<'w> BlockCopier<'w> {
             pool: &self.pool,
             pause,
             rows: 0,
+            owners: COPIED_PAGE_OWNERS,
         };
         let mut chunks = std::mem::take(&mut self.chunks);
         if chunks.is_empty() {

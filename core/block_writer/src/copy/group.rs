@@ -14,7 +14,7 @@ use super::weight::RowWeight;
 use crate::EncodeError;
 use crate::column::{Finished, PageEnd};
 use crate::error::CopyError;
-use crate::limits::{COPIED_PAGE_OWNERS, PAGE_ROWS, PAGE_SLOTS};
+use crate::limits::{PAGE_ROWS, PAGE_SLOTS};
 
 pub(super) struct CopiedGroup {
     pub(super) group: Group,
@@ -92,7 +92,7 @@ impl CopiedGroup {
         let most = match self.group {
             Group::Row => PAGE_ROWS,
             Group::Attributes(_) => PAGE_SLOTS,
-            _ => COPIED_PAGE_OWNERS,
+            _ => end.owners,
         };
         let page = std::mem::replace(&mut self.page, Page::new(self.group.level()));
         let input = Input {

@@ -8,7 +8,7 @@ use crate::EncodeError;
 use crate::column::{
     ByteArrays, Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts, Values as _,
 };
-use crate::limits::{PAGE_BYTES, PAGE_OWNERS};
+use crate::limits::PAGE_BYTES;
 use crate::pool::Pool;
 use crate::trace::Source;
 
@@ -86,7 +86,7 @@ impl Links {
         self.attributes.end_row(end).await?;
         self.rows += 1;
         let bytes = self.trace_id.values.bytes() + self.span_id.values.bytes();
-        if self.levels.len() < PAGE_OWNERS && bytes < PAGE_BYTES {
+        if self.levels.len() < end.owners && bytes < PAGE_BYTES {
             return Ok(());
         }
         self.end_own_page(end).await

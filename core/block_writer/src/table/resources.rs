@@ -8,7 +8,7 @@ use super::estimate::Estimate;
 use super::slots::Slots;
 use crate::EncodeError;
 use crate::column::{Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::{PAGE_BYTES, PAGE_OWNERS};
+use crate::limits::PAGE_BYTES;
 use crate::pool::{Pool, Text};
 use crate::trace::{Resource, Scalar};
 
@@ -75,7 +75,7 @@ impl<'b> Resources<'b> {
     pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
-        if self.levels.len() < PAGE_OWNERS && self.slots.bytes() < PAGE_BYTES {
+        if self.levels.len() < end.owners && self.slots.bytes() < PAGE_BYTES {
             return Ok(());
         }
         self.end_own_page(end).await

@@ -5,7 +5,7 @@ use vivace_model::TraceId;
 
 use crate::EncodeError;
 use crate::column::{ByteArrays, Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::{PAGE_OWNERS, PAGE_ROWS};
+use crate::limits::PAGE_ROWS;
 use crate::pool::{Pool, Text};
 
 /// What a trace has once.
@@ -116,7 +116,7 @@ impl Rows {
             self.end_own_page(end).await?;
         }
         self.stats.rows += 1;
-        if self.stats.levels.len() >= PAGE_OWNERS {
+        if self.stats.levels.len() >= end.owners {
             self.stats.end_page(end).await?;
         }
         Ok(())

@@ -6,7 +6,6 @@ use super::attributes::Attributes;
 use super::estimate::Estimate;
 use crate::EncodeError;
 use crate::column::{Finished, Layout, Leaf, Levels, Numbers, PageEnd, Texts};
-use crate::limits::PAGE_OWNERS;
 use crate::pool::Pool;
 use crate::trace::Scope;
 
@@ -81,7 +80,7 @@ impl Scopes {
     pub(crate) async fn end_row(&mut self, end: &mut PageEnd<'_, '_>) -> Result<(), EncodeError> {
         self.attributes.end_row(end).await?;
         self.rows += 1;
-        if self.levels.len() < PAGE_OWNERS {
+        if self.levels.len() < end.owners {
             return Ok(());
         }
         self.end_own_page(end).await

@@ -12,7 +12,7 @@ use crate::EncodeError;
 use crate::column::{
     ByteArrays, Finished, Layout, Leaf, Levels, Numbered, Numbers, PageEnd, Texts,
 };
-use crate::limits::{PAGE_BYTES, PAGE_OWNERS};
+use crate::limits::PAGE_BYTES;
 use crate::pool::Pool;
 use crate::trace::{Placed, Source};
 
@@ -174,7 +174,7 @@ impl<'b> Spans<'b> {
         self.events.end_row(end).await?;
         self.links.end_row(end).await?;
         self.rows += 1;
-        if self.levels.len() < PAGE_OWNERS && self.slots.bytes() < PAGE_BYTES {
+        if self.levels.len() < end.owners && self.slots.bytes() < PAGE_BYTES {
             return Ok(());
         }
         self.end_own_page(end).await

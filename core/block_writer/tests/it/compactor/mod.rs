@@ -4,6 +4,7 @@ mod any_order;
 mod broken;
 mod common;
 mod cut;
+mod duplicates;
 mod large;
 mod left_out;
 #[path = "../../../../block_reader/tests/it/support/mod.rs"]

@@ -7,14 +7,19 @@ use std::ops::Range;
 use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_block::Format;
-use vivace_block_reader::{OpenBlock, Ranges};
+use vivace_block::schema::Column;
+use vivace_block_reader::{OpenBlock, Part, Ranges};
+use vivace_block_writer::Options;
 use vivace_block_writer::limits::ROW_GROUP_SPANS;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 use vivace_pause::{block_on, never};
 
-use crate::compactor::common::{leaves, merged, written_block};
+use crate::common::{batch, options, write};
+use crate::compactor::common::{Block, leaves, merged, written_block};
 use crate::compactor::support::random::Random;
 use crate::compactor::support::{Memory, load};
+use crate::pages::plain_span;
+use crate::support::{Any, Span};
 
 /// Every `step`th span from one on.
 fn some(batch: &SpanBatch, from: usize, step: usize) -> SpanBatch {
@@ -82,6 +87,41 @@ fn a_block_with_a_small_share_is_fetched_page_by_page() {
     let ((whole, at_once), (paged, most)) = (read(1), read(100));
     assert!(whole == paged);
     assert!(most < at_once, "{most} of {at_once} bytes");
+}
+
+#[test]
+fn short_lived_blocks_have_two_row_groups_if_their_texts_are_many_and_merge_like_others() {
+    let texts = |seed: u64| {
+        let span = |number: u64| Span {
+            attributes: vec![("text".into(), Any::String(format!("{number:02000}")))],
+            ..plain_span(number)
+        };
+        let spans: Vec<_> = (0..1200).map(|number| span(2 * number + seed)).collect();
+        batch(&spans)
+    };
+    let batches = [texts(0), texts(1), load::batch(5, 9_000)];
+    let written = |is_short_lived| {
+        let options = Options {
+            is_short_lived,
+            ..options(Format::VParquet5)
+        };
+        let block = |batch| write(std::slice::from_ref(batch), &options);
+        (batches.each_ref().map(block)).map(|(built, data)| (built.meta, data))
+    };
+    let (usual, short_lived) = (written(false), written(true));
+    // The rows of each row group, and the pages of its span ids.
+    let layout = |(meta, data): &Block| -> Vec<(u32, usize)> {
+        let block = block_on(OpenBlock::open(meta, data)).unwrap();
+        let leaf = block.find(Part::Column(Column::SpanId)).unwrap();
+        let groups = block.row_groups().iter();
+        (groups.map(|group| (group.rows, group.pages(&group.chunks[leaf]).len()))).collect()
+    };
+    assert_eq!(layout(&usual[0]), [(1200, 1)]);
+    assert_eq!(layout(&short_lived[0]), [(600, 1), (600, 1)]);
+    assert_eq!(layout(&usual[2]), [(750, 1)]);
+    assert_eq!(layout(&short_lived[2]), [(750, 2)]);
+    let merge = |blocks: &[Block]| merged(blocks, &HashSet::new()).unwrap().0;
+    assert!(leaves(&merge(&usual)) == leaves(&merge(&short_lived)));
 }
 
 #[test]
