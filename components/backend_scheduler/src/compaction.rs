@@ -91,7 +91,7 @@ mod tests {
         for (tenant, count) in [("a", 1000), ("b", 3), ("c", 3)] {
             let selection = BlockSelection {
                 jobs: (0..count).map(job).collect(),
-                backlog: Backlog::default(),
+                ..BlockSelection::default()
             };
             plans.set(&tenant.into(), selection);
         }

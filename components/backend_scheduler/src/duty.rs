@@ -1,18 +1,21 @@
 //! What the instance with the lease does beside answering workers.
 
+mod duplicates;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use futures_util::future::{join, join5, select};
+use futures_util::future::{join3, join5, select};
 use uuid::Uuid;
 use vivace_limits::Backoff;
 use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::{interval, sleep};
 use vivace_shards::{breathe, side};
 
+use self::duplicates::Comparer;
 use crate::deps::CompactionOverrides;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, SHARDS, Stage, Task, nanos};
@@ -22,7 +25,9 @@ use crate::limits::{
     RETRY_FIRST, RETRY_MOST,
 };
 use crate::redaction::batch::AWAITS_LOG;
-use crate::selection::{Arrivals, BlockSelection, CompactionRules, select as select_blocks};
+use crate::selection::{
+    Arrivals, BlockSelection, CompactionRules, Comparisons, select as select_blocks,
+};
 use crate::work_list::Trouble;
 
 /// By tenant. None before the first plan, whose blocks count as old.
@@ -46,11 +51,11 @@ impl Inner {
         }
         self.open();
         let settings = &self.config.settings;
-        let arrivals = KnownArrivals::default();
+        let (arrivals, comparer) = (KnownArrivals::default(), Comparer::new(self));
         let plans = self.repeat(
             settings.provider.compaction.min_cycle_interval,
             async || {
-                while !self.plan(&arrivals).await {
+                while !self.plan(&arrivals, &comparer).await {
                     sleep(RETRY_FIRST).await;
                 }
             },
@@ -85,8 +90,12 @@ impl Inner {
                 while self.indexer.round().await {}
             },
         );
+        let comparisons = self.repeat(
+            settings.provider.compaction.min_cycle_interval,
+            async || while comparer.round().await {},
+        );
         let jobs = join5(plans, redactions, tidying, tenants, compactors);
-        let work = std::pin::pin!(join(jobs, indexes));
+        let work = std::pin::pin!(join3(jobs, indexes, comparisons));
         let lists = std::pin::pin!(self.write_lists(held));
         // The first has no end.
         let _raced = select(work, lists).await;
@@ -131,18 +140,21 @@ impl Inner {
     }
 
     /// Chooses what to compact, tenant by tenant. False: blocks are not listed yet.
-    async fn plan(&self, arrivals: &KnownArrivals) -> bool {
+    async fn plan(&self, arrivals: &KnownArrivals, comparer: &Comparer<'_>) -> bool {
         let Some(tenants) = self.note_tenants() else {
             return false;
         };
         for gone in self.state.borrow_mut().plans.keep(&tenants) {
             self.metrics.forget(&gone);
         }
+        comparer.keep(&tenants);
         let mut found = false;
         let (mut before, mut known) = (arrivals.take(), BTreeMap::new());
         for tenant in &tenants {
             let of_tenant = (before.as_mut()).map(|all| all.remove(tenant).unwrap_or_default());
-            let (selection, of_tenant) = self.choose(tenant, of_tenant).await;
+            let chosen = self.choose(tenant, of_tenant, comparer.comparisons(tenant));
+            let (mut selection, of_tenant) = chosen.await;
+            comparer.set_due(tenant, std::mem::take(&mut selection.uncompared));
             known.insert(Arc::clone(tenant), of_tenant);
             let has_jobs = !selection.jobs.is_empty();
             found |= has_jobs;
@@ -156,24 +168,37 @@ impl Inner {
             breathe().await;
         }
         arrivals.set(Some(known));
+        comparer.measure();
         if !found {
             self.metrics.empty_cycles.inc();
         }
         true
     }
 
-    async fn choose(&self, tenant: &str, arrivals: Option<Arrivals>) -> (BlockSelection, Arrivals) {
+    fn rules(&self, tenant: &str) -> CompactionRules {
+        let limits = CompactionOverrides::of(&self.deps.limits, tenant);
+        let at = DateTime::<Utc>::from_timestamp_nanos(now());
+        let rules = CompactionRules::new(&self.config.settings, limits, self.config.patience, at);
+        match now() < self.state.borrow().narrow_until {
+            true => rules.narrow(),
+            false => rules,
+        }
+    }
+
+    async fn choose(
+        &self,
+        tenant: &str,
+        arrivals: Option<Arrivals>,
+        comparisons: Comparisons,
+    ) -> (BlockSelection, Arrivals) {
         let limits = CompactionOverrides::of(&self.deps.limits, tenant);
         if limits.compaction_disabled || self.state.borrow().batches.applies_to(tenant) {
             return (BlockSelection::default(), arrivals.unwrap_or_default());
         }
         let settings = &self.config.settings;
-        let is_narrow = now() < self.state.borrow().narrow_until;
-        let now = DateTime::<Utc>::from_timestamp_nanos(now());
-        let mut rules = CompactionRules::new(settings, limits, self.config.patience, now);
-        if is_narrow {
-            rules = rules.narrow();
-        }
+        let mut rules = self.rules(tenant);
+        rules.comparisons = comparisons;
+        let now = rules.now;
         let live = self.deps.blocklist.for_queries(tenant).live;
         let taken = self.state.borrow().jobs.taken(tenant);
         let is_short = live.len() <= BLOCKS_IN_PLACE;

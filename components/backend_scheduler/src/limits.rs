@@ -30,6 +30,27 @@ pub const NEW_BLOCKS_IDLE: Duration = Duration::from_secs(45);
 /// 65 s at the latest.
 pub const LATE_BLOCKS_IDLE: Duration = Duration::from_secs(75);
 
+/// A merged block of so many bytes is final, in a window that gets so many bytes of blocks a second: about 3,000 spans/s. At lower
+/// rates further merges cost little.
+pub const FINAL_BYTES: u64 = 64 << 20;
+pub const FINAL_BYTES_A_SECOND: u64 = 256 << 10;
+
+/// Final blocks of a tenant for each hour, beyond which they are merged again: 86,000 in 14 days.
+pub const FINAL_BLOCKS_AN_HOUR: u64 = 256;
+
+/// Blocks that are compared at once, and as many of their neighbours.
+pub const COMPARED_BLOCKS: usize = 32;
+
+/// Hashes of spans that a comparison holds, at 8 bytes each, and its memory besides.
+pub const COMPARED_SPANS: usize = 2 << 20;
+pub const COMPARISON_BYTES: u64 = 32 << 20;
+
+/// While so many pairs of a tenant's blocks wait for their merge, no more are looked for.
+pub const DUPLICATE_PAIRS: usize = 256;
+
+/// A block that could not be read is left out of comparisons for so long.
+pub const UNREADABLE_PAUSE: Duration = Duration::from_secs(3600);
+
 /// No wide merges are planned for so long after a worker that can't do them has asked for a job.
 pub const NARROW_WORKER_LASTS: Duration = Duration::from_secs(10 * 60);
 

@@ -95,7 +95,7 @@ mod tests {
         let ended = Sim::new(1).run(|| async {
             let slots = |ingests| MergeSlots::new(4, ingests);
             assert_eq!(starts(slots(true), LARGE, 10).await, [0, 0, 10, 10]);
-            assert_eq!(starts(slots(true), LARGE, 999).await, [0, 0, 60, 60]);
+            assert_eq!(starts(slots(true), LARGE, 999).await, [0, 0, 300, 300]);
             assert_eq!(starts(slots(true), LARGE - 1, 10).await, [0; 4]);
             assert_eq!(starts(slots(false), LARGE, 10).await, [0; 4]);
             Ok(())

@@ -11,6 +11,7 @@ use futures_util::future::try_join_all;
 use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Replaces};
+use vivace_block_reader::limits::REQUEST_BYTES;
 use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::compactor::{Input, merge, output_id, output_options};
 use vivace_block_writer::{Built, Sink};
@@ -21,6 +22,7 @@ use vivace_storage::{Storage, Upload};
 
 use crate::admission::{input_bytes, merge_bytes, room};
 use crate::error::Error;
+use crate::limits::FILE_READ_BYTES;
 use crate::worker::Worker;
 
 impl Worker {
@@ -181,6 +183,18 @@ impl<'a> File<'a> {
 
 #[async_trait(?Send)]
 impl Ranges for File<'_> {
+    fn request_bytes(&self) -> u64 {
+        match self.storage.is_local() {
+            true => FILE_READ_BYTES,
+            false => REQUEST_BYTES,
+        }
+    }
+
+    async fn read_many(&self, ranges: &[Range<u64>]) -> io::Result<Vec<Bytes>> {
+        let read = self.storage.get_ranges(&self.key, ranges).await;
+        read.map_err(io::Error::other)
+    }
+
     async fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.storage
             .get_range(&self.key, range)

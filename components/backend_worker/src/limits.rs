@@ -35,8 +35,12 @@ pub const MERGE_MOST_BYTES: u64 = 336 << 20;
 /// Merges with at most so many bytes of inputs need no slot.
 pub const SMALL_MERGE_BYTES: u64 = 8 << 20;
 
-/// After this wait a merge runs without a slot, so that a very long merge does not stop all other jobs.
-pub const SLOT_TIMEOUT: Duration = Duration::from_secs(60);
+/// After this wait a merge runs without a slot, so that a very long merge does not stop all other jobs. Beside ingestion at
+/// full speed an ordinary merge can take a minute, and must not let a second one in.
+pub const SLOT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// What a read of a local file costs, in bytes that could be read in its place.
+pub const FILE_READ_BYTES: u64 = 16 << 10;
 
 /// How long a job waits for memory before it takes it all the same, and the pause between two tries.
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);

@@ -1,11 +1,15 @@
 //! Cuts the blocks of a place into jobs.
 
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use uuid::Uuid;
+use vivace_block::BlockMeta;
 use vivace_block::limits::ROW_BYTES;
 
-use super::member::{Member, Place};
-use super::{BlockSelection, CompactionCandidate, CompactionRules, wide};
+use super::member::{Classes, Member, Place};
+use super::{BlockSelection, CompactionCandidate, CompactionRules, SkipReason, finality, wide};
 use crate::limits::{LARGEST_SHARE, NARROW_BLOCKS, TEXT_ROW_GROUPS, WIDE_ROW_GROUP_BYTES};
 use crate::status::Backlog;
 
@@ -16,6 +20,7 @@ pub(super) struct Jobs<'r> {
     settled: i64,
     found: Vec<(Urgency, CompactionCandidate)>,
     backlog: Backlog,
+    uncompared: Vec<Arc<BlockMeta>>,
 }
 
 /// The last 24 hours first, there the lowest level, then the newest.
@@ -42,11 +47,60 @@ impl<'r> Jobs<'r> {
             settled: now.saturating_sub(patience),
             found: Vec::new(),
             backlog: Backlog::default(),
+            uncompared: Vec::new(),
         }
     }
 
-    /// `is_quiet`: no job of this place is under way.
-    pub(super) fn choose(&mut self, place: Place, mut members: Vec<Member<'_>>, is_quiet: bool) {
+    /// Makes a job of each group of blocks that have duplicates of each other, however their sizes differ. Returns their ids.
+    pub(super) fn join_duplicates<'a>(
+        &mut self,
+        blocks: &'a [Arc<BlockMeta>],
+        taken: &HashMap<Uuid, SkipReason>,
+        classes: &mut Classes<'a>,
+    ) -> HashSet<Uuid> {
+        let rules = self.rules;
+        let pairs = &rules.comparisons.pairs;
+        let named: HashSet<Uuid> = pairs.iter().flatten().copied().collect();
+        let mut free = HashMap::new();
+        for meta in blocks.iter().filter(|meta| named.contains(&meta.block_id)) {
+            if let (Some(place), None) = (Place::of(meta, rules), taken.get(&meta.block_id)) {
+                free.insert(meta.block_id, (place, Member::new(meta, classes.of(meta))));
+            }
+        }
+        let mut joined = HashSet::new();
+        for [first, _] in pairs {
+            let Some((place, member)) = free.remove(first) else {
+                continue;
+            };
+            let (mut run, mut next) = (Run::default(), 0);
+            run.add(member);
+            while let Some(id) = run.members.get(next).map(|one| one.meta.block_id) {
+                for other in pairs.iter().filter(|pair| pair.contains(&id)).flatten() {
+                    if let Some(&(_, member)) = free.get(other)
+                        && run.has_room(&member, rules)
+                    {
+                        run.add(member);
+                        free.remove(other);
+                    }
+                }
+                next += 1;
+            }
+            if run.members.len() > 1 {
+                joined.extend(run.members.iter().map(|one| one.meta.block_id));
+                self.add(place, &run);
+            }
+        }
+        joined
+    }
+
+    /// `is_quiet`: no job of this place is under way. `is_fast`: its rate is high enough for final blocks.
+    pub(super) fn choose(
+        &mut self,
+        place: Place,
+        mut members: Vec<Member<'_>>,
+        is_quiet: bool,
+        is_fast: bool,
+    ) {
         if members.len() < self.least() || self.rules.blocks.1 < self.least() {
             return;
         }
@@ -59,8 +113,14 @@ impl<'r> Jobs<'r> {
             let id = one.meta.block_id;
             (one.level, one.class, one.source, one.offset, one.end, id)
         });
+        let is_final = |one: &mut Member<'_>| is_fast && finality::is_large_merge(one.meta);
+        let mut finals: Vec<_> = members.extract_if(.., is_final).collect();
+        if let Some(excess) = finality::excess(finals.len(), self.rules) {
+            let lowest = finals.iter().take(excess).copied().collect();
+            self.full(place, lowest, |one| (one.level, one.class, None));
+        }
         let mut rest = if self.rules.is_wide {
-            self.wide(place, &members, is_backfill)
+            self.wide(place, &members, is_backfill, is_fast)
         } else {
             let mut rest = self.full(place, members, |one| (one.level, one.class, one.source));
             rest.sort_unstable_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
@@ -77,6 +137,23 @@ impl<'r> Jobs<'r> {
             rest.sort_unstable_by_key(|one| (one.meta.size, one.end, one.meta.block_id));
             self.leftovers(place, &rest);
         }
+        if self.found.len() == before && !finals.is_empty() {
+            finals.extend(rest);
+            self.note_uncompared(finals);
+        }
+    }
+
+    /// For the blocks that a window keeps. If no two fit into a job, they are what it would keep without final blocks, as the windows
+    /// of earlier releases do.
+    fn note_uncompared(&mut self, mut members: Vec<Member<'_>>) {
+        members.sort_unstable_by_key(|one| one.meta.total_objects);
+        if !matches!(members[..], [least, next, ..] if fit(least, next, self.rules)) {
+            return;
+        }
+        let compared = &self.rules.comparisons.compared;
+        members.retain(|one| !compared.contains(&one.meta.block_id));
+        members.sort_unstable_by_key(|one| (one.end, one.meta.block_id));
+        (self.uncompared).extend(members.iter().map(|one| Arc::clone(one.meta)));
     }
 
     /// Fewer blocks are no job.
@@ -113,14 +190,23 @@ impl<'r> Jobs<'r> {
         place: Place,
         members: &[Member<'a>],
         is_backfill: bool,
+        is_fast: bool,
     ) -> Vec<Member<'a>> {
         let mut rest = Vec::new();
-        for alike in members.chunk_by(|a, b| (a.level, a.class) == (b.level, b.class)) {
-            if !wide::is_due(alike, is_backfill, self.rules) {
+        for level in members.chunk_by(|a, b| (a.level, a.class) == (b.level, b.class)) {
+            let mut alike = Vec::new();
+            for partition in level.chunk_by(|a, b| a.source == b.source) {
+                if is_fast && wide::is_busy(partition, is_backfill, self.rules) {
+                    rest.extend(self.full(place, partition.to_vec(), |_| (0, 0, None)));
+                } else {
+                    alike.extend_from_slice(partition);
+                }
+            }
+            if !wide::is_due(&alike, is_backfill, self.rules) {
                 rest.extend(alike);
                 continue;
             }
-            for batch in wide::batches(alike, self.rules) {
+            for batch in wide::batches(&alike, self.rules) {
                 let mut run = Run::default();
                 for member in batch {
                     if !run.has_room(member, self.rules) {
@@ -158,6 +244,11 @@ impl<'r> Jobs<'r> {
             rest.extend(run.members);
             return rest;
         }
+        self.add(place, &run);
+        rest
+    }
+
+    fn add(&mut self, place: Place, run: &Run<'_>) {
         let members = &run.members;
         let oldest = members.iter().map(|one| one.meta.retention_start()).min();
         let age = oldest.and_then(|end| (self.rules.now - end).to_std().ok());
@@ -175,7 +266,6 @@ impl<'r> Jobs<'r> {
         };
         let urgency = (is_old, level.unwrap_or(0), place.age);
         self.found.push((urgency, candidate));
-        rest
     }
 
     pub(super) fn finish(mut self) -> BlockSelection {
@@ -183,8 +273,16 @@ impl<'r> Jobs<'r> {
         BlockSelection {
             jobs: self.found.into_iter().map(|(_, job)| job).collect(),
             backlog: self.backlog,
+            uncompared: self.uncompared,
         }
     }
+}
+
+/// Whether the limits of a job allow for both blocks.
+pub(super) fn fit(one: Member<'_>, other: Member<'_>, rules: &CompactionRules) -> bool {
+    let mut run = Run::default();
+    run.add(one);
+    run.has_room(&other, rules)
 }
 
 impl<'a> Run<'a> {

@@ -66,7 +66,7 @@ impl<'a> Classes<'a> {
 /// A block that may be chosen.
 #[derive(Clone, Copy)]
 pub(super) struct Member<'a> {
-    pub meta: &'a BlockMeta,
+    pub meta: &'a Arc<BlockMeta>,
     pub level: u32,
     pub class: u32,
     /// Log and partition that it was made of, if it says so.
@@ -90,7 +90,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    pub(super) fn new(meta: &'a BlockMeta, class: u32) -> Self {
+    pub(super) fn new(meta: &'a Arc<BlockMeta>, class: u32) -> Self {
         let origin = meta.origin.as_ref();
         let end = meta.retention_start();
         let beyond = if end.timestamp() > 0 {

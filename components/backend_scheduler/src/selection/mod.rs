@@ -7,9 +7,11 @@
 //! 2. When nothing new comes to the window and none of its jobs is under way, what is left over, of whatever level, small blocks first:
 //!    those of equal formats and dedicated columns, then any.
 //!
-//! So a busy window ends as one block, and each byte is written about as often as the window has levels.
+//! So a busy window ends as one block, and each byte is written about as often as the window has levels. At high rates that
+//! would be three times, so there a large merged block is final (`finality.rs`).
 
 mod arrivals;
+mod finality;
 mod job;
 mod member;
 mod rules;
@@ -26,6 +28,8 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 
 pub use self::arrivals::Arrivals;
+use self::finality::Rate;
+pub use self::finality::{Comparisons, may_join};
 use self::job::Jobs;
 use self::member::{Classes, Member, Place};
 use crate::status::Backlog;
@@ -40,6 +44,8 @@ pub struct CompactionRules {
     pub blocks: (usize, usize),
     /// Blocks accumulate, and many are merged at once: less write amplification.
     pub is_wide: bool,
+    /// At high rates a large merged block is not merged again, unless it has duplicates.
+    pub has_final_blocks: bool,
     /// New blocks stop accumulating when the newest ended so long ago.
     pub idle: Duration,
     /// Most traces of a job's blocks.
@@ -52,6 +58,8 @@ pub struct CompactionRules {
     pub patience: Duration,
     /// A window that is past its `patience` accumulates again while blocks keep arriving.
     pub arrivals: Arrivals,
+    /// What is known about duplicates in final blocks.
+    pub comparisons: Comparisons,
 }
 
 /// Why a block is not to be chosen.
@@ -79,6 +87,8 @@ pub struct BlockSelection {
     pub jobs: Vec<CompactionCandidate>,
     /// The blocks of all jobs.
     pub backlog: Backlog,
+    /// Blocks that would be merged if none were final, and that have not been compared with their neighbours. By window and end.
+    pub uncompared: Vec<Arc<BlockMeta>>,
 }
 
 /// Chooses among a tenant's live blocks. A hundred thousand take some hundredths of a second.
@@ -89,14 +99,19 @@ pub fn select(
 ) -> BlockSelection {
     let mut classes = Classes::default();
     let mut places: BTreeMap<Place, Vec<Member<'_>>> = BTreeMap::new();
+    let mut rates: BTreeMap<Place, Rate> = BTreeMap::new();
     let mut under_way: Vec<Place> = Vec::new();
+    let mut jobs = Jobs::new(rules);
+    let joined = jobs.join_duplicates(blocks, taken, &mut classes);
     for meta in blocks {
         let Some(place) = Place::of(meta, rules) else {
             continue;
         };
+        rates.entry(place).or_default().add(meta);
         match taken.get(&meta.block_id) {
             Some(SkipReason::UnderWay) => under_way.push(place),
             Some(SkipReason::LeftAlone) => {}
+            None if joined.contains(&meta.block_id) => under_way.push(place),
             None => {
                 let member = Member::new(meta, classes.of(meta));
                 places.entry(place).or_default().push(member);
@@ -104,10 +119,10 @@ pub fn select(
         }
     }
     under_way.sort_unstable();
-    let mut jobs = Jobs::new(rules);
     for (place, members) in places {
         let is_quiet = under_way.binary_search(&place).is_err();
-        jobs.choose(place, members, is_quiet);
+        let is_fast = rates.get(&place).is_some_and(|rate| rate.is_high(rules));
+        jobs.choose(place, members, is_quiet, is_fast);
     }
     jobs.finish()
 }

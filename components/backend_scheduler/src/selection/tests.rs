@@ -1,3 +1,5 @@
+mod finality;
+
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
@@ -19,12 +21,14 @@ fn rules(now: i64) -> CompactionRules {
         window: Duration::from_secs(3600),
         blocks: (2, 4),
         is_wide: false,
+        has_final_blocks: false,
         idle: Duration::ZERO,
         max_objects: 6_000_000,
         max_bytes: 100 << 30,
         max_level: 0,
         patience: Duration::ZERO,
         arrivals: Arrivals::default(),
+        comparisons: Comparisons::default(),
     }
 }
 

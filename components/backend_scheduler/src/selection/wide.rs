@@ -2,7 +2,9 @@
 
 use super::CompactionRules;
 use super::member::Member;
-use crate::limits::{LATE_BLOCKS_IDLE, NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES};
+use crate::limits::{
+    FINAL_BYTES, LATE_BLOCKS_IDLE, NARROW_BLOCKS, NEW_BLOCKS_WAIT, WIDE_ROW_GROUP_BYTES,
+};
 
 /// Whether a block has just arrived among those of a window.
 pub(super) fn are_arriving(members: &[Member<'_>], rules: &CompactionRules) -> bool {
@@ -18,6 +20,24 @@ pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &Compaction
         || sum(alike, |one| one.meta.total_objects) > rules.max_objects
         || sum(alike, |one| one.meta.size) > rules.max_bytes;
     let are_new = alike.len() >= NARROW_BLOCKS && alike.iter().all(|one| one.level == 0);
+    is_full || (are_new && !may_wait(alike, is_backfill, rules))
+}
+
+/// Whether the blocks of one partition accumulate until they alone fill a job. Its output is final then, and traces that a section
+/// has cut stay split only at the borders of jobs.
+pub(super) fn is_busy(
+    partition: &[Member<'_>],
+    is_backfill: bool,
+    rules: &CompactionRules,
+) -> bool {
+    let average = sum(partition, |one| one.meta.size) / partition.len().max(1) as u64;
+    (partition.iter()).all(|one| one.level == 0 && one.source.is_some())
+        && average.saturating_mul(width(partition, rules) as u64) >= FINAL_BYTES
+        && may_wait(partition, is_backfill, rules)
+}
+
+/// No block has waited long, and more are coming.
+fn may_wait(blocks: &[Member<'_>], is_backfill: bool, rules: &CompactionRules) -> bool {
     let age = |one: &Member<'_>| match is_backfill {
         true => rules.now - rules.arrivals.of(one.meta),
         false => rules.now - one.meta.retention_start(),
@@ -25,8 +45,7 @@ pub(super) fn is_due(alike: &[Member<'_>], is_backfill: bool, rules: &Compaction
     let has_waited = |one| age(one).to_std().is_ok_and(|age| age >= NEW_BLOCKS_WAIT);
     // An end far in the future does not tell when the block was written.
     let is_recent = |one| age(one).abs().to_std().is_ok_and(|age| age < rules.idle);
-    let has_paused = !is_backfill && !alike.iter().any(is_recent);
-    is_full || (are_new && (alike.iter().any(has_waited) || has_paused))
+    !blocks.iter().any(has_waited) && (is_backfill || blocks.iter().any(is_recent))
 }
 
 /// Divides blocks that are sorted by partition. Those of one partition share traces: they stay together if they fit into a job, and are

@@ -25,6 +25,7 @@ use vivace_storage::{Blocklist, Storage};
 use vivace_tenants::ShardLimits;
 
 use self::plan::{Coverage, Job, TENANT_BLOCKS};
+pub(crate) use self::write::Data;
 use self::write::{Failure, Writing, run_traces, store_error};
 use crate::deps::CompactionOverrides;
 

@@ -155,8 +155,7 @@ impl Writing<'_> {
                     shared.borrow_mut()[(number % PARTS) as usize].push(entry);
                 }
             };
-            let key = block_object(tenant, meta.block_id, BlockObject::Data);
-            let data = Data { storage, key };
+            let data = Data::new(storage, tenant, meta.block_id);
             let read = read_trace_ids(meta, &data, breathe, &found).await;
             (meta.block_id, read)
         });
@@ -297,9 +296,16 @@ impl Reader<'_> {
 }
 
 /// `data.parquet` of a block.
-struct Data<'a> {
+pub(crate) struct Data<'a> {
     storage: &'a Storage,
     key: String,
+}
+
+impl<'a> Data<'a> {
+    pub fn new(storage: &'a Storage, tenant: &str, block: Uuid) -> Self {
+        let key = block_object(tenant, block, BlockObject::Data);
+        Self { storage, key }
+    }
 }
 
 #[async_trait(?Send)]

@@ -3,6 +3,7 @@
 mod common;
 mod compactors;
 mod crashes;
+mod duplicates;
 mod duties;
 mod tempo;
 mod trace_index;

@@ -32,6 +32,8 @@ impl Runner {
             let rules = CompactionRules {
                 // There is no later round to wait for.
                 idle: Duration::ZERO,
+                // Nobody compares final blocks here, so only a merge removes their duplicates.
+                has_final_blocks: false,
                 ..CompactionRules::new(settings, limits, PATIENCE, now)
             };
             let live = self.worker.context.blocklist.for_queries(tenant).live;

@@ -53,6 +53,7 @@ block! {
         min_input_blocks: u32 = 2;
         /// Maximum number of input blocks of a compaction job; a job starts as soon as there are that many. If unset, new blocks
         /// accumulate for up to 10 minutes and up to 32 are merged at once, or 4 while workers of Tempo or of older releases ask for jobs.
+        /// At high rates, large merged blocks are then final.
         max_input_blocks: Option<u32>;
         /// Blocks at this compaction level are not compacted again. 0 means no limit.
         max_compaction_level: u32;
