@@ -24,6 +24,8 @@ pub enum Message {
         received_unix_nano: u64,
         skip_metrics_generation: bool,
         is_sampled: bool,
+        /// How long it may wait to share a sync with others.
+        patience: std::time::Duration,
         reply: Reply<Result<Pushed, PushError>>,
     },
     /// Find a page of a trace among some `records` of this shard, once it has those that are `known`.

@@ -33,6 +33,7 @@ impl PartitionSink for ShardPartitions {
                 received_unix_nano: push.received_unix_nano,
                 skip_metrics_generation: push.skip_metrics_generation,
                 is_sampled: push.is_sampled,
+                patience: push.patience,
                 reply,
             });
         async move {

@@ -285,6 +285,7 @@ impl Owner {
                 received_unix_nano,
                 skip_metrics_generation,
                 is_sampled,
+                patience,
                 reply,
             } => {
                 let header = Header {
@@ -295,7 +296,9 @@ impl Owner {
                     is_sampled: false,
                 };
                 spawn(Class::Ingest, async move {
-                    let outcome = owner.push(partition, header, batch, is_sampled).await;
+                    let outcome = owner
+                        .push(partition, header, batch, is_sampled, patience)
+                        .await;
                     // A client that has gone does not want to know.
                     let _ = reply.send(outcome);
                 })
@@ -374,6 +377,7 @@ impl Owner {
         header: Header,
         batch: SpanBatch,
         is_sampled: bool,
+        patience: Duration,
     ) -> Result<Pushed, PushError> {
         let admission = match is_sampled {
             true => self.store.admit_sampled(&header.tenant, &batch, None),
@@ -414,7 +418,7 @@ impl Owner {
         let waiting = self.under_way.add(header.tenant.into(), &batch);
         self.log
             .handle
-            .append(partition, record)
+            .append_patiently(partition, record, patience)
             .await
             .map_err(|error| push_error(&error))?;
         drop(waiting);
