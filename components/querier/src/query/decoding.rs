@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn the_oldest_chunk_is_next_and_one_that_is_gone_is_skipped() {
-        on_a_shard(async |all| {
+        on_a_shard(|all| async move {
             let [gone, old, young, first] = [(); 4].map(|()| all.add());
             let current = || all.current.get().map(|(number, _)| number);
             first.take_turn().await;
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_turn_that_is_never_given_up_ends() {
-        on_a_shard(async |all| {
+        on_a_shard(|all| async move {
             let (stuck, other, began) = (all.add(), all.add(), Instant::now());
             stuck.take_turn().await;
             other.take_turn().await;
