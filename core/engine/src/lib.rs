@@ -10,6 +10,7 @@ mod pipeline;
 mod required;
 mod result;
 mod root;
+mod summary;
 mod tags;
 mod value;
 
@@ -22,4 +23,5 @@ pub use order::{Order, SortPosition};
 pub use pipeline::{Matches, Met, Part, Plan, Scope, Spanset, find};
 pub use required::{Needle, Required};
 pub use result::{SpanResult, SpanSetResult, TraceResult};
+pub use summary::{BatchSummary, BatchSummaryBuilder, SummaryLookup};
 pub use tags::{FoundTags, Tag, number_tag, tag_filters, tag_names, tag_values, text_tag};

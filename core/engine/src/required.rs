@@ -10,7 +10,7 @@ use vivace_traceql::Intrinsic;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Needle {
     Text(Arc<[u8]>),
-    /// Also stands for the double with the same value.
+    /// Also stands for the double with the same value, and for the status or kind with this code.
     Int(i64),
     /// No integer has this value.
     Float(f64),
@@ -24,6 +24,8 @@ pub enum Required {
     Column(Column),
     /// The column has this value, on its own or as an element of an array.
     Value(Column, Needle),
+    /// The column has a number from the first to the second, once it is rounded to a double.
+    Between(Column, f64, f64),
     /// True if empty.
     All(Vec<Required>),
     /// False if empty.
@@ -65,7 +67,7 @@ impl Required {
                 let id = u128::from_str_radix(std::str::from_utf8(text).ok()?, 16).ok()?;
                 Some(Vec::from([TraceId(id.to_be_bytes())]))
             }
-            Self::Column(_) | Self::Value(..) => None,
+            Self::Column(_) | Self::Value(..) | Self::Between(..) => None,
             Self::All(parts) => parts.iter().find_map(Self::trace_ids),
             Self::Any(parts) => {
                 let ids: Option<Vec<_>> = parts.iter().map(Self::trace_ids).collect();

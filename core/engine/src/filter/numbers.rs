@@ -135,6 +135,15 @@ impl Numbers {
         }
     }
 
+    /// Doubles between which all of them lie once they are rounded. None: they are all others, or there are none.
+    pub fn bounds(&self) -> Option<(f64, f64)> {
+        let ints = (self.ints.0 <= self.ints.1).then_some((self.ints.0 as f64, self.ints.1 as f64));
+        let floats = (self.floats.0 <= self.floats.1).then_some(self.floats);
+        let both = ints.into_iter().chain(floats);
+        let bounds = both.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
+        bounds.filter(|_| !self.are_others)
+    }
+
     /// Whether -1 is the greatest integer among them.
     pub fn end_below_0(&self) -> bool {
         !self.are_others && self.ints.0 <= -1 && self.ints.1 == -1

@@ -1,6 +1,6 @@
 //! The values and columns that a filter needs.
 
-use vivace_columns::Column;
+use vivace_columns::{Column, kind, status};
 use vivace_traceql::{Compare, Field};
 
 use super::compile::{Filter, Node};
@@ -42,7 +42,12 @@ impl Node {
                 Some(needles) => Required::any(needles.iter().map(|needle| {
                     in_any_column(field, |column| Required::Value(column, needle.clone()))
                 })),
-                None => in_any_column(field, Required::Column),
+                None => match bounds(test).filter(|_| outcome) {
+                    Some((least, greatest)) => {
+                        in_any_column(field, |column| Required::Between(column, least, greatest))
+                    }
+                    None => in_any_column(field, Required::Column),
+                },
             },
             Self::Truthy(field) => in_any_column(field, Required::Column),
             Self::Exists(field) if outcome => in_any_column(field, Required::Column),
@@ -72,7 +77,13 @@ fn in_any_column(field: &Field, required: impl Fn(Column) -> Required) -> Requir
 /// All values that pass a test. None: they can't be listed.
 fn needles(test: &Test) -> Option<Vec<Needle>> {
     let text = |bytes: &[u8]| Needle::Text(bytes.into());
+    let code = |is: &dyn Fn(u64) -> bool| {
+        let code = (0..=u8::MAX).find(|code| is(u64::from(*code)))?;
+        Some(Vec::from([Needle::Int(code.into())]))
+    };
     match (test.op, &test.literal) {
+        (Compare::Equal, Literal::Status(one)) => code(&|bits| status(bits) == *one),
+        (Compare::Equal, Literal::Kind(one)) => code(&|bits| kind(bits) == *one),
         (Compare::Equal, Literal::Text(one)) => Some(Vec::from([text(one.as_bytes())])),
         (Compare::Equal, Literal::Texts(set)) => {
             let mut texts: Vec<&[u8]> = set.iter().map(|one| one.as_bytes()).collect();
@@ -88,6 +99,14 @@ fn needles(test: &Test) -> Option<Vec<Needle>> {
                 Some(texts.iter().map(|one| text(one)).collect())
             }
         },
+        _ => None,
+    }
+}
+
+/// The least and the greatest number that passes a test. None: it is no test of a range.
+fn bounds(test: &Test) -> Option<(f64, f64)> {
+    match &test.literal {
+        Literal::Numbers(numbers) => numbers.bounds(),
         _ => None,
     }
 }

@@ -16,6 +16,7 @@ mod properties;
 mod queries;
 mod required;
 mod size;
+mod summary;
 mod tags;
 mod tree;
 mod value;

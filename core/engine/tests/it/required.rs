@@ -19,6 +19,7 @@ fn is_needle(cells: &Cells, (kind, bits): (CellKind, u64), needle: &Needle) -> b
         (CellKind::String, Needle::Text(text)) => cells.strings.get(bits) == &**text,
         (CellKind::SpanId, Needle::Text(text)) => format!("{bits:016x}").as_bytes() == &**text,
         (CellKind::Int | CellKind::Duration, Needle::Int(int)) => bits.cast_signed() == *int,
+        (CellKind::Status | CellKind::Kind, Needle::Int(code)) => bits.cast_signed() == *code,
         (CellKind::Float, Needle::Int(int)) => {
             int_with_float(*int, float).is_some_and(|o| o.is_eq())
         }
@@ -28,22 +29,35 @@ fn is_needle(cells: &Cells, (kind, bits): (CellKind, u64), needle: &Needle) -> b
     }
 }
 
+fn number((kind, bits): (CellKind, u64)) -> Option<f64> {
+    match kind {
+        CellKind::Int | CellKind::Duration => Some(bits.cast_signed() as f64),
+        CellKind::Float => Some(f64::from_bits(bits)),
+        _ => None,
+    }
+}
+
 /// What an index without false positives says.
-fn holds(required: &Required, chunk: &mut dyn Chunk) -> bool {
-    let (column, needle) = match required {
+pub fn holds(required: &Required, chunk: &mut dyn Chunk) -> bool {
+    let column = match required {
         Required::All(parts) => return parts.iter().all(|part| holds(part, chunk)),
         Required::Any(parts) => return parts.iter().any(|part| holds(part, chunk)),
-        Required::Column(column) => (column, None),
-        Required::Value(column, needle) => (column, Some(needle)),
+        Required::Column(column) | Required::Value(column, _) | Required::Between(column, ..) => {
+            column
+        }
     };
     block_on(chunk.load(std::slice::from_ref(column), None)).unwrap();
     let cells = chunk.cells(column).unwrap();
     (0..cells.len()).any(|cell| {
         let (kind, bits) = (cells.kind(cell), cells.bits[cell]);
         let mut values = elements_of(kind, cells.array(bits)).chain([(kind, bits)]);
-        needle.map_or(kind != CellKind::Nil, |needle| {
-            values.any(|value| is_needle(cells, value, needle))
-        })
+        match required {
+            Required::Value(_, needle) => values.any(|value| is_needle(cells, value, needle)),
+            Required::Between(_, least, greatest) => {
+                (values.filter_map(number)).any(|value| (*least..=*greatest).contains(&value))
+            }
+            _ => kind != CellKind::Nil,
+        }
     })
 }
 

@@ -46,8 +46,11 @@ impl Formula {
     fn new(required: &Required, terms: &mut Vec<Term>) -> Option<Self> {
         let term = match required {
             // Every span has its intrinsics, and most chunks have events.
-            Required::Column(Column::Intrinsic(_)) => return None,
-            Required::Column(column) => Key::of_column(column)?.present(),
+            Required::Column(Column::Intrinsic(_))
+            | Required::Between(Column::Intrinsic(_), ..) => return None,
+            Required::Column(column) | Required::Between(column, ..) => {
+                Key::of_column(column)?.present()
+            }
             Required::Value(column, needle) => Key::of_column(column)?.needle(needle),
             Required::All(parts) => {
                 let parts = parts.iter().filter_map(|part| Self::new(part, terms));
