@@ -36,13 +36,39 @@ impl SpanBatch {
         &self.bytes
     }
 
+    /// The same batch, which keeps something alive for as long as it or a clone exists: the charge for its memory.
+    pub fn with_owner(self, owner: impl Send + 'static) -> Self {
+        struct Owned<T> {
+            bytes: Bytes,
+            _owner: T,
+        }
+        impl<T> AsRef<[u8]> for Owned<T> {
+            fn as_ref(&self) -> &[u8] {
+                &self.bytes
+            }
+        }
+        let bytes = Bytes::from_owner(Owned {
+            bytes: self.bytes,
+            _owner: owner,
+        });
+        Self { bytes }
+    }
+
     /// For reading. Finding the columns costs a little: keep the view while reading one batch.
-    #[allow(unsafe_code, reason = "flatbuffers access without verifying again")]
     pub fn view(&self) -> View<'_> {
+        View::new(&self.table())
+    }
+
+    /// Cheaper than making a view for it.
+    pub fn span_count(&self) -> usize {
+        self.table().start_unix_nano().len()
+    }
+
+    #[allow(unsafe_code, reason = "flatbuffers access without verifying again")]
+    fn table(&self) -> fb::SpanBatch<'_> {
         // SAFETY: `bytes` passed the flatbuffers verifier (in `verify`), or were written by the flatbuffers builder
         // as this very table (`from_builder`), and are immutable since.
-        let table = unsafe { fb::root_as_span_batch_unchecked(&self.bytes) };
-        View::new(&table)
+        unsafe { fb::root_as_span_batch_unchecked(&self.bytes) }
     }
 }
 

@@ -93,11 +93,15 @@ impl<'b> BatchChunk<'b> {
             return;
         }
         let view = &self.view;
-        if self.facts.is_none() {
+        let is_time = |column: &&Column| matches!(column, Column::TraceStart | Column::TraceEnd);
+        let mut times = Vec::new();
+        if self.facts.is_none() && columns.iter().all(is_time) {
+            times = traces::times(view, &mut self.pause).await;
+        } else if self.facts.is_none() {
             let doubles = doubles_of(&mut self.doubles, view, &mut self.pause).await;
             self.facts = Some(traces::facts(view, doubles, &mut self.pause).await);
         }
-        let facts = self.facts.as_deref().unwrap_or_default();
+        let facts = self.facts.as_deref().unwrap_or(&times);
         for column in columns {
             let cells = intrinsics::of_traces(facts, &self.strings, column);
             self.pause.after(cells.len()).await;

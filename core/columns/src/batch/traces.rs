@@ -112,6 +112,31 @@ pub(super) async fn facts(
     all
 }
 
+/// The same without the roots, which take much longer. Duplicates have the times of their originals.
+pub(super) async fn times(view: &View<'_>, pause: &mut Pacer) -> Vec<TraceFacts> {
+    let (starts, durations) = (view.start_unix_nanos(), view.duration_nanos());
+    let ends = view.trace_starts().iter().skip(1);
+    let (mut all, mut first) = (Vec::with_capacity(view.trace_count()), 0);
+    for end in ends.map(|end| end as usize).chain([view.span_count()]) {
+        let mut facts = TraceFacts::default();
+        (first..end).for_each(|row| facts.add_times(starts.get(row), durations.get(row)));
+        all.push(facts);
+        pause.after(end - first).await;
+        first = end;
+    }
+    all
+}
+
+impl TraceFacts {
+    #[inline]
+    fn add_times(&mut self, start: u64, duration: u64) {
+        if self.start == 0 || (start != 0 && start < self.start) {
+            self.start = start;
+        }
+        self.end = self.end.max(start.saturating_add(duration));
+    }
+}
+
 fn facts_of(
     view: &View<'_>,
     id: TraceId,
@@ -125,11 +150,7 @@ fn facts_of(
     let mut root = None;
     let mut shared = SharedIds::default();
     for row in doubles.without(rows.clone()) {
-        let start = starts.get(row);
-        if facts.start == 0 || (start != 0 && start < facts.start) {
-            facts.start = start;
-        }
-        facts.end = facts.end.max(start.saturating_add(durations.get(row)));
+        facts.add_times(starts.get(row), durations.get(row));
         let (id_of_span, parent) = (ids.get(row), parents.get(row));
         // Some clients name a span that has no parent as its own.
         let is_root = parent == [0; 8]
