@@ -30,5 +30,5 @@ pub use corruption::{CorruptRange, CorruptionReport};
 pub use discard::discard;
 pub use error::Error;
 pub use handle::{Handle, LogDeps, LogService, Tail};
-pub use reader::{IngestLogReader, LogEntry, RecordPosition};
+pub use reader::{Hold, IngestLogReader, LogEntry, RecordPosition};
 pub use shared::SharedLogState;

@@ -36,6 +36,11 @@ pub struct LogEntry {
     pub written_unix_nano: u64,
 }
 
+/// Keeps records in the log while it exists, unless they are to be erased or appends need their room.
+pub struct Hold {
+    _from: Rc<u64>,
+}
+
 /// Reads a partition from an offset on; see [`crate::Handle::read`].
 ///
 /// Damaged ranges are skipped and reported once a second reading has found them the same, and
@@ -64,6 +69,22 @@ impl IngestLogReader {
         IngestLogReader {
             chunk_bytes: INDEX_STRIDE_BYTES as usize,
             ..IngestLogReader::new(partition, from)
+        }
+    }
+
+    /// For records of about so many bytes: it reads little more than that at a time.
+    pub fn expecting(self, bytes: u64) -> IngestLogReader {
+        let bytes = bytes.saturating_add(INDEX_STRIDE_BYTES);
+        IngestLogReader {
+            chunk_bytes: bytes.min(READ_CHUNK_BYTES as u64) as usize,
+            ..self
+        }
+    }
+
+    /// Asks retention to keep the records from the next one on.
+    pub fn hold(&self) -> Hold {
+        Hold {
+            _from: self.partition.hold(self.next),
         }
     }
 

@@ -52,6 +52,8 @@ pub(crate) struct Partition {
     prepare: Event,
     /// The first record that somebody wants to read, if there is room for it.
     kept_from: Cell<u64>,
+    /// The first offsets of holds.
+    holds: RefCell<Vec<std::rc::Weak<u64>>>,
     groups: RefCell<Committed>,
     groups_file: RefCell<Option<File>>,
     committing: Lock,
@@ -119,6 +121,7 @@ impl Partition {
             spare_changed: Event::default(),
             prepare: Event::default(),
             kept_from: Cell::default(),
+            holds: RefCell::default(),
             groups: RefCell::default(),
             groups_file: RefCell::default(),
             committing: Lock::default(),

@@ -1,6 +1,8 @@
 //! Deleting the oldest segments: by age and by size of the log, held back by consumer groups that
 //! pin it, up to a hard limit. The newest segment always stays.
 
+use std::rc::Rc;
+
 use vivace_shards::disk;
 use vivace_shards::time::{sleep, unix_nanos};
 
@@ -23,6 +25,19 @@ impl Partition {
         let deleted = self.retain_alone().await;
         self.retaining.set(false);
         deleted
+    }
+
+    /// See [`crate::Hold`].
+    pub(crate) fn hold(&self, from: u64) -> Rc<u64> {
+        let (hold, mut holds) = (Rc::new(from), self.holds.borrow_mut());
+        holds.retain(|other| other.strong_count() > 0);
+        holds.push(Rc::downgrade(&hold));
+        hold
+    }
+
+    fn is_held_below(&self, offset: u64) -> bool {
+        let holds = self.holds.borrow();
+        (holds.iter()).any(|hold| hold.upgrade().is_some_and(|from| *from < offset))
     }
 
     async fn retain_alone(&self) -> Result<usize, Error> {
@@ -109,6 +124,9 @@ impl Partition {
         }
         if is_stale {
             return Ok(Some("erased"));
+        }
+        if self.is_held_below(next_base) && !self.lacks_room() {
+            return Ok(None);
         }
         if over(self.config.retention_bytes) {
             return Ok(Some("bytes"));

@@ -85,6 +85,38 @@ fn retention_deletes_whole_segments() {
 }
 
 #[test]
+fn a_hold_keeps_records_until_it_ends_or_they_are_erased() {
+    let dir = temp();
+    let path = dir.path().to_path_buf();
+    on_shards(1, move || {
+        let config = Config {
+            retention_bytes: 1,
+            retention_interval: Duration::from_secs(3600),
+            pin_groups: vec!["blocks".into()],
+            ..config(&path)
+        };
+        async move {
+            let handle = start(&config).await.expect("start");
+            // 8 to a segment.
+            append_some(&handle, 0, 0..50, 2_000).await;
+            let hold = |from| handle.read(0, from).expect("a reader").hold();
+            let (first, _second) = (hold(10), hold(20));
+            handle.commit(0, "blocks", 44).await.expect("commit");
+            let left_from = async || {
+                handle.retain().await.expect("retention");
+                handle.start_offset(0).unwrap()
+            };
+            assert_eq!(left_from().await, 8);
+            drop(first);
+            assert_eq!(left_from().await, 16);
+            handle.erase();
+            assert_eq!(left_from().await, 40);
+            handle.close().await;
+        }
+    });
+}
+
+#[test]
 fn a_segment_that_is_not_needed_becomes_the_next_one() {
     use std::os::unix::fs::MetadataExt;
     let dir = temp();
