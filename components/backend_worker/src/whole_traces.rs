@@ -9,9 +9,8 @@ use vivace_engine::Dedicated;
 use vivace_messages::Message;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Cost, TraceSet};
-use vivace_querier::{FoundMemory, Overlap, TenantView};
+use vivace_querier::{FoundMemory, Overlap, TenantView, runs};
 use vivace_shards::BoxError;
-use vivace_shards::memory::Charge;
 use vivace_shards::time::sleep;
 
 use crate::retain::{age, now};
@@ -36,7 +35,6 @@ pub(crate) struct WholeTraces {
     /// All sources that these may be in.
     sources: TenantView,
     _memory: FoundMemory,
-    _charges: Vec<Charge>,
 }
 
 impl Worker {
@@ -47,7 +45,7 @@ impl Worker {
         block: &Arc<BlockMeta>,
         reach: Duration,
     ) -> Result<WholeTraces, BoxError> {
-        let (sources, charges) = self.sources(&tenant, block, reach).await?;
+        let sources = self.sources(&tenant, block, reach).await?;
         let mut cost = Cost::default();
         let all = self.querier.block_ids(&tenant, block, &mut cost).await?;
         let (mut apart, mut memory) = (TraceSet::default(), FoundMemory::default());
@@ -83,7 +81,6 @@ impl Worker {
             split_traces: apart,
             sources,
             _memory: memory,
-            _charges: charges,
         })
     }
 
@@ -93,12 +90,12 @@ impl Worker {
         tenant: &Arc<str>,
         block: &Arc<BlockMeta>,
         reach: Duration,
-    ) -> Result<(TenantView, Vec<Charge>), BoxError> {
+    ) -> Result<TenantView, BoxError> {
         let is_recent = age(now(), block) <= reach;
         let mut lists = 1;
         loop {
             let listed = self.querier.countable(tenant)?;
-            let (live, charges) = match is_recent {
+            let live = match is_recent {
                 false => Default::default(),
                 true => match self.live(tenant, &listed.commits).await {
                     Ok(live) => live,
@@ -122,7 +119,7 @@ impl Worker {
                 live,
                 blocks: std::iter::once(block).chain(others).cloned().collect(),
             };
-            return Ok((view, charges));
+            return Ok(view);
         }
     }
 
@@ -131,7 +128,7 @@ impl Worker {
         &self,
         tenant: &Arc<str>,
         commits: &Arc<Commits>,
-    ) -> Result<(Arc<[SpanBatch]>, Vec<Charge>), BoxError> {
+    ) -> Result<Arc<[SpanBatch]>, BoxError> {
         let shards = self.shards.as_ref().ok_or(
             "the block is too recent: its traces may have more spans in live data, which only a running server can read",
         )?;
@@ -143,12 +140,11 @@ impl Worker {
             });
             async move { Ok::<_, BoxError>(taken.await??) }
         });
-        let (mut batches, mut charges) = (Vec::new(), Vec::new());
-        for snapshot in try_join_all(asked).await? {
-            batches.extend(snapshot.batches.into_iter().map(|one| one.batch));
-            charges.extend(snapshot.charges);
+        let (snapshots, mut batches) = (try_join_all(asked).await?, Vec::new());
+        for live in snapshots.iter().flat_map(|snapshot| &snapshot.runs) {
+            batches.extend(runs::read(live).await?.into_iter().map(|(_, batch)| batch));
         }
-        Ok((batches.into(), charges))
+        Ok(batches.into())
     }
 
     /// Returns the traces that match a query, each judged with all of its spans.

@@ -12,6 +12,7 @@ mod once;
 mod partition;
 mod queue;
 mod replay;
+mod runs;
 mod shared;
 mod snapshot;
 mod state;
@@ -23,9 +24,10 @@ pub use config::Config;
 pub use loan::Loan;
 pub use replay::{RecordSource, Replayed};
 pub use shared::{DiscardReason, SharedLiveState};
+pub use snapshot::LogCheck;
 pub use store::{HeldRecord, RecordReader, Store};
 pub use tracker::{Ages, TraceLimits};
-pub use vivace_messages::{LiveBatch, LiveStoreError as Error, Snapshot};
+pub use vivace_messages::{LiveStoreError as Error, RunRecord, Snapshot};
 pub use vivace_shards::BoxError;
 
 #[cfg(test)]

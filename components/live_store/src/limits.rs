@@ -1,5 +1,7 @@
 //! Every maximum of the live-store in one place. Those that depend on the machine are fields of [`crate::Config`].
 
+use std::time::Duration;
+
 /// Traces that are remembered because spans of them were left out, in the process; the oldest make room.
 pub const CUT_TRACES: usize = 10_000;
 
@@ -24,6 +26,22 @@ pub const LENT_PART: (u64, u64) = (3, 4);
 
 /// Records read back from the log at once for one lookup.
 pub const READS_AT_ONCE: usize = 8;
+
+/// Records of a query are read in one pass over the log if at most so many others lie between them, of about so many bytes.
+pub const READ_GAP_RECORDS: u64 = 32;
+pub const READ_GAP_BYTES: u64 = 128 << 10;
+
+/// A run ends with the record that reaches either. A job has one run in memory at a time.
+pub const RUN_BYTES: u64 = 1 << 20;
+pub const RUN_RECORDS: usize = 2048;
+
+/// The summaries of runs take at most one in so many bytes of what the index may take.
+pub const SUMMARY_SHARE: u64 = 2;
+
+/// How long the summary of a run is kept after its last query, and how long if their share is full. In a cluster, queries find a run
+/// in blocks after about five minutes, but it is released much later.
+pub const SUMMARY_IDLE: Duration = Duration::from_secs(6 * 60);
+pub const SUMMARY_IDLE_IF_FULL: Duration = Duration::from_secs(20);
 
 /// Index entries dropped, or tenants swept, between two breaths.
 pub const WORK_PER_BREATH: usize = 1024;

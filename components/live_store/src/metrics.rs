@@ -16,6 +16,7 @@ pub(crate) struct Metrics {
     pub index_bytes: IntGauge,
     pub resident_bytes: IntGauge,
     pub batches: IntGauge,
+    pub summary_bytes: IntGauge,
     pub inspected: IntCounterVec,
     pub read_back: prometheus::IntCounter,
     pub held_back_seconds: prometheus::Counter,
@@ -73,6 +74,10 @@ impl Metrics {
                 "vivace_live_store_batches",
                 "Queryable batches, in memory or in the ingest log.",
             ),
+            summary_bytes: gauge(
+                "vivace_live_store_summary_bytes",
+                "Size of the summaries that let queries skip batches, in bytes.",
+            ),
             inspected: metrics::counter_vec(
                 "tempo_live_store_query_inspected_bytes_total",
                 "Bytes inspected by queries.",
@@ -80,7 +85,7 @@ impl Metrics {
             ),
             read_back: counter(
                 "vivace_live_store_read_back_total",
-                "Records read back from the log for lookups.",
+                "Records read back from the log for lookups and queries.",
             ),
         }
     }

@@ -3,6 +3,7 @@
 use std::hash::BuildHasher;
 
 use vivace_boxed::boxed;
+use vivace_messages::RunRecord;
 use vivace_model::{SpanBatch, View};
 use vivace_querier::dedup::{BatchOrigin, BatchToCheck, Stored, without_rows};
 
@@ -11,8 +12,8 @@ use crate::limits::BATCHES_PER_BREATH;
 use crate::store::Store;
 
 impl Store {
-    /// Leaves out of a tenant's batches the spans that repeat others. These are batches with their offsets, ascending: all that are live, or
-    /// all of a section that is about to become a block. Batches of which nothing is left are not in the answer.
+    /// Leaves out of a tenant's batches the spans that repeat others. These are batches with their offsets, ascending: all of a section
+    /// that is about to become a block. Batches of which nothing is left are not in the answer.
     ///
     /// # Errors
     /// [`Error::Moved`] if the batches have been in blocks for so long that nobody knows any more: take live data anew.
@@ -24,8 +25,34 @@ impl Store {
         batches: Vec<(u64, SpanBatch)>,
         stored: &dyn Stored,
     ) -> Result<Vec<(u64, SpanBatch)>, Error> {
+        self.find_copies(tenant, partition, &batches, stored)
+            .await?;
+        let copies = self.copies(partition, &batches)?;
+        Ok(without_rows(batches, copies).await)
+    }
+
+    /// How many of a tenant's records, these ascending, have been looked at.
+    pub(crate) fn checked(&self, tenant: &str, partition: u32, records: &[RunRecord]) -> usize {
+        let (key, state) = (
+            self.inner.hasher.hash_one(tenant),
+            self.inner.state.borrow(),
+        );
+        state.partitions.get(&partition).map_or(0, |partition| {
+            let first_live = partition.first_live();
+            records.partition_point(|one| partition.seen.is_known(key, one.offset, first_live))
+        })
+    }
+
+    /// Looks at those of a tenant's batches that are new. All of its earlier ones must have been looked at.
+    pub(crate) async fn find_copies(
+        &self,
+        tenant: &str,
+        partition: u32,
+        batches: &[(u64, SpanBatch)],
+        stored: &dyn Stored,
+    ) -> Result<(), Error> {
         let key = self.inner.hasher.hash_one(tenant);
-        while let Some((first, known_from)) = self.first_new(key, partition, &batches) {
+        while let Some((first, known_from)) = self.first_new(key, partition, batches) {
             let place = BatchOrigin {
                 tenant,
                 partition,
@@ -45,8 +72,7 @@ impl Store {
                 }
             }
         }
-        let copies = self.copies(partition, &batches)?;
-        Ok(without_rows(batches, copies).await)
+        Ok(())
     }
 
     /// Looks at a batch that has just come. What is in blocks only is new.

@@ -68,6 +68,11 @@ impl Partition {
             .map(|resident| &resident.batch)
     }
 
+    /// The same for the batch with an offset.
+    pub fn resident_at(&self, offset: u64) -> Option<&SpanBatch> {
+        self.resident(self.numbers(offset..offset + 1).next()?)
+    }
+
     /// The numbers of the batches with these offsets. Offsets ascend, so that both ends are found by halving.
     pub fn numbers(&self, offsets: Range<u64>) -> Range<u64> {
         let first_from = |offset: u64| {
@@ -88,10 +93,11 @@ impl Partition {
         self.resident.front().map(|resident| resident.arrival)
     }
 
-    /// Gives up the bytes of the oldest batch in memory; returns how many they were.
-    pub fn evict_oldest(&mut self) -> Option<u64> {
+    /// Gives up the bytes of the oldest batch in memory; returns it, and how many they were.
+    pub fn evict_oldest(&mut self) -> Option<(Batch, u64)> {
+        let batch = *(self.batches).get(self.batches.next() - self.resident.len() as u64)?;
         let resident = self.resident.pop_front()?;
-        Some(resident.batch.as_bytes().len() as u64)
+        Some((batch, resident.batch.as_bytes().len() as u64))
     }
 
     /// Drops the oldest batch if its offset is below `offset`. Returns it, and the bytes that this freed.
@@ -101,7 +107,7 @@ impl Partition {
             return None;
         }
         let freed = if self.resident.len() as u64 == self.batches.len() {
-            self.evict_oldest()
+            self.evict_oldest().map(|(_, bytes)| bytes)
         } else {
             None
         };

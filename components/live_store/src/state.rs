@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::limits::{DISCARD_LINES_PER_SECOND, LENT_PART, MAX_INDEX_ENTRIES};
 use crate::partition::{Batch, Partition};
+use crate::runs::Runs;
 use crate::shared::{SharedLiveState, TenantShared};
 use crate::tracker::Tracker;
 use hashbrown::HashMap;
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use vivace_limits::Throttle;
+use vivace_messages::RunRecord;
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 use vivace_shards::memory::{self, Charge, Kind};
 
@@ -20,11 +22,22 @@ pub(crate) struct Tenant {
     pub tracker: Tracker,
     /// Batches that lookups reach.
     pub batches: u64,
+    /// The same batches for queries, by partition.
+    pub runs: Vec<Runs>,
     /// When the tracker was last swept, in the tracker's milliseconds.
     pub swept_at: u32,
 }
 
 impl Tenant {
+    fn runs_in(&mut self, partition: u32) -> &mut Runs {
+        let known = self.runs.iter().position(|own| own.partition == partition);
+        let at = known.unwrap_or_else(|| {
+            self.runs.push(Runs::new(partition));
+            self.runs.len() - 1
+        });
+        &mut self.runs[at]
+    }
+
     /// Runs `change` on the tracker and tells the other shards how the numbers of live traces and bytes changed.
     pub fn track<T>(&mut self, change: impl FnOnce(&mut Tracker) -> T) -> T {
         let before = (
@@ -88,6 +101,13 @@ impl State {
         self.by_name.get(name).copied()
     }
 
+    /// A tenant's runs in a partition, and that partition. None: the tenant has no data here.
+    pub fn runs(&mut self, tenant: &str, partition: u32) -> Option<(&mut Runs, &Partition)> {
+        let number = self.find_tenant(tenant)?;
+        let tenant = self.tenants.get_mut(number as usize)?.as_mut()?;
+        Some((tenant.runs_in(partition), self.partitions.get(&partition)?))
+    }
+
     /// The tenant's number on this shard. With `must`, a tenant beyond the maximum is taken in all the same, uncounted.
     pub fn tenant(
         &mut self,
@@ -108,6 +128,7 @@ impl State {
             shared,
             tracker: Tracker::default(),
             batches: 0,
+            runs: Vec::new(),
             swept_at: 0,
         };
         let number = match self.free_tenants.pop() {
@@ -163,12 +184,18 @@ impl State {
     pub fn evict_oldest(&mut self) -> bool {
         let oldest = self
             .partitions
-            .values_mut()
-            .filter_map(|p| p.oldest_resident().map(|arrival| (arrival, p)));
-        let Some((_, partition)) = oldest.min_by_key(|(arrival, _)| *arrival) else {
+            .iter_mut()
+            .filter_map(|(id, p)| p.oldest_resident().map(|arrival| (arrival, *id, p)));
+        let oldest = oldest.min_by_key(|(arrival, ..)| *arrival);
+        let Some((id, (batch, bytes))) =
+            oldest.and_then(|(_, id, p)| Some((id, p.evict_oldest()?)))
+        else {
             return false;
         };
-        self.live_bytes -= partition.evict_oldest().unwrap_or(0);
+        self.live_bytes -= bytes;
+        if let Some(Some(tenant)) = self.tenants.get_mut(batch.tenant as usize) {
+            tenant.runs_in(id).evicted(batch.offset);
+        }
         true
     }
 
@@ -208,6 +235,12 @@ impl State {
         let charge = self.charge(bytes, limit);
         self.arrivals += 1;
         let arrival = self.arrivals;
+        if let Some(Some(tenant)) = self.tenants.get_mut(tenant as usize) {
+            tenant.batches += 1;
+            // No batch has 4 GiB.
+            let bytes = bytes as u32;
+            tenant.runs_in(partition).push(RunRecord { offset, bytes });
+        }
         let partition = self.partitions.entry(partition).or_default();
         let number = partition.batches.next();
         let (mut traces, mut new) = (0, 0);
@@ -227,20 +260,18 @@ impl State {
             },
             resident,
         );
-        if let Some(Some(tenant)) = self.tenants.get_mut(tenant as usize) {
-            tenant.batches += 1;
-        }
         self.charge_index();
         new
     }
 
-    /// Charges what the index has become, and what is remembered of spans. The growth cannot be refused here: [`State::index_has_room`] has
-    /// allowed that of the index, and the other one is bounded by it.
+    /// Charges what the index has become, and what is remembered of spans and runs. The growth cannot be refused here: [`State::index_has_room`] has
+    /// allowed that of the index, and the rest is bounded by it.
     pub fn charge_index(&mut self) {
         /// Growing and shrinking less than this is not worth a charge.
         const STEP: u64 = 64 << 10;
-        let seen = self.partitions.values().map(|p| p.seen.bytes() as u64);
-        let bytes = self.index_bytes() + seen.sum::<u64>();
+        let others =
+            |p: &Partition| p.seen.bytes() as u64 + p.batches.len() * size_of::<RunRecord>() as u64;
+        let bytes = self.index_bytes() + self.partitions.values().map(others).sum::<u64>();
         if bytes.abs_diff(self.index_charge.bytes()) > STEP {
             self.index_charge = memory::charge(bytes, Kind::LiveData);
         }
@@ -252,6 +283,7 @@ impl State {
         self.live_bytes -= freed;
         if let Some(Some(tenant)) = self.tenants.get_mut(batch.tenant as usize) {
             tenant.batches -= 1;
+            tenant.runs_in(partition).forget_oldest(batch.offset);
         }
         self.drop_if_unused(batch.tenant);
         self.charge_index();

@@ -2,12 +2,13 @@
 
 use crate::BoxError;
 use crate::config::Config;
-use crate::limits::WORK_PER_BREATH;
+use crate::limits::{SUMMARY_IDLE, SUMMARY_IDLE_IF_FULL, SUMMARY_SHARE, WORK_PER_BREATH};
 use crate::shared::SharedLiveState;
 use crate::state::State;
 use crate::tracker::TraceLimits;
 use bytes::Bytes;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::hash::BuildHasher;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use vivace_boxed::boxed;
+use vivace_messages::{RunRecord, SummaryShare};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_shards::memory::{Pressure, pressure};
 use vivace_shards::metrics::Busy;
@@ -32,6 +34,23 @@ pub trait RecordReader {
         partition: u32,
         offset: u64,
     ) -> LocalBoxFuture<'_, Result<Option<Bytes>, BoxError>>;
+
+    /// The same for each of some records that lie close to each other, these ascending. No payload shares its memory.
+    fn read_all<'a>(
+        &'a self,
+        partition: u32,
+        records: &'a [RunRecord],
+    ) -> LocalBoxFuture<'a, Result<Vec<Option<Bytes>>, BoxError>> {
+        let reads = records
+            .iter()
+            .map(move |one| self.read(partition, one.offset));
+        Box::pin(try_join_all(reads))
+    }
+
+    /// Asks the log not to delete records from an offset on, for as long as the result exists.
+    fn hold(&self, _partition: u32, _from: u64) -> Box<dyn Any> {
+        Box::new(())
+    }
 }
 
 /// A record that was taken in.
@@ -56,8 +75,9 @@ pub(crate) struct Inner {
     pub reader: Rc<dyn RecordReader>,
     pub state: RefCell<State>,
     pub(crate) hasher: foldhash::quality::FixedState,
-    /// What this shard last added to the process's gauges: entries, traces, index bytes, resident bytes, batches.
-    reported: RefCell<[i64; 5]>,
+    /// What this shard last added to the process's gauges: entries, traces, index bytes, resident bytes, batches, summary bytes.
+    reported: RefCell<[i64; 6]>,
+    pub summaries: Arc<SummaryShare>,
     /// Judging batches and taking them in.
     pub busy: Busy,
     /// Where batches come from a log: when the newest one was received, in Unix nanoseconds, and when it was judged.
@@ -73,7 +93,7 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.report([0; 5]);
+        self.report([0; 6]);
         for tenant in self.state.get_mut().tenants.iter_mut().flatten() {
             tenant.track(|tracker| *tracker = Default::default());
         }
@@ -91,6 +111,7 @@ impl Store {
         let seed = vivace_shards::rand::u64();
         Self {
             inner: Rc::new(Inner {
+                summaries: SummaryShare::new(config.max_index_bytes / SUMMARY_SHARE),
                 config,
                 shared,
                 limits: Box::new(limits),
@@ -265,14 +286,21 @@ impl Store {
             sleep(MAINTENANCE_PERIOD).await;
             self.sweep(Instant::now()).await;
             self.relieve();
+            if self.inner.config.is_asked_in_parts {
+                self.summarize_new().await;
+            }
             self.report();
         }
     }
 
-    /// Ends traces that are no longer live and drops tenants without anything.
+    /// Ends traces that are no longer live, and drops idle summaries and tenants without anything.
     #[boxed]
     pub async fn sweep(&self, now: Instant) {
         let now = self.tracker_now(now);
+        let idle = match self.inner.summaries.is_full() {
+            true => SUMMARY_IDLE_IF_FULL,
+            false => SUMMARY_IDLE,
+        };
         let (mut number, mut work) = (0, 0);
         loop {
             {
@@ -284,7 +312,8 @@ impl Store {
                 work += 1;
                 if let Some(tenant) = slot {
                     let before = tenant.tracker.len();
-                    work += before;
+                    let runs = tenant.runs.iter().map(|runs| runs.drop_summaries(idle));
+                    work += before + runs.sum::<usize>();
                     tenant.swept_at = now;
                     tenant.track(|tracker| tracker.sweep(now, &self.inner.config.ages));
                     state.tracked -= before - tenant.tracker.len();
@@ -320,6 +349,7 @@ impl Store {
             state.index_bytes() as i64,
             state.live_bytes as i64,
             sum(|p| p.batches.len()),
+            self.inner.summaries.used() as i64,
         ];
         drop(state);
         self.inner.report(now);
@@ -328,7 +358,7 @@ impl Store {
 
 impl Inner {
     /// The gauges are for the process: each shard adds what changed on it.
-    fn report(&self, now: [i64; 5]) {
+    fn report(&self, now: [i64; 6]) {
         let metrics = &self.shared.metrics;
         let gauges = [
             &metrics.index_entries,
@@ -336,6 +366,7 @@ impl Inner {
             &metrics.index_bytes,
             &metrics.resident_bytes,
             &metrics.batches,
+            &metrics.summary_bytes,
         ];
         let before = self.reported.replace(now);
         for ((gauge, now), before) in gauges.into_iter().zip(now).zip(before) {

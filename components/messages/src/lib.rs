@@ -17,7 +17,7 @@ pub use mailbox::{Inboxes, Message};
 pub use push::{PushError, Pushed};
 pub use querier_error::{ObjectReadError, QuerierError};
 pub use shortfalls::{METRICS_ROUTE, SEARCH_ROUTE, Shortfalls, lagged_requests};
-pub use snapshot::{LiveBatch, Snapshot};
+pub use snapshot::{LiveRun, ReadBack, Run, RunRecord, RunSummary, Snapshot, SummaryShare};
 pub use source_error::{
     TraceSourceError, ask_error, block_error, http_status, lookup_error, peer_status,
 };

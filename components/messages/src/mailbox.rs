@@ -9,7 +9,7 @@ use vivace_protocol::internal::{Caller, LiveData, QueryJob, RecordPosition, Sour
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender};
 use vivace_shards::peer::Peers;
 
-use crate::{JobAnswer, LiveStoreError, PushError, Pushed, QuerierError, Snapshot};
+use crate::{JobAnswer, LiveRun, LiveStoreError, PushError, Pushed, QuerierError, Snapshot};
 
 /// Messages that may wait for one shard; beyond, senders get a retryable error.
 const WAITING_MAX: usize = 4096;
@@ -54,6 +54,12 @@ pub enum Message {
     Query {
         job: Arc<QueryJob>,
         source: Source,
+        reply: Reply<Result<JobAnswer, QuerierError>>,
+    },
+    /// Run a job of a query on runs of any shard.
+    QueryLive {
+        job: Arc<QueryJob>,
+        runs: Arc<[LiveRun]>,
         reply: Reply<Result<JobAnswer, QuerierError>>,
     },
 }

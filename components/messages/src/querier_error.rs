@@ -9,6 +9,8 @@ use vivace_engine::{PlanError, QueryError};
 use vivace_protocol::internal::{Gap, Gaps};
 use vivace_traceql::ParseError;
 
+use crate::LiveStoreError;
+
 /// An object that could not be read.
 #[derive(Clone, Debug, Error)]
 pub enum ObjectReadError {
@@ -65,6 +67,9 @@ pub enum QuerierError {
     /// There is no memory for what the query finds.
     #[error("not enough memory for the query results: {why}")]
     JobOutput { why: String },
+    /// Live data cannot be read back from the log.
+    #[error(transparent)]
+    Live(#[from] LiveStoreError),
     /// The query can't be evaluated on the data.
     #[error(transparent)]
     Query(#[from] QueryError),
@@ -134,6 +139,7 @@ impl QuerierError {
             | Self::Gather { .. }
             | Self::JobOutput { .. } => true,
             Self::Read { source, .. } => source.is_retryable(),
+            Self::Live(error) => error.is_retryable(),
             Self::Corrupt { .. }
             | Self::Query(_)
             | Self::Plan(_)

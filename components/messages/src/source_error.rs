@@ -90,6 +90,7 @@ pub fn block_error(error: &QuerierError) -> TraceSourceError {
         QuerierError::Memory { .. }
         | QuerierError::Gather { .. }
         | QuerierError::JobOutput { .. } => TraceSourceError::Busy(text),
+        QuerierError::Live(error) => lookup_error(error),
         QuerierError::Outdated { .. } => TraceSourceError::Outdated(text),
         _ if error.is_retryable() => TraceSourceError::Unavailable(text),
         _ => TraceSourceError::Failed(text),

@@ -4,4 +4,5 @@ mod admission;
 mod model;
 mod once;
 mod replay;
+mod runs;
 mod support;

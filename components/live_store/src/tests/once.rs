@@ -8,9 +8,9 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use proptest::prelude::*;
 use vivace_model::SpanBatch;
-use vivace_querier::dedup::{BatchOrigin, SPANS_PER_BREATH, Stored};
+use vivace_querier::dedup::{BatchOrigin, NothingStored, SPANS_PER_BREATH, Stored};
 
-use super::support::{batch, simulate, store};
+use super::support::{batch, batches_of, simulate, snapshot, store};
 use crate::{BoxError, Config, Error, Store, TraceLimits};
 
 /// Trace and span ids of what is in blocks, with the offset that it had.
@@ -20,7 +20,7 @@ struct Blocks {
     asked: Cell<usize>,
 }
 
-fn spans_of(batch: &SpanBatch) -> Vec<(u64, u64)> {
+pub fn spans_of(batch: &SpanBatch) -> Vec<(u64, u64)> {
     let view = batch.view();
     let number = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().unwrap());
     let spans = view.spans();
@@ -54,21 +54,11 @@ impl Stored for Blocks {
     }
 }
 
-async fn live(store: &Store, tenant: &str) -> Vec<(u64, SpanBatch)> {
-    loop {
-        let released = store.inner.state.borrow().partitions[&0].released;
-        match store
-            .snapshot(tenant, &BTreeMap::from([(0, released)]))
-            .await
-        {
-            Ok(snapshot) => {
-                let batches = snapshot.batches.into_iter();
-                return batches.map(|one| (one.offset, one.batch)).collect();
-            }
-            Err(Error::Released { .. }) => {}
-            Err(error) => panic!("{error}"),
-        }
-    }
+/// As they came.
+fn live(store: &Store, tenant: &str) -> Vec<(u64, SpanBatch)> {
+    let held = store.held(0, 0..u64::MAX).into_iter();
+    let own = held.filter(|one| &*one.tenant == tenant);
+    own.map(|one| (one.offset, one.batch.unwrap())).collect()
 }
 
 #[test]
@@ -79,9 +69,9 @@ fn live_data_begins_where_it_is_asked_from_or_is_refused() {
             store.insert(0, offset, "a", batch(&[(offset, 1, 0)]));
         }
         let offsets = async |from| {
-            let taken = store.snapshot("a", &BTreeMap::from([(0, from)])).await;
-            let offset = |one: crate::LiveBatch| one.offset;
-            taken.map(|taken| taken.batches.into_iter().map(offset).collect::<Vec<_>>())
+            let taken = snapshot(&store, "a", from..u64::MAX, &NothingStored).await?;
+            let batches = batches_of(&taken).await.into_iter();
+            Ok::<Vec<u64>, Error>(batches.map(|(offset, _)| offset).collect())
         };
         assert_eq!(offsets(0).await.unwrap(), [0, 1, 2, 3]);
         assert_eq!(offsets(2).await.unwrap(), [2, 3]);
@@ -93,13 +83,15 @@ fn live_data_begins_where_it_is_asked_from_or_is_refused() {
             "{refused}"
         );
         // Also of a tenant that has nothing there: whoever asks does not know its blocks.
-        assert!(store.snapshot("b", &BTreeMap::new()).await.is_err());
+        let other = snapshot(&store, "b", 0..u64::MAX, &NothingStored).await;
+        assert!(other.is_err());
     });
 }
 
 async fn once(store: &Store, tenant: &str, blocks: &Blocks) -> Vec<(u64, u64)> {
-    let batches = live(store, tenant).await;
-    let once = store.each_once(tenant, 0, batches, blocks).await.unwrap();
+    let released = store.inner.state.borrow().partitions[&0].released;
+    let taken = snapshot(store, tenant, released..u64::MAX, blocks).await;
+    let once = batches_of(&taken.unwrap()).await;
     once.iter().flat_map(|(_, batch)| spans_of(batch)).collect()
 }
 
@@ -142,7 +134,7 @@ fn half_a_look_is_continued() {
         store.insert(0, 0, "a", batch(&spans));
         store.insert(0, 1, "a", batch(&spans));
         for polls in 1..8 {
-            let batches = live(&store, "a").await;
+            let batches = live(&store, "a");
             let mut look = store.each_once("a", 0, batches, &blocks).boxed_local();
             for _ in 0..polls {
                 let poll = |context: &mut Context<'_>| Poll::Ready(look.as_mut().poll(context));

@@ -1,14 +1,17 @@
 //! Batches, a log in memory, and a store over it.
 
-use crate::{BoxError, Config, RecordReader, SharedLiveState, Store, TraceLimits};
+use crate::{BoxError, Config, Error, RecordReader, SharedLiveState, Snapshot, Store, TraceLimits};
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, ready};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use vivace_model::{Owner, SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId, Value};
 use vivace_protocol::record;
+use vivace_querier::dedup::Stored;
+use vivace_querier::runs;
 use vivace_shards::sim::Sim;
 use vivace_testkit::span_row;
 
@@ -118,6 +121,26 @@ pub fn simulate<Fut: Future<Output = ()> + 'static>(test: impl Fn() -> Fut + 'st
     if let Err(failure) = ended {
         panic!("{failure}");
     }
+}
+
+/// Of some offsets in each partition.
+pub async fn snapshot(
+    store: &Store,
+    tenant: &str,
+    offsets: Range<u64>,
+    stored: &dyn Stored,
+) -> Result<Snapshot, Error> {
+    let offsets = |_: u32| offsets.clone();
+    let taken = store.snapshot(tenant, &offsets, stored, Rc::new(|| Ok(())));
+    taken.await
+}
+
+pub async fn batches_of(snapshot: &Snapshot) -> Vec<(u64, SpanBatch)> {
+    let mut batches = Vec::new();
+    for live in &snapshot.runs {
+        batches.extend(runs::read(live).await.unwrap());
+    }
+    batches
 }
 
 /// The ids of the spans that a lookup finds, sorted, with repeats.

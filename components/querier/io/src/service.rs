@@ -1,7 +1,7 @@
 //! What other processes ask this one for a query: jobs on blocks, and on the live data that it has.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,19 +9,21 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use vivace_messages::{
-    FragmentSink, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE, Shortfalls,
-    Snapshot, TraceSourceError, ask_error, block_error, http_status, lagged_requests, lookup_error,
-    peer_status,
+    FragmentSink, LiveRun, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE,
+    Shortfalls, TraceSourceError, ask_error, block_error, http_status, lagged_requests,
+    lookup_error, peer_status,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::limits::MESSAGE_BYTES;
 use vivace_protocol::internal::{
-    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, Source, wire,
+    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, wire,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{Querier, QueryOperation, RequestMetrics, RequestTimer};
+use vivace_querier::{
+    Error, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer, runs,
+};
 use vivace_shards::grpc::{Code, Status};
-use vivace_shards::memory::Charge;
+use vivace_shards::mailbox::Reply;
 use vivace_shards::peer::Peers;
 
 use crate::LiveTrace;
@@ -36,12 +38,6 @@ struct Inner {
     /// Jobs go to the shards in turn.
     next_shard: Cell<usize>,
     shortfalls: Arc<Shortfalls>,
-}
-
-/// Live data of this process, and the memory of what was read back for it.
-struct Held {
-    batches: Vec<SpanBatch>,
-    _charges: Vec<Charge>,
 }
 
 impl QueryService {
@@ -139,14 +135,18 @@ impl Inner {
         timer: &RequestTimer<'_>,
     ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
         match request {
-            Request::Run { job, source } => self.run(job, source, timer).await,
+            Request::Run { job, source } => {
+                let message = |job, reply| Message::Query { job, source, reply };
+                self.run(job, message, timer).await
+            }
             Request::RunLive { job, live } => {
                 let route = match job.question {
                     Question::Metrics(_) | Question::Causes(_) => METRICS_ROUTE,
                     Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
                 };
-                let held = self.live(&job.caller, live, route).await?;
-                self.run(job, Source::Live(held.batches), timer).await
+                let runs = self.live(&job.caller, live, route).await?.into();
+                let message = |job, reply| Message::QueryLive { job, runs, reply };
+                self.run(job, message, timer).await
             }
             Request::Find { caller, lookup } => {
                 let (found, gaps) = self.find(&caller, &lookup).await?;
@@ -172,8 +172,10 @@ impl Inner {
             }
             Request::ListLive { caller, live } => {
                 caller.whole_tenant()?;
-                let held = self.live(&caller, live, SEARCH_ROUTE).await?;
-                Ok(wire::encode_ids(&ids_of(&held.batches).await))
+                let live = self.live(&caller, live, SEARCH_ROUTE).await?;
+                let lists = runs::trace_ids(&live).await;
+                let (lists, _memory) = lists.map_err(|error| block_error(&error))?;
+                Ok(wire::encode_ids(&merged(lists).await))
             }
             Request::GatherLive {
                 caller,
@@ -181,10 +183,11 @@ impl Inner {
                 traces,
             } => {
                 caller.whole_tenant()?;
-                let held = self.live(&caller, live, SEARCH_ROUTE).await?;
+                let live = self.live(&caller, live, SEARCH_ROUTE).await?;
+                let gathered = runs::gather(&live, &traces).await;
                 let mut batches = Vec::new();
-                for batch in &held.batches {
-                    batches.extend(only(batch, &traces)?);
+                for batch in gathered.map_err(|error| block_error(&error))? {
+                    batches.extend(only(&batch, &traces)?);
                     vivace_shards::breathe().await;
                 }
                 Ok(wire::encode_gathered(&Gathered {
@@ -199,15 +202,13 @@ impl Inner {
     async fn run(
         &self,
         job: Arc<QueryJob>,
-        source: Source,
+        message: impl FnOnce(Arc<QueryJob>, Reply<Result<JobAnswer, Error>>) -> Message,
         timer: &RequestTimer<'_>,
     ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
         let shard = self.next_shard.get() % self.shards.count();
         self.next_shard.set(shard + 1);
         let tenant = Arc::clone(&job.caller.tenant);
-        let answer = self
-            .shards
-            .ask(shard, |reply| Message::Query { job, source, reply });
+        let answer = self.shards.ask(shard, |reply| message(job, reply));
         let answer = answer.await.map_err(ask_error)?;
         let answer = answer.map_err(|error| block_error(&error))?;
         timer.has_read(&tenant, answer.partial.cost.reads);
@@ -288,7 +289,7 @@ impl Inner {
         caller: &Caller,
         live: LiveData,
         route: &str,
-    ) -> Result<Held, TraceSourceError> {
+    ) -> Result<Vec<LiveRun>, TraceSourceError> {
         let live = Arc::new(live);
         let asked = (0..self.shards.count()).map(|shard| {
             let taken = self.shards.ask(shard, |reply| Message::LiveData {
@@ -304,19 +305,8 @@ impl Inner {
                 taken.map_err(|error| lookup_error(&error))
             }
         });
-        let mut held = Held {
-            batches: Vec::new(),
-            _charges: Vec::new(),
-        };
-        let mut there = BTreeMap::new();
-        for Snapshot { batches, charges } in try_join_all(asked).await? {
-            for one in batches {
-                there.insert((one.partition, one.offset), one.batch);
-            }
-            held._charges.extend(charges);
-        }
-        held.batches = there.into_values().collect();
-        Ok(held)
+        let snapshots = try_join_all(asked).await?;
+        Ok(snapshots.into_iter().flat_map(|one| one.runs).collect())
     }
 }
 
@@ -376,13 +366,21 @@ fn only(batch: &SpanBatch, traces: &[TraceId]) -> Result<Option<SpanBatch>, Trac
     Ok(builder.finish())
 }
 
-/// The traces of some batches, ascending, each as often as there are batches with it.
-async fn ids_of(batches: &[SpanBatch]) -> Vec<TraceId> {
-    let mut ids = Vec::new();
-    for batch in batches {
-        ids.extend(batch.view().trace_runs().map(|(id, _)| id));
+/// Ascending lists of traces as one. A trace that they have several times is there twice.
+async fn merged(lists: Vec<Vec<TraceId>>) -> Vec<TraceId> {
+    let mut lists = VecDeque::from(lists);
+    loop {
+        let mut ids = lists.pop_front().unwrap_or_default();
+        let Some(other) = lists.pop_front() else {
+            return ids;
+        };
+        ids.extend(other);
+        // It merges the two.
+        ids.sort_by_key(|id| u128::from_be_bytes(id.0));
+        let at_most_twice = ids
+            .chunk_by(|a, b| a == b)
+            .flat_map(|same| same.iter().take(2));
+        lists.push_back(at_most_twice.copied().collect());
         vivace_shards::breathe().await;
     }
-    ids.sort_unstable();
-    ids
 }

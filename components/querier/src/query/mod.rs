@@ -7,6 +7,7 @@ mod decoding;
 mod derived;
 mod gather;
 mod ids;
+mod live;
 mod masked;
 mod masked_search;
 mod metrics;
@@ -36,6 +37,7 @@ mod walk;
 
 pub(crate) use derived::Derived;
 pub use gather::matching_spans;
+pub use live::run_live_job;
 pub use overlap::Overlap;
 pub use plan::QueryPlan;
 pub(crate) use plans::Plans;

@@ -27,6 +27,22 @@ impl QueryPlan {
             _ => Vec::new(),
         }
     }
+
+    /// The needles of a search with those that name no value, the last filter first: it tends to be the most selective.
+    pub fn common_needles(&self, question: &Question) -> Vec<String> {
+        let (Question::Search(search), None) = (question, &self.mask) else {
+            return Vec::new();
+        };
+        let query = parse(&search.query).ok();
+        let pipeline = query.as_ref().and_then(|query| query.search_pipeline());
+        let filters = pipeline.map(required_filters).unwrap_or_default();
+        let needles = filters
+            .into_iter()
+            .rev()
+            .map(own_terms)
+            .filter_map(search_for);
+        needles.take(NEEDLE_FILTERS).collect()
+    }
 }
 
 fn of_metrics(metrics: &MetricsPlan) -> Vec<String> {
@@ -37,6 +53,17 @@ fn of_metrics(metrics: &MetricsPlan) -> Vec<String> {
 }
 
 fn needles(pipeline: &Pipeline) -> Vec<String> {
+    let is_value =
+        |op, field: &Field| matches!(op, Compare::Equal | Compare::Regex) && is_open(field);
+    let filters = required_filters(pipeline).into_iter().map(own_terms);
+    let filters = filters.filter(|terms| terms.iter().any(|term| compares(term, &is_value)));
+    filters
+        .filter_map(search_for)
+        .take(NEEDLE_FILTERS)
+        .collect()
+}
+
+fn required_filters(pipeline: &Pipeline) -> Vec<&Expr> {
     // Any other trace could make the query fail.
     let cannot_fail = pipeline.elements.iter().all(|element| match element {
         Element::Spanset(expr) => is_infallible(expr),
@@ -45,8 +72,7 @@ fn needles(pipeline: &Pipeline) -> Vec<String> {
     let (Some(Element::Spanset(first)), true) = (pipeline.elements.first(), cannot_fail) else {
         return Vec::new();
     };
-    let needles = required(first).into_iter().filter_map(needle);
-    needles.take(NEEDLE_FILTERS).collect()
+    required(first)
 }
 
 fn is_infallible(expr: &SpansetExpr) -> bool {
@@ -75,15 +101,15 @@ fn required(expr: &SpansetExpr) -> Vec<&Expr> {
     }
 }
 
-/// The terms of a filter that a part of a trace can judge, if one of them names a value.
-fn needle(filter: &Expr) -> Option<String> {
+/// The terms of a filter that a part of a trace can judge.
+fn own_terms(filter: &Expr) -> Vec<&Expr> {
     let mut own = terms(filter);
     own.retain(|term| compares(term, &|_, field| is_open(field) || is_bounded(field)));
-    let names_a_value =
-        |op, field: &Field| matches!(op, Compare::Equal | Compare::Regex) && is_open(field);
-    if !own.iter().any(|term| compares(term, &names_a_value)) {
-        return None;
-    }
+    own
+}
+
+/// The search for spans that meet some terms. None: there are none.
+fn search_for(own: Vec<&Expr>) -> Option<String> {
     let all = own.into_iter().cloned().reduce(|left, right| Expr::Binary {
         op: BinaryOp::And,
         left: Box::new(left),

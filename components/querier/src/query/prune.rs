@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, RowGroup};
 use vivace_columns::plan_rows;
-use vivace_engine::Required;
+use vivace_engine::{Required, SummaryLookup};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, QueryJob};
 use vivace_query_metrics::Sampling;
@@ -27,7 +27,7 @@ use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 use crate::trace_index::filter_parts;
 
-/// What the block jobs of a query look up before they read anything else.
+/// What the jobs of a query look up before they read anything else.
 #[derive(Default)]
 pub(super) struct Pruning {
     /// For jobs without traces apart, and with them.
@@ -35,10 +35,12 @@ pub(super) struct Pruning {
 }
 
 #[derive(Default)]
-struct Lookups {
+pub(super) struct Lookups {
     values: Option<Lookup>,
+    /// For live data.
+    pub summary: Option<SummaryLookup>,
     /// Ascending; only these traces can match.
-    trace_ids: Option<Vec<TraceId>>,
+    pub trace_ids: Option<Vec<TraceId>>,
 }
 
 impl Pruning {
@@ -53,13 +55,14 @@ impl Pruning {
             trace_ids.iter_mut().for_each(|ids| ids.sort_unstable());
             Lookups {
                 values: Lookup::new(&required),
+                summary: SummaryLookup::new(&required),
                 trace_ids,
             }
         });
         Self { lookups }
     }
 
-    fn of(&self, job: &QueryJob) -> &Lookups {
+    pub fn of(&self, job: &QueryJob) -> &Lookups {
         &self.lookups[usize::from(!job.apart.is_empty())]
     }
 }
@@ -247,7 +250,9 @@ impl Querier {
         plan: &QueryPlan,
         mut blocks: &[Arc<BlockMeta>],
     ) -> Vec<bool> {
-        let Lookups { values, trace_ids } = plan.pruning.of(job);
+        let Lookups {
+            values, trace_ids, ..
+        } = plan.pruning.of(job);
         if (trace_ids.as_ref()).is_some_and(|ids| ids.len() <= UNSPLIT_GRANULES) {
             return vec![true; blocks.len()];
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use vivace_boxed::boxed;
+use vivace_messages::LiveRun;
 use vivace_protocol::internal::{Cost, QueryJob, Question, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, spawn};
@@ -41,13 +42,19 @@ impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
-        let once = async || self.run_once(job, source.clone()).await;
+        let once = async || self.run_once(job, source.clone(), &[]).await;
         let answer = self.gate().with_room(once).await;
         self.count_cache_bytes();
         answer
     }
 
-    async fn run_once(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
+    /// `runs` take the place of the batches of a `Source::Live`.
+    pub(super) async fn run_once(
+        &self,
+        job: &Arc<QueryJob>,
+        source: Source,
+        runs: &[LiveRun],
+    ) -> Result<JobAnswer, Error> {
         if let Source::Ids {
             range,
             blocks,
@@ -87,7 +94,7 @@ impl Querier {
                     _ => {}
                 }
                 let mut search = Search::new(search, apart);
-                self.look(job, source, &plan, &mut search, &mut cost)
+                self.look(job, (source, runs), &plan, &mut search, &mut cost)
                     .await?;
                 search.answer()
             }
@@ -100,19 +107,21 @@ impl Querier {
                     return Ok(answer);
                 }
                 let mut counting = Counting::new(metrics, apart, is_part);
-                self.look(job, source, &plan, &mut counting, &mut cost)
+                self.look(job, (source, runs), &plan, &mut counting, &mut cost)
                     .await?;
                 counting.answer()
             }
             Kind::Causes(causes) => {
                 let mut summarizing = Box::new(Summarizing::new(causes, apart));
-                Box::pin(self.look(job, source, &plan, &mut *summarizing, &mut cost)).await?;
+                Box::pin(self.look(job, (source, runs), &plan, &mut *summarizing, &mut cost))
+                    .await?;
                 summarizing.answer()
             }
             Kind::Tags(tags) => {
                 let mut tags = Tags::new(tags, apart);
                 if !Box::pin(tags.consult(self, job, &source, &mut cost)).await? {
-                    self.look(job, source, &plan, &mut tags, &mut cost).await?;
+                    self.look(job, (source, runs), &plan, &mut tags, &mut cost)
+                        .await?;
                 }
                 tags.answer()
             }
@@ -125,7 +134,7 @@ impl Querier {
     async fn look<V: Shortcut>(
         &self,
         job: &QueryJob,
-        source: Source,
+        (source, runs): (Source, &[LiveRun]),
         plan: &QueryPlan,
         visitor: &mut V,
         cost: &mut Cost,
@@ -143,16 +152,16 @@ impl Querier {
                     visitor,
                 };
                 // Boxed, so that the jobs of other readers stay as small as they are.
-                Box::pin(self.walk(job, source, plan, &mut masked, cost)).await
+                Box::pin(self.walk(job, (source, runs), plan, &mut masked, cost)).await
             }
-            _ => self.walk(job, source, plan, visitor, cost).await,
+            _ => self.walk(job, (source, runs), plan, visitor, cost).await,
         }
     }
 
     async fn walk<V: Visitor>(
         &self,
         job: &QueryJob,
-        source: Source,
+        (source, runs): (Source, &[LiveRun]),
         plan: &QueryPlan,
         visitor: &mut V,
         cost: &mut Cost,
@@ -162,6 +171,9 @@ impl Querier {
             _ => None,
         };
         match source {
+            Source::Live(_) if !runs.is_empty() => {
+                Box::pin(self.walk_runs((job, plan), runs, visitor, cost)).await
+            }
             Source::Live(batches) => self.walk_live(&batches, visitor, cost).await,
             Source::Block { meta, part, parts }
             | Source::Slice {

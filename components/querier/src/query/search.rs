@@ -187,6 +187,16 @@ impl Visitor for Search<'_> {
         &WINDOW_COLUMNS
     }
 
+    fn earliest_start(&self) -> u64 {
+        let AnswerOptions { limit, order, .. } = self.plan.options;
+        let is_full = limit > 0 && self.traces.len() >= limit as usize;
+        let starts = self.traces.iter().map(|trace| trace.start_unix_nano);
+        match order == Order::Newest && is_full && self.plan.never_fails {
+            true => starts.min().unwrap_or(0),
+            false => 0,
+        }
+    }
+
     fn next_probe(&mut self, chunk_spans: u64) -> Option<u32> {
         self.plan.options.enough()?;
         self.probes.next(chunk_spans)

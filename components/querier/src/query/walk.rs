@@ -77,6 +77,11 @@ pub(crate) trait Visitor {
         of_store
     }
 
+    /// Unix nanoseconds: from now on, no trace that starts earlier can change its result.
+    fn earliest_start(&self) -> u64 {
+        0
+    }
+
     /// `Break`: it has enough.
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError>;
 }

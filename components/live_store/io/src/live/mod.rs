@@ -5,7 +5,6 @@ mod embedded;
 mod generations;
 mod kept;
 mod lag;
-mod once;
 mod owner;
 mod progress;
 mod records;

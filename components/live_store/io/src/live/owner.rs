@@ -1,7 +1,7 @@
 //! The owner of partitions: admits batches, writes them to the log, indexes what is durable, finds traces.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,14 +20,13 @@ use vivace_protocol::internal::{LiveData, TracePage};
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
 use vivace_querier::dedup::Stored;
-use vivace_querier::run_job;
+use vivace_querier::{run_job, run_live_job};
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, spawn};
 
 use super::generations::Generations;
 use super::lag::{Lag, PATIENCE};
-use super::once;
 use crate::LocalLog;
 
 /// The partitions of one shard; cheap to clone.
@@ -174,7 +173,12 @@ impl Owner {
 
     /// Everything of a tenant that is live on this shard and not committed, each span once.
     async fn live(self, tenant: Arc<str>, commits: Arc<Commits>) -> Result<Snapshot, LiveError> {
-        once::snapshot(&self.store, &*self.stored, &tenant, &commits.offsets).await
+        let offsets =
+            |partition: u32| commits.offsets.get(&partition).copied().unwrap_or(0)..u64::MAX;
+        let snapshot = self
+            .store
+            .snapshot(&tenant, &offsets, &*self.stored, Rc::new(|| Ok(())));
+        snapshot.await
     }
 
     /// Whether the offsets that another process names are those of this log, and it has all of their records. That can end while they are read.
@@ -207,20 +211,15 @@ impl Owner {
     /// The records that another process names, each span once.
     async fn named(self, tenant: Arc<str>, live: Arc<LiveData>) -> Result<Snapshot, LiveError> {
         self.has(&live, true).await?;
-        let ranges = || live.ranges.iter();
-        let from: BTreeMap<u32, u64> = ranges().map(|one| (one.partition, one.from)).collect();
-        let until: BTreeMap<u32, u64> = ranges().map(|one| (one.partition, one.to)).collect();
-        if until.is_empty() {
-            return Ok(Snapshot::default());
-        }
-        let snapshot = once::snapshot(&self.store, &*self.stored, &tenant, &from).await;
-        self.check_log(&live)?;
-        let mut snapshot = snapshot?;
-        snapshot.batches.retain(|one| {
-            let until = until.get(&one.partition);
-            until.is_some_and(|until| one.offset < *until)
-        });
-        Ok(snapshot)
+        let offsets = |partition: u32| {
+            let named = live.ranges.iter().find(|one| one.partition == partition);
+            named.map_or(u64::MAX..u64::MAX, |one| one.from..one.to)
+        };
+        let (owner, asked) = (self.clone(), Arc::clone(&live));
+        let check = Rc::new(move || owner.check_log(&asked));
+        let snapshot = self.store.snapshot(&tenant, &offsets, &*self.stored, check);
+        let snapshot = snapshot.await;
+        self.check_log(&live).and(snapshot)
     }
 
     /// Waits until everything below an offset is here, for a moment. What is still missing then makes the query fail, unless it is to be answered
@@ -337,6 +336,9 @@ impl Owner {
             }
             Message::Query { job, source, reply } => {
                 run_job(owner.querier, job, source, reply);
+            }
+            Message::QueryLive { job, runs, reply } => {
+                run_live_job(owner.querier, job, runs, reply);
             }
             Message::FindTrace {
                 caller,

@@ -1,13 +1,15 @@
 //! The live store's way to the log: replay at start, and reading back what it no longer holds.
 
+use std::any::Any;
+
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block_builder::BlockBuilder;
-use vivace_ingest_log::{Error as LogError, Handle as Log, IngestLogReader};
-use vivace_live_store::{BoxError, RecordReader, RecordSource};
+use vivace_ingest_log::{Error as LogError, Handle as Log, IngestLogReader, LogEntry};
+use vivace_live_store::{BoxError, RecordReader, RecordSource, RunRecord};
 
-/// Reads single records.
+/// Reads records by their offsets.
 pub struct LogReader(pub Log);
 
 impl RecordReader for LogReader {
@@ -24,6 +26,36 @@ impl RecordReader for LogReader {
             }
         }
         .boxed_local()
+    }
+
+    fn read_all<'a>(
+        &'a self,
+        partition: u32,
+        records: &'a [RunRecord],
+    ) -> LocalBoxFuture<'a, Result<Vec<Option<Bytes>>, BoxError>> {
+        async move {
+            let from = records.first().map_or(0, |first| first.offset);
+            let reader = self.0.read(partition, from)?;
+            let mut reader = reader.expecting(RunRecord::total(records));
+            let (mut payloads, mut last) = (Vec::new(), None::<LogEntry>);
+            for record in records {
+                while last.as_ref().is_none_or(|last| last.offset < record.offset) {
+                    match reader.next().await? {
+                        Some(entry) => last = Some(entry),
+                        None => break,
+                    }
+                }
+                let entry = last.take_if(|last| last.offset == record.offset);
+                payloads.push(entry.map(|entry| Bytes::copy_from_slice(&entry.payload)));
+            }
+            Ok(payloads)
+        }
+        .boxed_local()
+    }
+
+    fn hold(&self, partition: u32, from: u64) -> Box<dyn Any> {
+        let reader = self.0.read(partition, from).ok();
+        Box::new(reader.map(|reader| reader.hold()))
     }
 }
 

@@ -19,7 +19,7 @@ use vivace_messages::Shortfalls;
 use vivace_protocol::internal::TracePage;
 use vivace_querier::Querier;
 use vivace_querier::dedup::NothingStored;
-use vivace_querier::run_job;
+use vivace_querier::{run_job, run_live_job};
 use vivace_ring::Rings;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
@@ -313,6 +313,9 @@ impl Served {
         match message {
             Message::Query { job, source, reply } => {
                 run_job(self.querier.clone(), job, source, reply)
+            }
+            Message::QueryLive { job, runs, reply } => {
+                run_live_job(self.querier.clone(), job, runs, reply)
             }
             Message::LiveData { reply, .. } => {
                 drop(reply.send(nothing.map(|()| Snapshot::default())))

@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use vivace_model::TraceId;
-use vivace_protocol::internal::Gaps;
-use vivace_querier::TenantView;
+use vivace_protocol::internal::{Gaps, JobOutput};
+use vivace_querier::{TenantView, runs};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::trace::Span;
 
@@ -22,7 +22,7 @@ const JOINS_PER_WORKER: usize = 2;
 pub(super) struct Join {
     pub ids: Vec<TraceId>,
     pub view: TenantView,
-    /// Live data of other processes is among the places.
+    /// Live data is among the places.
     pub has_live: bool,
 }
 
@@ -35,17 +35,18 @@ impl Cut {
         later: Option<u64>,
     ) -> Result<(), TraceSourceError> {
         let (workers, held) = (&self.inner.workers, &self.held);
-        let elsewhere = workers.list(&held.coverage, &held.elsewhere).await?;
+        let (mut live, of_lists) = runs::trace_ids(&held.here).await.map_err(failed)?;
+        live.extend(workers.list(&held.coverage, &held.elsewhere).await?);
         if view.block_traces() > self.limits.listed_view && held.has_several_places(view) {
-            return self.in_rounds(view, elsewhere, finished, later).await;
+            return self.in_rounds(view, live, finished, later).await;
         }
         count("cached_overlap");
         let mut gaps = Gaps::default();
-        let overlap = (self.inner.querier).overlap_of_readable(view, &elsewhere, &mut gaps);
+        let overlap = (self.inner.querier).overlap_of_readable(view, &live, &mut gaps);
         let overlap = overlap.await;
         held.coverage.lacks(&gaps)?;
         let overlap = overlap.map_err(failed)?;
-        drop(elsewhere);
+        drop((live, of_lists));
         let has_splits = !overlap.traces.is_empty();
         let (asked, apart) = (self.leaving(overlap).await?, Rc::new(Apart::default()));
         let mut units = self.units(&asked.job, view).await?;
@@ -118,6 +119,9 @@ impl Cut {
                     };
                     let answer = inner.run_whole(&cut.job, held, view, &join.ids);
                     let partial = answer.await?.partial;
+                    if let JobOutput::Traces(found) = &partial.found {
+                        cut.joined_results.update(|count| count + found.len());
+                    }
                     Ok((Some(partial.found), partial.cost))
                 })
             });

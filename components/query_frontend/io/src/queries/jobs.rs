@@ -1,14 +1,15 @@
 //! The jobs of a query: one for each unit of its view. `whole.rs` plans those of queries that must see whole traces.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use uuid::Uuid;
 use vivace_engine::{AnswerOptions, Order};
-use vivace_messages::block_error;
+use vivace_messages::{LiveRun, block_error};
 use vivace_protocol::internal::{JobOutput, LiveData, Partial, QueryJob, Question, Source};
-use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView};
+use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView, runs};
 use vivace_query_frontend::{FrontendJobs, SharedGaps, Stage, TraceSourceError};
 use vivace_redaction::RunningRedaction;
 use vivace_shards::trace::Span;
@@ -37,6 +38,8 @@ pub(super) struct Cut {
     pub hidden: Option<Arc<RunningRedaction>>,
     pub limits: WholeTraceLimits,
     pub stages: Stages,
+    /// The traces that a search has found by joining them.
+    pub joined_results: Cell<usize>,
 }
 
 /// A query as some of its jobs get it, and the memory of the traces that they leave out.
@@ -68,6 +71,8 @@ pub(super) struct Unit {
 
 pub(super) enum Place {
     Here(Source),
+    /// Live data of this process.
+    Live(Arc<[LiveRun]>),
     /// Live data of another process.
     Elsewhere(LiveData),
 }
@@ -110,12 +115,18 @@ impl Cut {
             bytes: 0,
             newest: u64::MAX,
         });
+        let live = runs::units(&self.held.here, workers.count()).into_iter();
+        let live = live.map(|(runs, bytes)| Unit {
+            place: Place::Live(runs),
+            bytes,
+            newest: u64::MAX,
+        });
         let here = here.into_iter().map(|unit| Unit {
             place: Place::Here(unit.source),
             bytes: unit.bytes,
             newest: unit.newest,
         });
-        Ok(elsewhere.chain(here).collect())
+        Ok(elsewhere.chain(live).chain(here).collect())
     }
 
     /// Runs a job on a unit. From here on the front end charges what it has found.
@@ -136,6 +147,7 @@ impl Cut {
                 Ok(answer) => Some(answer),
                 Err(error) => self.held.skip_damaged(error).map(|()| None)?,
             },
+            Place::Live(runs) => Some(self.inner.run_live(job, runs).await?),
             Place::Elsewhere(live) => {
                 let answer = workers.run_live(querier, job, &self.held.coverage, live);
                 answer.await?
@@ -229,6 +241,7 @@ impl Inner {
             target,
             limits: self.whole_trace_limits.get().unwrap_or_else(by_memory),
             stages: stages.clone(),
+            joined_results: Cell::new(0),
         });
         let plan = match cut.plan.needs_whole_traces() {
             true => cut.by_traces().boxed_local(),

@@ -32,6 +32,8 @@ pub struct WholeTraceLimits {
     pub small_view: u64,
     /// With no more traces in blocks, one shard compares all IDs and caches them.
     pub listed_view: u64,
+    /// With more records in live data, a query over a small view begins with needles all the same.
+    pub small_live: u64,
     /// Units that a search tries before it judges whether more of them are worth it.
     pub first_units: usize,
     /// A needle is in fewer traces.
@@ -60,6 +62,7 @@ impl WholeTraceLimits {
         Self {
             small_view,
             listed_view: small_view.max(listed_view.min(cached_ids)),
+            small_live: 64,
             first_units: 8,
             needle_traces: 256,
             newest_traces: small_view / 4,

@@ -5,6 +5,7 @@ mod causes;
 mod exact;
 mod jobs;
 mod limits;
+mod recent;
 mod redact;
 mod results;
 mod rounds;

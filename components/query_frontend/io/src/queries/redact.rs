@@ -8,10 +8,11 @@ use vivace_engine::AnswerOptions;
 use vivace_model::TraceId;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{Caller, Question, SearchQuestion, TraceSet};
+use vivace_querier::runs;
 use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 use vivace_redaction::RunningRedaction;
 
-use super::jobs::taken;
+use super::jobs::{failed, taken};
 use super::search::traces;
 use super::source::ShardQueries;
 use super::view::Live;
@@ -121,10 +122,12 @@ impl ShardQueries {
             .await?;
         redaction.log = blocks.commits.log;
         match live {
-            Live::Here(snapshots) => {
-                for one in snapshots.iter().flat_map(|snapshot| &snapshot.batches) {
-                    redaction.note(one.partition, one.offset, &one.batch);
-                    vivace_shards::breathe().await;
+            Live::Here(here) => {
+                for live in &here {
+                    for (offset, batch) in runs::read(live).await.map_err(failed)? {
+                        redaction.note(live.run.partition, offset, &batch);
+                        vivace_shards::breathe().await;
+                    }
                 }
             }
             // Any of it may have some of their spans.

@@ -10,7 +10,7 @@ use vivace_block::BlockMeta;
 use vivace_cache::{Caches, Role};
 use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
-use vivace_messages::{block_error, http_status};
+use vivace_messages::{LiveRun, Message, ask_error, block_error, http_status};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     Caller, CausesQuestion, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion,
@@ -158,15 +158,47 @@ impl Inner {
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let timer = self.requests.as_ref();
-        let timer = timer.map(|requests| requests.begin(QueryOperation::of(job)));
         let timeout = match source {
             // These jobs grow with the query, not up to `target_bytes_per_job`.
             Source::Traces { .. } | Source::Ids { .. } => JobTimeout::default(),
             _ => self.timeout,
         };
         let answer = self.workers.run(&self.querier, job, source);
-        let answer = timeout.bound(answer).await;
+        self.measured(job, timeout.bound(answer)).await
+    }
+
+    /// The same for live data of this process.
+    pub(super) async fn run_live(
+        &self,
+        job: &Arc<QueryJob>,
+        runs: &Arc<[LiveRun]>,
+    ) -> Result<JobAnswer, TraceSourceError> {
+        let Workers::Shards { shards, next } = &self.workers else {
+            let why = "internal error: all live data is in other processes";
+            return Err(TraceSourceError::Failed(why.into()));
+        };
+        let shard = next.get() % shards.count();
+        next.set(shard + 1);
+        let answer = async {
+            let answer = shards.ask(shard, |reply| Message::QueryLive {
+                job: Arc::clone(job),
+                runs: Arc::clone(runs),
+                reply,
+            });
+            let answer = answer.await.map_err(ask_error)?;
+            answer.map_err(|error| block_error(&error))
+        };
+        self.measured(job, self.timeout.bound(answer)).await
+    }
+
+    async fn measured(
+        &self,
+        job: &QueryJob,
+        answer: impl Future<Output = Result<JobAnswer, TraceSourceError>>,
+    ) -> Result<JobAnswer, TraceSourceError> {
+        let timer = self.requests.as_ref();
+        let timer = timer.map(|requests| requests.begin(QueryOperation::of(job)));
+        let answer = answer.await;
         if let Some(timer) = timer {
             let reads = answer.as_ref().map(|answer| answer.partial.cost.reads);
             timer.has_read(&job.caller.tenant, reads.unwrap_or(0));

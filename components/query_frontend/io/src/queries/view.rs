@@ -8,15 +8,14 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
-use vivace_messages::Message;
-use vivace_messages::Snapshot;
+use vivace_messages::{LiveRun, Message};
 use vivace_messages::{ask_error, block_error, lookup_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob, Source};
-use vivace_querier::{JobAnswer, TenantView};
+use vivace_querier::{JobAnswer, TenantView, runs};
 use vivace_query_frontend::{Coverage, RecordExtent, RequiredCoverage, TraceSourceError};
-use vivace_shards::memory::Charge;
 
+use super::jobs::failed;
 use super::source::Inner;
 use super::workers::Workers;
 
@@ -30,21 +29,31 @@ const LISTS_MAX: usize = 8;
 const UNSETTLED: &str =
     "blocks that an earlier release started are still being written; retry shortly";
 
-/// A view, and the memory of what was read back from the log for it.
+/// A view. Its live data is read when a job needs it.
 pub(super) struct Held {
+    /// The blocks.
     pub view: TenantView,
+    /// Live data of this process.
+    pub here: Vec<LiveRun>,
     /// Live data of other processes, by partition.
     pub elsewhere: Vec<LiveData>,
     pub coverage: Coverage,
     /// Jobs of a search over whole traces have judged parts, so its results have to be completed like those of a plain search.
     pub has_parts: Cell<bool>,
-    _charges: Vec<Charge>,
 }
 
 impl Held {
     /// Whether a trace can be split in this view, or in one with fewer blocks.
     pub fn has_several_places(&self, view: &TenantView) -> bool {
-        view.live.len() + view.blocks.len() > 1 || !self.elsewhere.is_empty()
+        self.live_records() + view.blocks.len() as u64 > 1 || !self.elsewhere.is_empty()
+    }
+
+    /// Those of other processes count with the records of other tenants between them.
+    pub fn live_records(&self) -> u64 {
+        let here = self.here.iter().map(|live| live.records.len() as u64);
+        let ranges = self.elsewhere.iter().flat_map(|live| &live.ranges);
+        let elsewhere = ranges.map(|range| range.to.saturating_sub(range.from));
+        here.chain(elsewhere).fold(0, u64::saturating_add)
     }
 
     /// The query goes on without a damaged block, if it may. Any other error comes back.
@@ -73,7 +82,7 @@ impl Held {
 
 /// What a tenant has that is not in blocks.
 pub(super) enum Live {
-    Here(Vec<Snapshot>),
+    Here(Vec<LiveRun>),
     Elsewhere(Vec<LiveData>),
 }
 
@@ -106,26 +115,20 @@ impl Inner {
         let mut blocks = blocks.await.map_err(|error| block_error(&error))?;
         coverage.lacks(&gaps)?;
         blocks.retain(|meta| wanted(meta));
-        let (mut batches, mut charges, mut elsewhere) = (Vec::new(), Vec::new(), Vec::new());
-        match live {
-            Live::Here(snapshots) => {
-                for snapshot in snapshots {
-                    batches.extend(snapshot.batches.into_iter().map(|one| one.batch));
-                    charges.extend(snapshot.charges);
-                }
-            }
-            Live::Elsewhere(live) => elsewhere = live,
-        }
+        let (here, elsewhere) = match live {
+            Live::Here(here) => (here, Vec::new()),
+            Live::Elsewhere(elsewhere) => (Vec::new(), elsewhere),
+        };
         Ok(Rc::new(Held {
-            view: TenantView::new(Arc::clone(tenant), batches, blocks, start, end),
+            view: TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end),
+            here,
             elsewhere,
             coverage,
             has_parts: Cell::new(false),
-            _charges: charges,
         }))
     }
 
-    /// A view for some traces, these ascending: with what other processes have of them.
+    /// A view for some traces, these ascending: with what live data has of them.
     pub(super) async fn whole(
         &self,
         held: &Held,
@@ -137,6 +140,9 @@ impl Inner {
         if !held.elsewhere.is_empty() {
             let gathered = self.workers.gather(&held.coverage, &held.elsewhere, traces);
             view.live = gathered.await?.into();
+        } else if !held.here.is_empty() {
+            let gathered = runs::gather(&held.here, traces).await;
+            view.live = gathered.map_err(failed)?.into();
         }
         Ok(view)
     }
@@ -220,6 +226,7 @@ impl Inner {
                 taken.map_err(|error| lookup_error(&error))
             }
         });
-        Ok(Live::Here(try_join_all(asked).await?))
+        let snapshots = try_join_all(asked).await?.into_iter();
+        Ok(Live::Here(snapshots.flat_map(|one| one.runs).collect()))
     }
 }

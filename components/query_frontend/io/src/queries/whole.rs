@@ -65,14 +65,23 @@ impl Cut {
             if let Some(limit) = options.enough().filter(|_| is_large || is_restricted) {
                 finished = self.speculate(limit, is_restricted).await?;
             }
-            if is_large && !is_restricted {
-                for needle in self.plan.needles(&self.job.question) {
-                    if self.by_needle(needle).await? {
+            let is_recent = !is_large && self.held.live_records() > self.limits.small_live;
+            match options.enough() {
+                _ if is_restricted || !(is_large || is_recent) => {}
+                Some(limit) if is_recent => {
+                    if self.by_candidates(limit).await? {
                         return Ok(());
                     }
                 }
-                if options.order == Order::Newest && options.limit > 0 {
-                    self.newest_first(options).await?;
+                _ => {
+                    for needle in self.plan.needles(&self.job.question) {
+                        if self.by_needle(&needle).await? {
+                            return Ok(());
+                        }
+                    }
+                    if is_large && options.order == Order::Newest && options.limit > 0 {
+                        self.newest_first(options).await?;
+                    }
                 }
             }
         }
@@ -129,46 +138,69 @@ impl Cut {
     }
 
     /// Searches for the traces with a span that every match has, and evaluates them whole. False: there are too many.
-    async fn by_needle(self: &Rc<Self>, needle: String) -> Result<bool, TraceSourceError> {
+    async fn by_needle(self: &Rc<Self>, needle: &str) -> Result<bool, TraceSourceError> {
+        let found = self.candidates(needle, self.limits.needle_traces).await?;
+        let Some((ids, true)) = found else {
+            return Ok(false);
+        };
+        count("needle");
+        if ids.is_empty() {
+            self.stages.run(vec![self.empty_job()], None).await;
+        }
+        self.join_candidates(&ids, None).await?;
+        Ok(true)
+    }
+
+    /// Evaluates some traces whole, these ascending. `later` as for `Stages::run`.
+    pub async fn join_candidates(
+        self: &Rc<Self>,
+        ids: &[TraceId],
+        later: Option<u64>,
+    ) -> Result<(), TraceSourceError> {
+        if !ids.is_empty() {
+            let places = self.inner.querier.in_several_places(&self.held.view, ids);
+            let (_, view) = places.await.map_err(failed)?;
+            self.join_all(&view, ids, later).await;
+        }
+        Ok(())
+    }
+
+    /// Traces with a needle that may be seen, ascending, and whether these are all: the search stops when it has `most`. None: the
+    /// needle is no valid query.
+    pub async fn candidates(
+        self: &Rc<Self>,
+        needle: &str,
+        most: u32,
+    ) -> Result<Option<(Vec<TraceId>, bool)>, TraceSourceError> {
         let question = Question::Search(SearchQuestion {
             query: needle.into(),
             // A part may lie outside the range although its trace overlaps it.
             window: 0..=u64::MAX,
             options: AnswerOptions {
                 spans_per_set: 1,
-                limit: self.limits.needle_traces,
+                limit: most,
                 ..AnswerOptions::default()
             },
         });
         let search = self.inner.job(&self.job.caller, question);
         // Its text may be nested more deeply than a query may be.
         if self.inner.plan(&search).is_err() {
-            return Ok(false);
+            return Ok(None);
         }
         let state = Rc::new(Candidates::default());
         let units = self.units(&search, &self.held.view).await?.into_iter();
-        let jobs = units.map(|unit| self.needle_job(&search, unit, &state));
+        let jobs = units.map(|unit| self.needle_job(&search, unit, most, &state));
         self.stages.run(jobs.collect(), ANY_TIME).await;
-        if state.is_common.get() {
-            return Ok(false);
-        }
-        count("needle");
         let mut ids = Vec::from_iter(state.traces.take());
         ids.retain(|id| !self.is_hidden(id));
-        if ids.is_empty() {
-            self.stages.run(vec![self.empty_job()], None).await;
-            return Ok(true);
-        }
-        let places = self.inner.querier.in_several_places(&self.held.view, &ids);
-        let (_, view) = places.await.map_err(failed)?;
-        self.join_all(&view, &ids, None).await;
-        Ok(true)
+        Ok(Some((ids, !state.is_common.get())))
     }
 
     fn needle_job(
         self: &Rc<Self>,
         search: &Arc<QueryJob>,
         unit: Unit,
+        most: u32,
         state: &Rc<Candidates>,
     ) -> Job {
         let (cut, search, state) = (Rc::clone(self), Arc::clone(search), Rc::clone(state));
@@ -181,7 +213,7 @@ impl Cut {
             let mut all = state.traces.borrow_mut();
             all.extend(found.iter().map(|trace| trace.trace_id));
             // Also if a job has stopped at its limit.
-            (state.is_common).set(all.len() >= cut.limits.needle_traces as usize);
+            (state.is_common).set(all.len() >= most as usize);
             Ok((None, partial.cost))
         })
     }

@@ -20,8 +20,8 @@ use vivace_block_reader::Ranges;
 use vivace_block_writer::{Built, Options, Sink, write_block};
 use vivace_columns::OwnLimit;
 use vivace_config::Config;
-use vivace_live_store::{LiveBatch, Snapshot};
-use vivace_messages::{FragmentSink, Inboxes, Message, Origin};
+use vivace_live_store::{RunRecord, Snapshot};
+use vivace_messages::{FragmentSink, Inboxes, LiveRun, Message, Origin, Run, SummaryShare};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_pause::never;
 use vivace_protocol::access::Grant;
@@ -304,6 +304,25 @@ impl Gate for Store {
     }
 }
 
+/// Of two batches each, all in memory.
+fn runs_of(batches: &[SpanBatch]) -> Vec<LiveRun> {
+    let share = SummaryShare::new(u64::MAX);
+    let run = |(first, batches): (u64, &[SpanBatch])| {
+        let record = |(offset, batch): (u64, &SpanBatch)| RunRecord {
+            offset,
+            bytes: batch.as_bytes().len() as u32,
+        };
+        let records = (first..).zip(batches).map(record).collect();
+        LiveRun {
+            run: Run::new(0, records, Vec::new(), &share),
+            records: 0..batches.len(),
+            resident: batches.into(),
+            log: None,
+        }
+    };
+    (0..).step_by(2).zip(batches.chunks(2)).map(run).collect()
+}
+
 /// What a shard does for a query.
 fn receive(store: &Store, querier: &Querier, message: Message) {
     match message {
@@ -327,17 +346,25 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
             };
             spawn(Class::Query, running).detach();
         }
+        Message::QueryLive {
+            job,
+            runs,
+            mut reply,
+        } => {
+            store.jobs.set(store.jobs.get() + 1);
+            let (querier, costs) = (querier.clone(), Rc::clone(&store.costs));
+            let running = async move {
+                if let Some(answer) = reply.work(querier.run_live(&job, &runs)).await {
+                    let cost = answer.as_ref().map(|answer| answer.partial.cost);
+                    costs.borrow_mut()[0].add(cost.unwrap_or_default());
+                    drop(reply.send(answer));
+                }
+            };
+            spawn(Class::Query, running).detach();
+        }
         Message::Snapshot { tenant, reply, .. } => {
-            let batches = (0..).zip(store.tenants[&*tenant].live.clone());
-            let batches = batches.map(|(offset, batch)| LiveBatch {
-                partition: 0,
-                offset,
-                batch,
-            });
-            drop(reply.send(Ok(Snapshot {
-                batches: batches.collect(),
-                charges: Vec::new(),
-            })));
+            let runs = runs_of(&store.tenants[&*tenant].live);
+            drop(reply.send(Ok(Snapshot { runs })));
         }
         Message::FindTrace {
             caller,

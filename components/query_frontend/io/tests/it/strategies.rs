@@ -23,6 +23,7 @@ pub const STRATEGIES: [&str; 6] = [
 pub const LOW: WholeTraceLimits = WholeTraceLimits {
     small_view: 0,
     listed_view: 0,
+    small_live: 0,
     first_units: 1,
     needle_traces: 8,
     newest_traces: 1,

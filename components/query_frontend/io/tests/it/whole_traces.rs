@@ -158,7 +158,8 @@ struct World {
 
 impl World {
     /// Places follow each other in time. Some spans are in any other place, or begin much earlier than the rest of their trace.
-    async fn draw() -> Result<Self, BoxError> {
+    /// `is_recent`: most places are live batches.
+    async fn draw(is_recent: bool) -> Result<Self, BoxError> {
         let first = (unix_nanos() / SECOND - 3600) / 60 * 60;
         let (count, places) = (pick(&[60, 200]), pick(&[2, 5, 24, 24]));
         let (ids, cut) = (pick(&ID_SHAPES), pick(&[3, 30, 1 << 40]));
@@ -188,7 +189,7 @@ impl World {
         for spans in &spans {
             let format = pick(&[Format::VParquet4, Format::VParquet5]);
             let block = SpanLocation::Block(format, pick(&[3000, 1 << 30]));
-            let place = if has_live && chance(5) {
+            let place = if is_recent && !chance(6) || has_live && chance(5) {
                 SpanLocation::Live
             } else {
                 block
@@ -325,10 +326,13 @@ impl World {
     }
 }
 
-async fn world(taken: Taken) -> Result<(), BoxError> {
-    let world = World::draw().await?;
+async fn world(taken: Taken, is_recent: bool) -> Result<(), BoxError> {
+    let world = World::draw(is_recent).await?;
     for _ in 0..16 {
-        let limits = low_limits(world.traces.len() as u64);
+        let mut limits = low_limits(world.traces.len() as u64);
+        if is_recent {
+            limits.small_view = u64::MAX;
+        }
         world.server.queries.set_whole_trace_limits(Some(limits));
         let (query, limit) = (pick(&QUERIES), pick(&[1, 3, 15, 1000]));
         let check = async {
@@ -353,12 +357,65 @@ fn every_strategy_equals_a_naive_evaluation() -> vivace_testkit::Result {
     let is_enough = seeds.end - seeds.start >= SEEDS;
     for_each_seed(seeds, |seed| {
         let taken = taken.clone();
-        simulate(seed, move || world(taken.clone()));
+        simulate(seed, move || world(taken.clone(), false));
         Ok(())
     })?;
     println!("{taken:?}");
     assert!(!is_enough || taken.names() == STRATEGIES, "{taken:?}");
     Ok(())
+}
+
+#[test]
+fn queries_over_mostly_live_data_equal_a_naive_evaluation() -> vivace_testkit::Result {
+    for_each_seed(seeds(SEEDS), |seed| {
+        simulate(seed, || world(Taken::default(), true));
+        Ok(())
+    })?;
+    Ok(())
+}
+
+#[test]
+fn searches_of_live_data_inspect_only_what_may_match() {
+    simulate(1, || async {
+        // Each trace has its two spans in two batches, and each batch a later second.
+        const BATCHES: u64 = 80;
+        let (first, mut store) = (unix_nanos() / SECOND - 600, Store::default());
+        for pair in 0..BATCHES / 2 {
+            let traces = (1..=20).map(|at| trace(pair * 20 + at, first + 2 * pair, 2));
+            let (mut roots, mut children): (Vec<Span>, Vec<Span>) =
+                traces.flatten().partition(|span| span.id == 1);
+            roots.iter_mut().for_each(|span| span.status = 0);
+            children.iter_mut().for_each(|span| span.status = 2);
+            roots[0].attributes = vec![("order", Val::Int(1000 + pair as i64))];
+            store.add("all", SpanLocation::Live, &roots, None).await;
+            store.add("all", SpanLocation::Live, &children, None).await;
+        }
+        let server = Server::start(store, 0, None).await?;
+        let range = |seconds| format!("start={}&end={}", first - 10, first + seconds);
+        let inspected = || server.store.costs.take()[0].inspected_spans;
+        for (query, more, traces, most_spans) in [
+            ("{ span.order = 5000 }", range(100), 0, 40),
+            ("{ span.order = 1007 }", range(100), 1, 80),
+            ("{ span.order > 1037 }", range(100), 2, 80),
+            ("{ duration > 1s }", range(100), 0, 0),
+            ("{ status = error }", range(100) + "&limit=5", 5, 20),
+            ("{ name = `root` }", range(1) + "&limit=100", 20, 40),
+            ("{}", range(100) + "&limit=5&order=newest", 5, 40),
+            (QUERIES[0].0, range(100) + "&limit=5", 5, 20),
+            (
+                "{ name = `root` } >> { span.order = 5000 }",
+                range(100),
+                0,
+                40,
+            ),
+        ] {
+            let answer = ask(&server, &format!("/api/search?q={query}&{more}")).await;
+            assert_eq!(found(&answer).len(), traces, "{query}");
+            let spans = inspected();
+            assert!(spans <= most_spans, "{query}: {spans} spans");
+        }
+        Ok(())
+    });
 }
 
 /// Blocks that follow each other, each a minute long. Every `cut`th trace has its last span in the next block.

@@ -1,0 +1,129 @@
+//! Jobs on the runs of a live store. They read one run after the other, and skip what its summary rules out.
+
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
+
+use vivace_boxed::boxed;
+use vivace_columns::Chunk;
+use vivace_messages::LiveRun;
+use vivace_protocol::internal::{Cost, QueryJob, Source};
+use vivace_shards::mailbox::Reply;
+use vivace_shards::{Class, breathe, spawn};
+
+use super::plan::{Kind, QueryPlan};
+use super::prune::Lookups;
+use super::walk::{VisitError, Visitor};
+use crate::lookup::Querier;
+use crate::runs::RunReader;
+use crate::{Error, JobAnswer};
+
+/// [`run_job`](super::run_job) for runs.
+pub fn run_live_job(
+    querier: Querier,
+    job: Arc<QueryJob>,
+    runs: Arc<[LiveRun]>,
+    mut reply: Reply<Result<JobAnswer, Error>>,
+) {
+    spawn(Class::Query, async move {
+        if let Some(answer) = reply.work(querier.run_live(&job, &runs)).await {
+            // Whoever waited may have gone this very moment.
+            let _ = reply.send(answer);
+        }
+    })
+    .detach();
+}
+
+impl Querier {
+    /// [`Querier::run`] for runs.
+    #[boxed]
+    pub async fn run_live(
+        &self,
+        job: &Arc<QueryJob>,
+        runs: &[LiveRun],
+    ) -> Result<JobAnswer, Error> {
+        let once = async || self.run_once(job, Source::Live(Vec::new()), runs).await;
+        self.gate().with_room(once).await
+    }
+
+    /// Shows a visitor the batches of runs, until it has enough. A search begins with the newest, which are in memory.
+    pub(super) async fn walk_runs<V: Visitor>(
+        &self,
+        (job, plan): (&QueryJob, &QueryPlan),
+        runs: &[LiveRun],
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<(), Error> {
+        let (is_search, window) = match &plan.kind {
+            // A part of a split trace is reported wherever it lies. A restricted reader skips nothing: times include hidden spans.
+            Kind::Search(search) if plan.mask.is_none() && job.apart.is_empty() => {
+                (true, Some(&search.window))
+            }
+            kind => (matches!(kind, Kind::Search(_)), None),
+        };
+        let mut watched = Watched {
+            visitor,
+            has_enough: false,
+        };
+        for number in 0..runs.len() {
+            let live = match is_search {
+                true => &runs[runs.len() - 1 - number],
+                false => &runs[number],
+            };
+            let earliest = watched.visitor.earliest_start();
+            let times = window.map(|window| [window.clone(), earliest..=u64::MAX]);
+            let mut reader = RunReader::new(live);
+            let records = candidates(live, &mut reader, plan.pruning.of(job), times).await?;
+            if !records.is_empty() {
+                let mut batches = reader.batches(&records).await?;
+                if is_search {
+                    batches.reverse();
+                }
+                self.walk_live(&batches, &mut watched, cost).await?;
+            }
+            if watched.has_enough {
+                break;
+            }
+            breathe().await;
+        }
+        Ok(())
+    }
+}
+
+/// The positions of the records that may match, ascending. `times`: they must overlap both.
+async fn candidates(
+    live: &LiveRun,
+    reader: &mut RunReader<'_>,
+    lookups: &Lookups,
+    times: Option<[RangeInclusive<u64>; 2]>,
+) -> Result<Vec<usize>, Error> {
+    let can_skip = times.is_some() || lookups.summary.is_some() || lookups.trace_ids.is_some();
+    if !(can_skip && (live.run.may_keep_summary() || reader.known_summary().is_some())) {
+        return Ok(live.records.clone().collect());
+    }
+    let summary = reader.summary().await?;
+    let granules = summary.granules.iter().filter(|(_, values)| {
+        times.iter().flatten().all(|time| values.may_overlap(time))
+            && (lookups.summary.as_ref()).is_none_or(|lookup| values.may_have(lookup))
+    });
+    let records = granules.flat_map(|(records, _)| records.clone());
+    let mut records = Vec::from_iter(records.filter(|at| live.records.contains(at)));
+    if let Some(ids) = &lookups.trace_ids {
+        let named = reader.records_with(&summary, ids);
+        records.retain(|at| named.binary_search(at).is_ok());
+    }
+    Ok(records)
+}
+
+/// Remembers that a visitor has ended its walk.
+struct Watched<'v, V> {
+    visitor: &'v mut V,
+    has_enough: bool,
+}
+
+impl<V: Visitor> Visitor for Watched<'_, V> {
+    async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
+        let flow = self.visitor.visit(chunk).await?;
+        self.has_enough = flow.is_break();
+        Ok(flow)
+    }
+}
