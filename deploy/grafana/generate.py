@@ -88,7 +88,7 @@ NOT_IN_BLOCKS = Panel(
     "Records not in blocks", "short", "By partition. A sawtooth is normal; a line that only rises is a stuck partition.",
     [Query(
         "clamp_min(max by (cluster, namespace, partition) (vivace_ingest_log_end_offset{})"
-        ' - max by (cluster, namespace, partition) (vivace_ingest_log_committed_offset{group="live-store"}), 0)',
+        ' - max by (cluster, namespace, partition) (vivace_ingest_log_committed_offset{group=~"live-store|block-builder"}), 0)',
         legend("cluster, namespace, partition"),
     )],
 )
@@ -160,7 +160,7 @@ WRITE_PATH = Dashboard("Writes", "From the receivers through the ingest log to b
     ],
     "Kafka (cluster only)": [
         Panel("Block builder lag", "s", "By partition. Up to consume_cycle_duration is normal, and more for the first record after an idle period.", [lag("block-builder")], limit=900),
-        Panel("Live store lag", "s", "By zone, in the slowest partition. A few seconds are normal.", [lag("block-builder|metrics-generator", "group", "!~")], limit=120),
+        Panel("Live store lag", "s", "By zone, in the slowest partition. A few seconds are normal.", [lag("block-builder|metrics-generator|sampler.*", "group", "!~")], limit=120),
         Panel("Kafka errors", "cps", "Errors that clients retried. Lag is not updated while Kafka is unreachable.", [or_zero(rate("vivace_kafka_errors_total", "client, error"))]),
         Panel("Producer buffer used", "percentunit", "Peak in the last minute. Writes get 429 when it is full.", [
             top(ratio(gauge('tempo_distributor_buffered_produce_bytes{quantile=~"1|1.0"}', PROCESS), gauge("tempo_distributor_buffered_produce_bytes_limit", PROCESS))),

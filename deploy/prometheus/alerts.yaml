@@ -46,20 +46,20 @@ groups:
           summary: Corrupt records of the ingest log were skipped on {{ $labels.instance }}.
           description: Acknowledged spans may be lost. Check the disk.
           runbook: docs/operate/troubleshooting.md#vivacerecordscorrupt
-      # The offset up to which a partition is in blocks has the group live-store, also in block builders.
+      # The offset up to which a partition is in blocks has the group live-store, also in block builders, except among three equal processes.
       # A single process does not export it before its first commit.
       - alert: VivacePartitionStuck
         expr: |
           (
-            max by (cluster, namespace, partition) (last_over_time(vivace_ingest_log_committed_offset{group="live-store"}[5m]))
-            == max by (cluster, namespace, partition) (last_over_time(vivace_ingest_log_committed_offset{group="live-store"}[5m] offset 15m))
+            max by (cluster, namespace, partition) (last_over_time(vivace_ingest_log_committed_offset{group=~"live-store|block-builder"}[5m]))
+            == max by (cluster, namespace, partition) (last_over_time(vivace_ingest_log_committed_offset{group=~"live-store|block-builder"}[5m] offset 15m))
           )
           < max by (cluster, namespace, partition) (last_over_time(vivace_ingest_log_end_offset[5m] offset 15m))
           or max by (cluster, namespace, partition) (
             vivace_ingest_log_end_offset{partition=~"[0-9]+"} offset 15m > 0
             and on (cluster, namespace, job, instance) tempo_block_builder_owned_partitions
             and vivace_ingest_log_end_offset
-          ) unless on (cluster, namespace, partition) vivace_ingest_log_committed_offset{group="live-store"}
+          ) unless on (cluster, namespace, partition) vivace_ingest_log_committed_offset{group=~"live-store|block-builder"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -76,7 +76,7 @@ groups:
             >= max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 15m)
           ) and (
             max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 15m)
-            > max by (cluster, namespace, partition) (vivace_ingest_log_committed_offset{group="live-store"})
+            > max by (cluster, namespace, partition) (vivace_ingest_log_committed_offset{group=~"live-store|block-builder"})
           )
         for: 10m
         labels: {severity: warning}
@@ -288,11 +288,11 @@ groups:
           description: Queries of recent spans fail. The page /live-store/ring shows which live stores are missing.
           runbook: docs/operate/troubleshooting.md#vivacelivestoremissing
       # A live store that cannot reach Kafka reports no lag, but its copy ends before those of other consumers.
-      # One of three equal processes can also be the block builder and the metrics generator.
+      # One of three equal processes is also a sampler, and can be the block builder and the metrics generator.
       - alert: VivaceLiveStoreLagging
         expr: |
           (
-            max by (cluster, namespace, job, instance, partition) (tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator"}) > 120
+            max by (cluster, namespace, job, instance, partition) (tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator|sampler.*"}) > 120
             or max by (cluster, namespace, job, instance, partition) (vivace_ingest_log_end_offset)
               < on (cluster, namespace, partition) group_left max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 2m)
           ) and on (cluster, namespace, job, instance, partition) vivace_live_store_block_builder_missing
@@ -308,7 +308,7 @@ groups:
           unless on (cluster, namespace, partition) (
             vivace_live_store_block_builder_missing
             unless on (cluster, namespace, job, instance, partition) (
-              tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator"} > 120
+              tempo_ingest_group_partition_lag_seconds{group!~"block-builder|metrics-generator|sampler.*"} > 120
               or vivace_ingest_log_end_offset
                 < on (cluster, namespace, partition) group_left max by (cluster, namespace, partition) (vivace_ingest_log_end_offset offset 2m)
             )

@@ -111,6 +111,10 @@ CASES = {
         fires(45, P0, "a single process commits too slowly", END("a", "0+10x60"), COMMITTED("a", "0+5x60")),
         quiet("the first record after an idle night", LAG("a", "block-builder", "0x9 36000+60x6 0x40")),
         quiet("one cycle behind", END("a", "100+10x60"), COMMITTED("a", "40+10x60"), LAG("a", "block-builder", "360x60")),
+        quiet(
+            "a live store releases late what its own process has committed", END("a", "200+10x60"), COMMITTED("a", "0+10x60"),
+            COMMITTED("a", "150+10x60").replace("live-store", "block-builder"),
+        ),
         quiet("a truncation", END("a", "1000+10x19 0+10x40"), COMMITTED("a", "990+10x19 0 0+10x39")),
     ),
     "VivaceBlockBuilderMissing": gauge(f"vivace_live_store_block_builder_missing{{{P0}}}", 1, 0, 10, P0),

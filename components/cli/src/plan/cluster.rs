@@ -88,14 +88,19 @@ pub fn kafka(load: &Workload, partitions: u64, adaptive_partitions: Option<u64>)
     }
 }
 
-pub fn live_stores(load: &Workload, partitions: u64) -> Component {
-    let spans = load.with_headroom(load.stored() * LIVE_SECONDS) / partitions as f64;
+/// Memory of a live store's trace index for so many spans.
+pub fn index_bytes(load: &Workload, spans: f64) -> f64 {
     // A trace comes in two requests, unless they are too small for that.
     let together = (load.spans_per_trace / 2.0).clamp(1.0, load.spans_per_request);
+    spans / together * LIVE_INDEX_BYTES
+}
+
+fn live_stores(load: &Workload, partitions: u64) -> Component {
+    let spans = load.with_headroom(load.stored() * LIVE_SECONDS) / partitions as f64;
     Component::new("live-store", partitions * ZONES, 1)
         .with_memory_gib(2)
         .holding(spans * LIVE_SPAN_BYTES, 1.0)
-        .holding(spans / together * LIVE_INDEX_BYTES, INDEX_SHARE)
+        .holding(index_bytes(load, spans), INDEX_SHARE)
         .with_disk(load.log_bytes(spans))
 }
 

@@ -6,7 +6,7 @@ use vivace_config::Config;
 
 use crate::plan::deployment::{Component, Kafka, whole};
 use crate::plan::laws::COMPACTIONS;
-use crate::plan::scalable::TARGET;
+use crate::plan::scalable::{POLL_SECONDS, TARGET};
 use crate::plan::workload::Workload;
 
 const DAY: f64 = 86_400.0;
@@ -79,10 +79,13 @@ impl Requests {
             .max(tenants * kept / 3600.0 * least_objects)
             + blocks / DAY * NEW_BLOCK_STAYS * least_objects;
         let pages = tenants * (objects / tenants / PAGE_KEYS).ceil();
-        let polls = DAY / config.storage.trace.blocklist_poll.as_std().as_secs_f64();
-        // A scheduler has two lists, and shares one a quarter more often.
-        let listers =
-            replicas(&["all", TARGET, "backend-worker"]) + 2.25 * replicas(&["backend-scheduler"]);
+        let equals = replicas(&[TARGET]);
+        let usual = config.storage.trace.blocklist_poll.as_std().as_secs_f64();
+        let polls = DAY / if equals > 0.0 { POLL_SECONDS } else { usual };
+        // A scheduler has two lists, and shares one a quarter more often. Each of three equal processes has three.
+        let listers = replicas(&["all", "backend-worker"])
+            + 3.0 * equals
+            + 2.25 * replicas(&["backend-scheduler"]);
 
         // A new block: data, bloom filter, the meta under its three names. A merged one has an index, a sidecar and a job too.
         let mut put = 5.0 * blocks + 10.0 * merged + by_size + 2.0 * tenants * polls;
@@ -109,6 +112,11 @@ impl Requests {
         let readers = replicas(&redactions) + replicas(&policies) + replicas(&["gateway"]);
         // The routing schedule of sampling is read half as often.
         get += (readers + replicas(&["sampler-gateway"]) / 2.0) * DAY / DOCUMENT_PERIOD;
+        if equals > 0.0 {
+            // The leases of the block builder and of the scheduler.
+            put += DAY / 10.0 + DAY / 20.0;
+            get += equals * DAY / DOCUMENT_PERIOD;
+        }
         if kafka.is_some() {
             let watchers = replicas(&[TARGET, "query-frontend", "querier", "backend-scheduler"]);
             put += 2.0 * sections;

@@ -3,7 +3,7 @@
 use crate::plan::cluster;
 use crate::plan::deployment::{Component, GIB, Kafka, whole};
 use crate::plan::laws::{
-    BLOCK_BUILDER_CPU, PARTITION_RATE, QUERY_SHARE, SAMPLING_CPU, SAMPLING_SHARE,
+    BLOCK_BUILDER_CPU, LIVE_SPAN_BYTES, PARTITION_RATE, QUERY_SHARE, SAMPLING_CPU, SAMPLING_SHARE,
 };
 use crate::plan::quantity::grouped;
 use crate::plan::workload::Workload;
@@ -12,6 +12,12 @@ pub const TARGET: &str = "scalable-single-binary";
 const PROCESSES: u64 = 3;
 /// The live store, the block builder and the generator each run on one shard, and need not share it.
 const LEAST_CPUS: u64 = 2;
+/// How long a process of this target keeps a span, and the time between its polls of the bucket.
+const LIVE_SECONDS: f64 = 10.0 * 60.0;
+pub const POLL_SECONDS: f64 = 2.0 * 60.0;
+/// Parts of the budget of the live store's shard: for its index, and what that and the live batches leave.
+const INDEX_SHARE: f64 = 1.0 / 4.0;
+const SPANS_SHARE: f64 = 1.0 / 2.0;
 
 /// Each is sized to build, compact and generate alone, and for half of the requests: one of the others may be down.
 pub fn plan(load: &Workload) -> Result<(Component, Kafka), String> {
@@ -35,17 +41,20 @@ pub fn plan(load: &Workload) -> Result<(Component, Kafka), String> {
     let cpus = requests / (PROCESSES - 1) as f64 + stored + load.cpus(sampled, SAMPLING_CPU);
     let cpus = whole(load.with_headroom(cpus)).max(LEAST_CPUS);
 
-    let live = cluster::live_stores(load, 1);
+    let spans = load.with_headroom(load.stored() * LIVE_SECONDS);
     let third = load.with_headroom(1.0) / PROCESSES as f64;
     let (recent, sampling) = load.sampling_bytes();
     let process = Component::new(TARGET, PROCESSES, cpus)
-        .with_memory_gib(live.memory_gib)
+        .with_memory_gib(2)
+        // Shards have equal budgets, and one has the live store.
+        .holding(cluster::index_bytes(load, spans), INDEX_SHARE / cpus as f64)
+        .holding(spans * LIVE_SPAN_BYTES, SPANS_SHARE / cpus as f64)
         .holding(sampling * third, SAMPLING_SHARE)
         .holding(
             load.with_headroom(load.query_bytes()),
             QUERY_SHARE / cpus as f64,
         )
         // One more for the block that is being built.
-        .with_disk((live.disk_gib as f64 + 1.0) * GIB + recent * third);
+        .with_disk(load.log_bytes(spans) + recent * third + GIB);
     Ok((process, cluster::kafka(load, 1, None)))
 }

@@ -75,7 +75,7 @@ If config comes from Tempo's chart, remove it: this chart generates the file. Pu
 {{- $reason := "" }}
 {{- if $missing }}
   {{- $reason = printf "config reads the value %s, which does not exist" $missing }}
-{{- else if or (contains ".Values.enterprise." $v.config) (and .problems (include "vivace.isTemposConfig" .)) }}
+{{- else if or (and $v.enterprise (contains ".Values.enterprise." $v.config)) (and .problems (include "vivace.isTemposConfig" .)) }}
   {{- $reason = "config needs the defaults of Tempo's chart" }}
 {{- end }}
 {{- with $reason }}

@@ -80,7 +80,7 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     assert_eq!(size(&plain), [3, 2, 2]);
     assert_eq!(plain["kafka"]["partitions"], 1);
     let values = run(&format!("{line} 20k --values -")).1;
-    let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 14Gi\noverrides:";
+    let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
     // What is stored has to fit into one partition.
