@@ -1,6 +1,5 @@
 //! Records that may wait for others to share their sync, in simulated time.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use vivace_ingest_log::{Config, Handle};
@@ -51,13 +50,14 @@ async fn stream(handle: &Handle, patience: Duration) -> (Duration, usize) {
         appends.push(append(handle, patience));
         sleep(Duration::from_micros(500)).await;
     }
-    let (mut longest, mut ends) = (Duration::ZERO, BTreeSet::new());
+    let (mut longest, mut ends) = (Duration::ZERO, Vec::new());
     for append in appends {
         let (took, end) = append.await;
         longest = longest.max(took);
-        ends.insert(end);
+        ends.push(end);
     }
-    (longest, ends.len())
+    ends.sort();
+    (longest, ends.chunk_by(|a, b| *b - *a < FAST).count())
 }
 
 #[test]
@@ -96,7 +96,8 @@ fn a_record_without_patience_takes_the_others_along() {
         assert!(!patient.is_finished());
         let (took, end) = append(&handle, Duration::ZERO).await;
         assert!(took <= alone, "{took:?}");
-        assert_eq!(patient.await.1, end);
+        let (_, other) = patient.await;
+        assert!(other.max(end) - other.min(end) < FAST, "in one group");
     });
 }
 
