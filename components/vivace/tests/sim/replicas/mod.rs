@@ -19,19 +19,23 @@ use crate::cluster_clients::{FRONTEND, RECEIVER};
 use crate::cluster_world::{Cluster, Member, Size};
 use crate::common::Result;
 use crate::sampling::books::Kind;
-use crate::sampling::clients::store_policies;
-use crate::sampling::world::{SETTLED, Settings, World};
+use crate::sampling::world::{FLOOR, SETTLED, Settings, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The replica that gets both leases at the start, and then the faults. The clients of [`World`] ask replica 0.
 const LEADER: usize = 1;
+/// One tenant gets its policies through the API. The others never have any, so their answers depend on no sampler.
+const SETTINGS: Settings = Settings {
+    is_configured: false,
+    ..Settings::USUAL
+};
 const DECISIONS: &str = "vivace-adaptive-decisions";
 
 fn config(number: u16) -> String {
     let (http, receiver) = (http_port(number), RECEIVER + number);
     let grpc = http + 1;
-    let sampling = Settings::USUAL.config("partitions: 3, ");
+    let sampling = SETTINGS.config("partitions: 3, ");
     format!(
         "target: scalable-single-binary
 shutdown_delay: 3s
@@ -90,11 +94,11 @@ impl Replicas {
             }
         });
         cluster.wait_for(client, &is_over)?;
-        let mut world = World::start(cluster, Settings::USUAL, 3, None)?;
+        let mut world = World::start(cluster, SETTINGS, 3, None)?;
         world.cluster.members.insert(LEADER, leader);
-        let unsampled = "---\n{enabled: false}".to_owned();
-        world.call(store_policies(FRONTEND, probe::TENANT, unsampled))?;
+        world.change_policies(FLOOR)?;
         world.go_on(SETTLED)?;
+        world.calm();
         let replicas = Self {
             client,
             probe: Rc::default(),
@@ -343,7 +347,7 @@ fn replicas_grow_into_microservices() -> Result {
     for (number, (name, target)) in (20..).zip(services) {
         let member = cluster.member(name, target, number);
         (cluster.sim).durable(member.process, || SimTopics(topics.0.clone()));
-        let sampling = Settings::USUAL.config(&format!("partitions: 3, instance_id: {name}, "));
+        let sampling = SETTINGS.config(&format!("partitions: 3, instance_id: {name}, "));
         member.configure(|config| {
             config.replace("target: distributor", "target: sampler-gateway") + &sampling
         });

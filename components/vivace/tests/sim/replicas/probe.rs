@@ -15,7 +15,7 @@ use crate::cluster_clients::{FRONTEND, RECEIVER};
 use crate::common::{Result, series_sum, with_params};
 use crate::sampling::books::{Books, Kind, SAMPLED};
 
-pub const TENANT: &str = "probe";
+const TENANT: &str = "probe";
 const SECOND: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS: usize = 20;

@@ -1,7 +1,7 @@
 //! What the worlds of sampling share: traffic, clients, the oracle for WHOLE, and the sequences that hold for one process and a cluster.
 
 pub mod books;
-pub mod clients;
+mod clients;
 mod oracle;
 pub mod receiver;
 pub mod sequences;
