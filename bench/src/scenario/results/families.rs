@@ -51,6 +51,7 @@ pub const FAMILIES: &[Family] = &[
             "send to found p99, ms",
             "recent searches, geometric mean, ms",
             "recent search, ms",
+            "recent searches, first run, ms",
             "count of recent spans, ms",
         ],
     },

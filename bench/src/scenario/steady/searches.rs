@@ -35,10 +35,15 @@ fn search(name: &'static str, text: &str, matches: impl Fn(&Span<'_>) -> bool + 
     }
 }
 
+fn text_of<'a>(span: &Span<'a>, key: &str) -> Option<&'a str> {
+    match span.attributes.iter().find(|(name, _)| *name == key) {
+        Some((_, Value::Text(text))) => Some(*text),
+        _ => None,
+    }
+}
+
 fn has(span: &Span<'_>, key: &str, text: &str) -> bool {
-    let mut attributes = span.attributes.iter();
-    attributes
-        .any(|(name, value)| *name == key && matches!(value, Value::Text(own) if *own == text))
+    text_of(span, key) == Some(text)
 }
 
 /// One of them finds the first order of this chunk.
@@ -60,6 +65,11 @@ fn searches(chunk: u64) -> Vec<Search> {
         search("slow spans", "{ duration > 2s }", |span| {
             span.nanos > 2_000_000_000
         }),
+        search(
+            "a regular expression",
+            r#"{ span.db.statement =~ ".*id = 4711.*" }"#,
+            |span| text_of(span, "db.statement").is_some_and(|text| text.contains("id = 4711")),
+        ),
         search(
             "a service and a route",
             r#"{ resource.service.name = "frontend" && span.http.route = "/login" && status = error }"#,
@@ -198,6 +208,9 @@ impl Asked {
             let name = format!("{}: recent search", search.name);
             figures.push(Measured::new(name, "ms", took));
         }
+        let first = answers.found.iter().filter_map(|runs| runs.first());
+        let first = geometric_mean(first.map(|(_, took)| *took));
+        figures.push(Measured::new("recent searches, first run", "ms", first));
         let count = median(&answers.counts);
         figures.push(Measured::new("count of recent spans", "ms", count));
         figures
