@@ -60,6 +60,7 @@ def three(tmp_path_factory):
             three.launch(name, [three.program, f"-config.file={data}/vivace.yaml", "-config.expand-env=true"], DATA=str(data), N=str(number))
         wait_until_empty(lambda: [number for number in range(3) if request(f"http://127.0.0.1:620{number}/ready")[0] != 200], 180)
         three.start_prometheus()
+        wait_until_empty(lambda: request(f"{PROMETHEUS}/-/ready")[0] != 200 and "Prometheus is not ready", 60)
         yield three
     finally:
         three.stop()
