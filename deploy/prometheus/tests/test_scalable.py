@@ -71,7 +71,7 @@ def test_each_panel_has_data_and_no_alert_fires():
     loads = [Load(f"http://127.0.0.1:440{number}", f"http://127.0.0.1:620{number}", {}, number) for number in range(2)]
     try:
         # It has no gateway, object store or cache.
-        wait_until_empty(lambda: panels_without_data(CLUSTER, lambda name: any(word in name for word in ("vivace-gateway", "S3", "Memcached"))), 480)
+        wait_until_empty(lambda: panels_without_data(CLUSTER, lambda name: any(word in name for word in ("vivace-gateway", "vivace-backend: Request", "Memcached"))), 480)
         # 15 minutes for the rules.
         time.sleep(90)
     finally:
