@@ -17,9 +17,12 @@ use crate::{Error, FoundMemory};
 /// Smaller batches share a summary of their values with those that follow, since most of their terms are the same.
 const GRANULE_BYTES: usize = 16 << 10;
 
-/// The spans of some traces are copied out of a batch that has at least so many spans, and so many times as many as they.
-const COPIED_FROM_SPANS: usize = 32;
+/// The spans of some traces are copied out of a batch if they are no more than so many, or one in so many of its spans.
+const COPIED_SPANS: usize = 16;
 const COPIED_SHARE: usize = 4;
+
+/// Copies are put together into batches of about this size.
+const GATHERED_BYTES: usize = 1 << 20;
 
 /// Offsets with their batches, ascending.
 type Batches = Vec<(u64, SpanBatch)>;
@@ -165,49 +168,83 @@ pub async fn trace_ids(runs: &[LiveRun]) -> Result<(Vec<Vec<TraceId>>, FoundMemo
     Ok((lists, memory))
 }
 
-/// For each batch with spans of some traces, these ascending, a batch that has those spans. It may have others too.
+/// Batches with all spans of some traces, these ascending, and maybe others. A trace is in several of them if it is in several records.
 #[boxed]
 pub async fn gather(runs: &[LiveRun], ids: &[TraceId]) -> Result<Vec<SpanBatch>, Error> {
-    let (mut gathered, mut builder) = (Vec::new(), SpanBatchBuilder::new());
+    let mut gathered = Gathered {
+        ids,
+        has_part: vec![false; ids.len()],
+        builders: Default::default(),
+        batches: Vec::new(),
+    };
     for live in runs {
         let mut reader = RunReader::new(live);
         let summary = reader.summary().await?;
         let records = reader.records_with(&summary, ids);
         if !records.is_empty() {
             for batch in reader.batches(&records).await? {
-                gathered.push(narrowed(batch, ids, &mut builder)?);
+                gathered.add(batch)?;
                 breathe().await;
             }
         }
         breathe().await;
     }
-    Ok(gathered)
+    gathered.flush()?;
+    Ok(gathered.batches)
 }
 
-/// A copy of the spans of some traces if they are a small part of their batch: it takes less memory, and is joined more quickly.
-fn narrowed(
-    batch: SpanBatch,
-    ids: &[TraceId],
-    builder: &mut SpanBatchBuilder,
-) -> Result<SpanBatch, Error> {
-    if batch.span_count() < COPIED_FROM_SPANS {
-        return Ok(batch);
+/// Copies small parts of batches together: they take less memory then, and each batch has a fixed cost wherever it is sent and joined.
+struct Gathered<'i> {
+    ids: &'i [TraceId],
+    /// By trace: one of its parts has been added.
+    has_part: Vec<bool>,
+    /// For first parts, and for later ones. A search completes only those of its results that are in several batches.
+    builders: [SpanBatchBuilder; 2],
+    batches: Vec<SpanBatch>,
+}
+
+impl Gathered<'_> {
+    fn add(&mut self, batch: SpanBatch) -> Result<(), Error> {
+        let view = batch.view();
+        let own: Vec<TraceId> = view.trace_ids().iter().map(TraceId).collect();
+        let (mut parts, mut spans) = ([Vec::new(), Vec::new()], 0);
+        for (trace, at) in in_both(&own, self.ids) {
+            let (_, rows) = view.trace_run(trace as usize);
+            let is_later = std::mem::replace(&mut self.has_part[at as usize], true);
+            spans += rows.len();
+            parts[usize::from(is_later)].push(rows);
+        }
+        if spans > COPIED_SPANS.max(view.span_count() / COPIED_SHARE) {
+            // The parts of a trace keep their order.
+            self.flush()?;
+            self.batches.push(batch);
+            return Ok(());
+        }
+        let mut bytes = 0;
+        for (builder, rows) in self.builders.iter_mut().zip(parts) {
+            if !rows.is_empty() {
+                let appended = builder.append_row_ranges(&view, rows);
+                appended.map_err(|full| Error::Gather {
+                    why: full.to_string(),
+                })?;
+            }
+            bytes += builder.estimated_bytes();
+        }
+        if bytes >= GATHERED_BYTES {
+            self.flush()?;
+        }
+        Ok(())
     }
-    let view = batch.view();
-    let own: Vec<TraceId> = view.trace_ids().iter().map(TraceId).collect();
-    let rows = in_both(&own, ids).map(|(trace, _)| view.trace_run(trace as usize).1);
-    let rows: Vec<_> = rows.collect();
-    let spans: usize = rows.iter().map(ExactSizeIterator::len).sum();
-    if spans * COPIED_SHARE > view.span_count() {
-        return Ok(batch);
+
+    fn flush(&mut self) -> Result<(), Error> {
+        let used = (self.builders.iter_mut()).filter(|builder| builder.span_count() > 0);
+        for batch in used.filter_map(SpanBatchBuilder::finish) {
+            let mut memory = FoundMemory::default();
+            memory.grows(batch.as_bytes().len())?;
+            self.batches.push(batch.with_owner(memory));
+        }
+        Ok(())
     }
-    let appended = builder.append_row_ranges(&view, rows);
-    let (Some(copy), Ok(())) = (builder.finish(), appended) else {
-        return Ok(batch);
-    };
-    let mut memory = FoundMemory::default();
-    memory.grows(copy.as_bytes().len())?;
-    Ok(copy.with_owner(memory))
 }
 
 /// Cuts runs into the sources of jobs, each with its bytes. There are no more than `workers`, since all of them start at once.

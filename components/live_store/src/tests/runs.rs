@@ -59,10 +59,16 @@ async fn check(taken: &Snapshot, expected: &[Stored]) {
         let listed = lists.iter().flatten().filter(|id| **id == trace_id(trace));
         assert_eq!(listed.count().min(2), places.min(2));
         let gathered = runs::gather(&taken.runs, &[trace_id(trace)]).await.unwrap();
-        assert_eq!(gathered.len(), places);
+        assert_eq!(gathered.len().min(2), places.min(2));
         let spans = gathered.iter().flat_map(spans_of);
         let spans = spans.filter(|one| one.0 == trace).map(|one| one.1);
-        assert!(spans.eq(own.iter().map(|one| one.2)));
+        let (mut spans, mut wanted) = (
+            Vec::from_iter(spans),
+            Vec::from_iter(own.iter().map(|one| one.2)),
+        );
+        spans.sort_unstable();
+        wanted.sort_unstable();
+        assert_eq!(spans, wanted);
     }
 }
 

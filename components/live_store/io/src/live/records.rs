@@ -81,3 +81,58 @@ impl RecordSource for LogRecords {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use vivace_ingest_log::{Config, LogDeps, LogService, SharedLogState};
+    use vivace_shards::sim::{Ended, Sim};
+
+    use super::*;
+
+    fn payload(offset: u64) -> Bytes {
+        vec![offset as u8; [100, 3_000, 90_000][offset as usize % 3]].into()
+    }
+
+    #[test]
+    fn records_are_read_across_gaps_and_segments_unless_they_are_gone() {
+        let run = Sim::new(1).run(|| async {
+            let config = Config {
+                path: "/log".into(),
+                partitions: 1,
+                segment_bytes: 256 << 10,
+                max_record_bytes: 128 << 10,
+                max_group_bytes: 128 << 10,
+                min_free_bytes: 0,
+                retention_bytes: 1,
+                pin_groups: vec!["blocks".into()],
+                ..Config::default()
+            };
+            let deps = LogDeps {
+                shared: SharedLogState::new(),
+                owned: Rc::new(|count| (0..count).collect()),
+            };
+            let log = LogService::start(config, deps).await?;
+            for offset in 0..60 {
+                log.append(0, vec![payload(offset)]).await?;
+            }
+            let reader = LogReader(log.clone());
+            let _hold = reader.hold(0, 25);
+            log.commit(0, "blocks", 60).await?;
+            log.retain().await?;
+            let kept = log.start_offset(0)?..60;
+            assert!((1..=25).contains(&kept.start), "{kept:?}");
+            for (first, step) in [(0, 1), (0, 7), (31, 2), (59, 1), (60, 1)] {
+                let offsets = (first..63).step_by(step);
+                let record = |offset| RunRecord { offset, bytes: 100 };
+                let records = Vec::from_iter(offsets.clone().map(record));
+                let expected = offsets.map(|at| kept.contains(&at).then(|| payload(at)));
+                let read = reader.read_all(0, &records).await?;
+                assert!(read.into_iter().eq(expected), "{first}, {step}");
+            }
+            Ok(())
+        });
+        assert_eq!(run.unwrap(), Ended::Finished);
+    }
+}

@@ -400,7 +400,7 @@ fn searches_of_live_data_inspect_only_what_may_match() {
             ("{ duration > 1s }", range(100), 0, 0),
             ("{ status = error }", range(100) + "&limit=5", 5, 20),
             ("{ name = `root` }", range(1) + "&limit=100", 20, 40),
-            ("{}", range(100) + "&limit=5&order=newest", 5, 40),
+            ("{}", range(100) + "&limit=5&order=newest", 5, 200),
             (QUERIES[0].0, range(100) + "&limit=5", 5, 20),
             (
                 "{ name = `root` } >> { span.order = 5000 }",
