@@ -3,6 +3,7 @@
 import json
 import os
 import platform
+import re
 import tarfile
 from pathlib import Path
 
@@ -43,6 +44,14 @@ def test_a_release_from_existing_binaries(podman, without_rust, folder):
     assert {component["name"] for component in components} >= {"monoio", "librdkafka", "rust-std", "preact", "libc6"}
     with tarfile.open(output / f"vivace-{VERSION}.tgz") as chart:
         assert {"vivace/Chart.yaml", "vivace/values.yaml", "vivace/files/alerts.yaml"} <= set(chart.getnames())
+
+
+@pytest.mark.skipif(platform.libc_ver() != ("glibc", "2.36"), reason="the manual's figure is that of Debian 12")
+def test_the_binaries_run_on_the_glibc_of_rhel_9():
+    symbols = run("objdump", "--dynamic-syms", BINARIES / "vivace", BINARIES / "vivace-load")
+    needed = re.findall(r"GLIBC_2\.(\d+)\S*\s+(\S+)", symbols)
+    assert needed
+    assert [name for minor, name in needed if int(minor) > 34] == []
 
 
 def test_a_release_is_refused_before_anything_is_built(without_rust, folder):

@@ -235,7 +235,9 @@ fn time<'s>(
         }
     }
     if !is_tail {
-        cautious_z *= difference.error / difference.error.hypot(DRIFT);
+        // Not `hypot`, whose symbol would make the binary need glibc 2.35. RHEL 9 has 2.34.
+        let variance = difference.error.powi(2) + DRIFT.powi(2);
+        cautious_z *= difference.error / variance.sqrt();
     }
     // An outlier in the baseline can hide the change from the arithmetic means.
     let values = match means[1] - means[0] < (typicals[1] - typicals[0]) / 2.0 {
