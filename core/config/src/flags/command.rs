@@ -167,7 +167,8 @@ fn boolean(text: &str) -> Option<bool> {
 
 /// The subcommands of the binary, which handles them before it parses flags.
 const COMMANDS: &[&str] = &[
-    "backend", "block", "doctor", "gateway", "import", "plan", "query", "sampling", "vulture",
+    "backend", "block", "demo", "doctor", "gateway", "import", "plan", "query", "sampling",
+    "vulture",
 ];
 
 fn not_a_flag(argument: &str) -> String {
@@ -313,6 +314,10 @@ mod tests {
             (
                 &["docter"],
                 "unknown command \"docter\"; did you mean `doctor`?",
+            ),
+            (
+                &["demos"],
+                "unknown command \"demos\"; did you mean `demo`?",
             ),
             (
                 &["version"],
