@@ -57,10 +57,12 @@ pub fn config(
         "runtime": {"pin": "never"},
         "memory": {"limit": "512MiB"},
         "stream_over_http_enabled": true,
+        "internal_grpc_over_http_enabled": true,
+        "query_frontend": {"mcp_server": {"enabled": true}},
         "server": {
             "http_listen_address": "127.0.0.1",
             "http_listen_port": addresses.http.port(),
-            // Grafana streams over the HTTP port, so any free one will do.
+            // Grafana's streams and redaction use the HTTP port, so any free one will do.
             "grpc_listen_address": "127.0.0.1",
             "grpc_listen_port": 0,
             "log_level": "warn",

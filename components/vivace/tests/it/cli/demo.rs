@@ -117,6 +117,16 @@ fn the_demo_has_an_incident_and_live_traffic_and_ignores_its_environment() -> Re
     let query = first["findings"][0]["query"].as_str().ok_or("no query")?;
     assert!(!list(&get("/api/search", &[("q", query)])?["traces"]).is_empty());
 
+    // Assistants and redaction use the same port.
+    let post = agent().post(format!("{url}/api/mcp"));
+    let post = post.header("Accept", "application/json, text/event-stream");
+    let ping = r#"{"jsonrpc": "2.0", "id": 1, "method": "ping"}"#;
+    let pong = post.content_type("application/json").send(ping)?;
+    assert_eq!(pong.status(), 200);
+    let server = url.trim_start_matches("http://");
+    let mut redact = vivace(&["backend", "redact", "--server", server]);
+    run(redact.args(["--query", "{ span.a = `b` }"]), b"")?.expect(0, &[]);
+
     // Live traffic goes on, through a sampler.
     let put = agent().put(format!("{url}/adaptive-traces/api/v1/policy-set"));
     let stored = put.header("If-Match", "*").content_type("application/json");
