@@ -136,6 +136,25 @@ def test_one_error_has_advice_for_each_key():
     assert len(said) == len(expected)
 
 
+def test_misplaced_keys_are_shown_their_place():
+    said = errors(*PLAIN, """
+    query_frontend: {replicas: 2}
+    querier: {replicaCount: 2}
+    metricsGenerator: {registry: {external_labels: {a: b}}}
+    traces: {otlp: {zipkin: {enabled: true}}}
+    """)
+    assert {line.split(":")[0]: re.findall(r"`(.*?)`", line) for line in said} == {
+        "query_frontend": ["tempo.structuredConfig.query_frontend", "queryFrontend"],
+        "querier.replicaCount": ["querier.replicas"],
+        "metricsGenerator.registry": ["metricsGenerator.config.registry"],
+        "traces.otlp.zipkin": ["traces.zipkin"],
+    }
+
+
+def test_the_old_switch_for_tenants_is_not_dropped():
+    assert render("tempo: {authEnabled: true}").config["multitenancy_enabled"] is True
+
+
 def test_a_copy_of_the_config_of_the_chart_tempo_is_named():
     config = {"config": "usage_report: {reporting_enabled: {{ .Values.tempo.reportingEnabled }}}", "tempo": {"reportingEnabled": False}}
     assert "WARNING: config is written for the defaults of Tempo's chart" in notes(config)

@@ -47,6 +47,7 @@ def test_the_copy_of_the_defaults_is_current():
     ([], "{image: {registry: ''}, global: {image: {registry: docker.io}}}", "use docker.io/vivace:"),
     ([], "tempo: {registry: mirror.gcr.io}", "use mirror.gcr.io/vivace:.* Remove `tempo.registry`"),
     (CLUSTER, "tempo: {image: {registry: mirror.example}}", "use mirror.example/vivace:"),
+    ([], "tempo: {tag: 2.7.1}", "tag 2.7.1 looks like a version of Tempo. Drop `tempo.tag`"),
     (PLAIN, REMOTE_WRITE, "without `overrides.defaults.metrics_generator.processors`"),
     ([REMOTE_WRITE], "overrides: {defaults: {metrics_generator: {processors: [local-blocks]}}}", "without `overrides.defaults.metrics_generator.processors`"),
     (CLUSTER, f"overrides: {{defaults: {PROCESSORS}}}", "without `metricsGenerator.config.storage.remote_write`"),

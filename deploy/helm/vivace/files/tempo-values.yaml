@@ -5,6 +5,7 @@
 #   stock     Tempo's default, which is ignored silently. Without it: what is empty or has `enabled: false`
 - {key: 'extraLabels', to: global.commonLabels}
 - {key: 'tempo\.streamOverHttpEnabled', to: streamOverHTTPEnabled}
+- {key: 'tempo\.authEnabled', to: tempo.multitenancyEnabled}
 - {key: 'queryFrontend\.mcp_server', to: mcp}
 - {key: '(\w+)\.walEmptyDir', to: '${1}.emptyDir'}
 - {key: '(\w+)\.statefulStrategy', to: '${1}.strategy', stock: {rollingUpdate: {partition: 0}}}

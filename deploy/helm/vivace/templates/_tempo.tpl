@@ -96,13 +96,18 @@ advice, so values.schema.json marks objects as `closed` instead of refusing addi
 {{- $places = ternary dict $places (has $key (list "enabled" "mode" "config")) }}
 {{- if regexMatch `^(metrics_generator|query_frontend|live_store|block_builder|backend_(scheduler|worker)|adaptive_traces|\w+_enabled)$` $key }}
   {{- $guesses = list (print "tempo.structuredConfig." $key) }}
+  {{- $component := camelcase $key | untitle }}
+  {{- if hasKey (last .) $component }}{{ $guesses = append $guesses (print $prefix $component) }}{{ end }}
+{{- else if and (eq $key "replicaCount") (hasKey (last .) "replicas") }}
+  {{- $guesses = list (print $prefix "replicas") }}
 {{- else if hasPrefix "traces." $prefix }}
   {{- if hasKey (last .) "receiverConfig" }}{{ $guesses = list (print $prefix "receiverConfig." $key) }}{{ end }}
+  {{- if hasKey $top.traces.properties $key }}{{ $guesses = list (print "traces." $key) }}{{ end }}
 {{- else if has $prefix (list "" "tempo.") }}
   {{- range $place, $known := $places }}
     {{- if hasKey $known $key }}{{ $guesses = append $guesses (print $place $key) }}{{ end }}
   {{- end }}
-{{- else if and (hasKey (last .) "config") (contains "_" $key) }}
+{{- else if and (hasKey (last .) "config") (regexMatch "_|^(registry|processor|search)$" $key) }}
   {{- $guesses = list (print $prefix "config." $key) }}
 {{- end }}
 {{- if not $guesses }}
