@@ -16,7 +16,7 @@ pub struct RequestOrigin {
     pub source: ReceiverLabels,
     /// When the request arrived.
     pub at: Instant,
-    /// How long its connection was idle before it; zero without a connection.
+    /// How long its connection is idle between requests; zero without a connection.
     pub pause: Duration,
     pub skip_metrics_generation: bool,
 }

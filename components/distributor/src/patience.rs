@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::limits::{MAX_PATIENCE, MIN_PATIENCE, PATIENT_REQUEST_BYTES, PAUSE_PER_PATIENCE};
 
-/// For a request of `bytes` bytes whose connection was idle for `pause` before it.
+/// For a request of `bytes` bytes whose connection is idle for `pause` between requests.
 pub(crate) fn patience(pause: Duration, bytes: u64) -> Duration {
     let patience = pause / PAUSE_PER_PATIENCE;
     if patience < MIN_PATIENCE || bytes > PATIENT_REQUEST_BYTES {

@@ -61,7 +61,7 @@ pub(crate) struct Inner {
 pub(crate) struct Arrival<'a> {
     pub source: ReceiverLabels,
     pub at: Instant,
-    /// How long its connection was idle before it.
+    /// How long its connection is idle between requests.
     pub pause: Duration,
     pub skip_metrics_generation: bool,
     pub is_sampled: bool,
@@ -381,7 +381,7 @@ impl DistributorService {
             .record(batches.len() as u64);
         let has_several = batches.len() > 1;
         let pushes = batches.into_iter().map(|(partition, batch)| {
-            let is_one_of_several = has_several && batch.view().span_count() == 1;
+            let is_one_of_several = has_several && batch.span_count() == 1;
             let push = Push {
                 partition,
                 tenant: known.name.clone(),

@@ -152,7 +152,8 @@ impl Handle {
     }
 
     /// Like [`Self::append`], but the record may wait for others to share its sync: until `patience` (5 ms at most) has passed since the
-    /// partition's previous write began. So it does not wait in a quiet partition or on a slow disk, nor beside a record that may not.
+    /// partition's previous write began. So it does not wait in a quiet partition or on a slow disk, nor beside a record that may not,
+    /// nor where the last groups had one record each.
     #[boxed]
     pub async fn append_patiently(
         &self,

@@ -9,6 +9,9 @@ pub const MAX_COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// Longest wait for requests that the shard is reading, before a group is written: they will want a sync too.
 pub const MAX_LULL: Duration = Duration::from_millis(2);
 
+/// After so many groups of a single record, records do not wait for others: there seem to be none.
+pub const MAX_LONE_GROUPS: u32 = 4;
+
 /// Records waiting for the disk in one partition, whatever their size.
 pub const MAX_PENDING_RECORDS: usize = 65_536;
 

@@ -22,6 +22,9 @@ const WRITE_PROGRESS: u64 = 16 * 1024;
 /// How much of a head is read at once where hyper does not get it.
 const PIECE: usize = 4 * 1024;
 
+/// The requests over which a connection's pauses are averaged.
+const PAUSES: usize = 8;
+
 /// The limits in time of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
@@ -66,6 +69,8 @@ pub(crate) struct Activity {
     open: Cell<u32>,
     served: Cell<u64>,
     idle_since: Cell<Instant>,
+    /// The idle time before each of the last requests.
+    pauses: [Cell<Duration>; PAUSES],
     /// When the first byte after the last request came.
     head_since: Cell<Option<Instant>>,
     /// Since when the client takes too little, and what was written by then.
@@ -86,6 +91,7 @@ impl Activity {
             open: Cell::new(0),
             served: Cell::new(0),
             idle_since: Cell::new(Instant::now()),
+            pauses: Default::default(),
             head_since: Cell::new(None),
             blocked: Cell::new(None),
             next: Cell::new(Next::NewHead),
@@ -113,12 +119,13 @@ impl Activity {
             (0, 1..) => self.idle_since.get().elapsed(),
             _ => Duration::ZERO,
         };
+        self.pauses[self.served.get() as usize % PAUSES].set(pause);
         self.open.set(self.open.get() + 1);
         self.served.set(self.served.get() + 1);
         self.head_since.set(None);
         OpenRequest {
             activity: Rc::clone(self),
-            pause,
+            pause: self.pauses.iter().map(Cell::get).sum::<Duration>() / PAUSES as u32,
         }
     }
 

@@ -41,7 +41,7 @@ pub struct RequestContext {
     pub headers: HeaderMap,
     /// The client's address.
     pub peer: SocketAddr,
-    /// How long the connection had been without a request. Zero for its first request, and beside others that are not answered yet.
+    /// How long the connection was idle before a request, as the mean of its last eight. The time before its first request does not count.
     /// A client that waits for each answer to send the next request has short pauses.
     pub pause: Duration,
     /// The body, not read yet.

@@ -23,7 +23,7 @@ fn routes() -> Router {
     let server = grpc::Server::new()
         .unary("/test.Echo/Echo", async |call: Call| Ok(call.message))
         .unary("/test.Echo/Pause", async |call: Call| {
-            sleep(Duration::from_secs(3)).await;
+            sleep(Duration::from_secs(9)).await;
             Ok(Bytes::from(call.pause.as_secs().to_string()))
         })
         .unary("/test.Echo/Never", async |_: Call| {
@@ -81,8 +81,10 @@ async fn pauses(address: SocketAddr) -> Result<(), BoxError> {
         answer.expect("an answer").0
     };
     // The first request has no pause before it, however late it comes.
-    let expected = [(2, "0"), (5, "5"), (0, "0")];
-    for (idle, told) in expected {
+    let expected = [(8, "0"), (16, "2"), (0, "2")];
+    // The eighth request after a pause has forgotten it.
+    let later = [(0, "2"); 6].into_iter().chain([(0, "0")]);
+    for (idle, told) in expected.into_iter().chain(later) {
         sleep(Duration::from_millis(idle * 1000 + 200)).await;
         let mut request = post(Bytes::new());
         *request.uri_mut() = "/pause".parse()?;
@@ -93,11 +95,11 @@ async fn pauses(address: SocketAddr) -> Result<(), BoxError> {
         assert_eq!(call().await, told);
     }
     let beside = async {
-        sleep(Duration::from_secs(2)).await;
+        sleep(Duration::from_secs(8)).await;
         call().await
     };
     let (_, told) = futures_util::future::join(call(), beside).await;
-    assert_eq!(told, "0");
+    assert_eq!(told, "2", "the connection was not idle");
     Ok(())
 }
 

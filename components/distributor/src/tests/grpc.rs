@@ -25,7 +25,7 @@ fn a_request_after_a_pause_may_wait_for_others() {
         let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let (grpc, http) = (rig.grpc_client().await, rig.client().await);
         for patience in [Duration::ZERO, crate::limits::MAX_PATIENCE] {
-            vivace_shards::time::sleep(Duration::from_millis(100)).await;
+            vivace_shards::time::sleep(Duration::from_millis(400)).await;
             let body = request(vec![span(1, 1)]);
             let options = CallOptions::default();
             grpc.unary(EXPORT, body.clone(), &options).await.unwrap();

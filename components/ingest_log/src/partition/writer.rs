@@ -19,7 +19,8 @@ use crate::dir;
 use crate::error::Error;
 use crate::frame::{ALIGN, FrameKey, HEADER_BYTES, Header, payload_crc};
 use crate::limits::{
-    COPY_BELOW_BYTES, INDEX_STRIDE_BYTES, MAX_GROUP_RECORDS, MAX_LULL, PREPARE_BACKOFF_MAX,
+    COPY_BELOW_BYTES, INDEX_STRIDE_BYTES, MAX_GROUP_RECORDS, MAX_LONE_GROUPS, MAX_LULL,
+    PREPARE_BACKOFF_MAX,
 };
 
 /// Records that are written together, with what the write needs.
@@ -36,6 +37,8 @@ impl Partition {
     /// Runs until the partition is closed and its queue empty.
     pub(crate) async fn write_on(self: Rc<Self>) {
         let mut last_write = None;
+        // Groups since the last one with several records.
+        let mut alone = MAX_LONE_GROUPS;
         loop {
             let (waiting, closed) = {
                 let state = self.state.borrow();
@@ -55,7 +58,8 @@ impl Partition {
                     match self.config.commit_delay {
                         _ if closed => {}
                         Duration::ZERO => {
-                            if let Some(last_write) = last_write {
+                            if let Some(last_write) = last_write.filter(|_| alone < MAX_LONE_GROUPS)
+                            {
                                 self.gather(last_write).await;
                             }
                             lull(Class::Ingest, MAX_LULL).await;
@@ -63,6 +67,10 @@ impl Partition {
                         delay => sleep(delay).await,
                     }
                     last_write = Some(Instant::now());
+                    alone = match self.state.borrow().queue.len() {
+                        1 => MAX_LONE_GROUPS.min(alone + 1),
+                        _ => 0,
+                    };
                     self.write_group().await;
                 }
             }

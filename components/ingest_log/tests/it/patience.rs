@@ -12,7 +12,7 @@ use crate::common::{config, record, start};
 const PATIENCE: Duration = Duration::from_millis(4);
 const FAST: Duration = Duration::from_micros(20);
 
-/// Gives `test` a log that has just written, and the time that an append takes. Each operation of the disk takes `latency`.
+/// Gives `test` a log that has just written, and has had a group of two records, and the time that an append takes. Each operation of the disk takes `latency`.
 fn with_log(latency: Duration, test: impl AsyncFn(Handle, Duration) + Copy + 'static) {
     for seed in 0..5 {
         let sim = Sim::new(seed).io_latency(latency..latency + Duration::from_nanos(1));
@@ -22,7 +22,7 @@ fn with_log(latency: Duration, test: impl AsyncFn(Handle, Duration) + Copy + 'st
                 ..config("/log")
             };
             let handle = start(&config).await?;
-            append(&handle, Duration::ZERO).await;
+            pair(&handle).await;
             sleep(Duration::from_millis(500)).await;
             let (took, _) = append(&handle, Duration::ZERO).await;
             test(handle, took + FAST).await;
@@ -41,6 +41,14 @@ fn append(handle: &Handle, patience: Duration) -> Task<(Duration, Instant)> {
         appended.await.unwrap();
         (begun.elapsed(), Instant::now())
     })
+}
+
+/// Two records in one group.
+async fn pair(handle: &Handle) {
+    let places = [0, 1].map(|more| handle.end_offset(0).unwrap() + more);
+    for append in places.map(|offset| handle.append_at(0, offset, record(1, 100))) {
+        append.await.unwrap();
+    }
 }
 
 /// 200 records in 100 ms: the longest wait, and the number of groups.
@@ -65,6 +73,7 @@ fn patient_records_share_syncs() {
     with_log(FAST, async |handle, alone| {
         let (longest, groups) = stream(&handle, Duration::ZERO).await;
         assert!(longest <= alone && groups == 200, "{longest:?} {groups}");
+        pair(&handle).await;
         let (longest, groups) = stream(&handle, PATIENCE).await;
         assert!(longest <= PATIENCE + alone, "{longest:?}");
         assert!((24..=27).contains(&groups), "{groups}");
@@ -78,6 +87,17 @@ fn nothing_waits_in_a_quiet_partition() {
     with_log(FAST, async |handle, alone| {
         sleep(PATIENCE).await;
         assert!(append(&handle, PATIENCE).await.0 <= alone);
+    });
+}
+
+#[test]
+fn waiting_ends_when_nobody_else_comes() {
+    with_log(FAST, async |handle, alone| {
+        let mut waited = Vec::new();
+        for _ in 0..6 {
+            waited.push(append(&handle, PATIENCE).await.0 > alone);
+        }
+        assert_eq!(waited, [true, true, true, false, false, false]);
     });
 }
 
