@@ -20,8 +20,10 @@ pub const PEAK_RSS: &str = "peak RSS";
 const LOOK: Duration = Duration::from_secs(1);
 /// The scheduler's cycle, and the time for a poll and for a worker to ask.
 const QUIET: Duration = Duration::from_secs(42);
-/// The last merges of late spans begin when no block has arrived for 75 s, which is within [`QUIET`] after this.
+/// The last merges of late spans are due when no block has arrived for 75 s. None begins before this.
 const LATE_QUIET: Duration = Duration::from_secs(70);
+/// They have begun so long after that. The scheduler may take one cycle to notice the last block, and one to find them due.
+const BEGIN_MAX: Duration = Duration::from_secs(65);
 /// A process that uses more CPU time between two looks has work, also if it is no job: trace indexes, for example.
 const IDLE_CPU: Duration = Duration::from_millis(100);
 /// How long a deployment with work may go without finishing a block or a job.
@@ -99,21 +101,26 @@ impl<'a> Meter<'a> {
     fn wait_for_rest(&mut self, spans: u64, options: &SteadyOptions) -> Result<(), Error> {
         let (began, wait) = (Instant::now(), Duration::from_secs(options.steady_wait));
         let mut last = Progress::of(self.deployment)?;
-        let (mut changed, mut worked, mut is_due) = (began, began, false);
+        let (mut changed, mut end) = (began, None::<Instant>);
         self.look(true)?;
-        while !is_due || worked.elapsed() < QUIET {
+        while end.is_none_or(|end| Instant::now() < end) {
             std::thread::sleep(LOOK);
             let progress = Progress::of(self.deployment)?;
-            let is_busy = progress != last || !progress.is_idle(spans);
-            if progress != last {
+            let has_changed = progress != last;
+            if has_changed {
                 (last, changed) = (progress, Instant::now());
             }
-            if self.look(is_busy)? || !is_due {
-                worked = Instant::now();
-            }
-            is_due |= match options.steady_late {
-                true => !is_busy && changed.elapsed() >= LATE_QUIET,
+            let has_work = self.look(has_changed || !progress.is_idle(spans))?;
+            let is_due = match options.steady_late {
+                true => progress.is_idle(spans) && changed.elapsed() >= LATE_QUIET,
                 false => began.elapsed() >= wait,
+            };
+            let now = Instant::now();
+            end = match end {
+                None => is_due.then(|| now + BEGIN_MAX),
+                Some(_) if has_changed => Some(now + QUIET),
+                Some(end) if has_work => Some(end.max(now + QUIET)),
+                unchanged => unchanged,
             };
             if changed.elapsed() > STALL_MAX + wait {
                 let stalled = format!("no block or job finished for {STALL_MAX:?}");
