@@ -188,8 +188,15 @@ fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<
             grow,
         );
     }
+    let uses_all = topic.is_ingest && !config.is_scalable_single_binary();
     add_if(
-        topic.is_ingest && config.ingest.kafka.auto_create_topic_enabled && wanted < partitions,
+        topic.is_ingest && !uses_all && partitions > 1,
+        Severity::Note,
+        "this target uses only partition 0",
+        "if microservices wrote to the others, keep their block builders until those spans are in blocks",
+    );
+    add_if(
+        uses_all && config.ingest.kafka.auto_create_topic_enabled && wanted < partitions,
         Severity::Warning,
         &format!("if it is lost, it is created again with only {wanted} partitions"),
         &format!("set {key} to {partitions}"),
@@ -284,6 +291,8 @@ mod tests {
         };
         let no_rights = |found: &mut Inspection| found.rights = Some(TopicRights::default());
         assert_eq!(problems("querier", no_rights), "");
+        let one = |found: &mut Inspection| found.partitions = 1;
+        assert_eq!(problems("scalable-single-binary", one), "");
         for (text, words) in [
             (problems("distributor", no_rights), "deny Write"),
             (problems("block-builder", no_rights), "deny Read"),
@@ -298,6 +307,10 @@ mod tests {
             (
                 problems("querier", |found| found.partitions = 13),
                 "only 12 partitions",
+            ),
+            (
+                problems("scalable-single-binary", |found| found.partitions = 13),
+                "only partition 0",
             ),
             (
                 problems("querier", |found| found.leaderless = 1),
