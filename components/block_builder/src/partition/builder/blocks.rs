@@ -219,6 +219,6 @@ impl<'s> Blocks<'s> {
 }
 
 fn spans(batches: &[(u64, SpanBatch)]) -> u64 {
-    let spans = batches.iter().map(|(_, batch)| batch.view().span_count());
+    let spans = batches.iter().map(|(_, batch)| batch.span_count());
     spans.sum::<usize>() as u64
 }
