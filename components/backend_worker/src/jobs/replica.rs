@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use vivace_backend_scheduler::{SchedulerHandle, SchedulerRefusal};
 use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_shards::time::{Instant, timeout};
-use vivace_shards::{BoxError, shutdown};
+use vivace_shards::{BoxError, shard_count, shard_id, shutdown};
 
 use super::{JobSource, OwnScheduler};
 
@@ -29,6 +29,10 @@ impl ReplicaJobs {
 impl JobSource for ReplicaJobs {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
+            // The first shard has all live data. Beside a merge it would run out of memory, and refuse spans and queries.
+            if shard_id() == 0 && shard_count() > 1 {
+                return std::future::pending().await;
+            }
             match self.0.next().await {
                 Err(error) if is_standing_by(&error) => {
                     vivace_shards::time::sleep(CHECK_INTERVAL).await;

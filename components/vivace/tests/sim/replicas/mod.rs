@@ -307,6 +307,19 @@ fn a_redaction_reaches_the_scheduler_through_any_replica() -> Result {
 }
 
 #[test]
+fn the_shard_with_the_live_data_runs_no_jobs() -> Result {
+    let replicas = Replicas::start(1)?;
+    let (world, port) = (&replicas.world, http_port(LEADER as u16));
+    world.load(45)?;
+    world.go_on(15 * MINUTE)?;
+    let (_, jobs) =
+        world.call(async move { Ok(probe::get(port, "/status/backendscheduler").await) })?;
+    let has_worked = |shard: usize| jobs.contains(&format!("scalable-single-binary-{shard}"));
+    assert!(has_worked(1) && !has_worked(0), "{jobs}");
+    Ok(())
+}
+
+#[test]
 fn a_builder_that_cannot_write_its_blocks_steps_down() -> Result {
     use vivace_shards::disk::sim::{Fault, Operation};
     const ENOSPC: i32 = 28;
