@@ -9,6 +9,9 @@ use vivace_block_builder::BlockBuilder;
 use vivace_ingest_log::{Error as LogError, Handle as Log, IngestLogReader, LogEntry};
 use vivace_live_store::{BoxError, RecordReader, RecordSource, RunRecord};
 
+/// Records that are not wanted are read past if they seem to have no more than this.
+const SKIPPED_BYTES: u64 = 128 << 10;
+
 /// Reads records by their offsets.
 pub struct LogReader(pub Log);
 
@@ -38,12 +41,22 @@ impl RecordReader for LogReader {
             let reader = self.0.read(partition, from)?;
             let mut reader = reader.expecting(RunRecord::total(records));
             let (mut payloads, mut last) = (Vec::new(), None::<LogEntry>);
+            // Those of other tenants can be much larger than the wanted ones.
+            let mut largest_skipped = 0_u64;
             for record in records {
                 while last.as_ref().is_none_or(|last| last.offset < record.offset) {
-                    match reader.next().await? {
-                        Some(entry) => last = Some(entry),
-                        None => break,
+                    let between = record.offset.saturating_sub(reader.next_offset());
+                    if between.saturating_mul(largest_skipped) > SKIPPED_BYTES {
+                        let further = self.0.read(partition, record.offset)?;
+                        reader = further.expecting(record.bytes.into());
                     }
+                    let Some(entry) = reader.next().await? else {
+                        break;
+                    };
+                    if entry.offset < record.offset {
+                        largest_skipped = largest_skipped.max(entry.payload.len() as u64);
+                    }
+                    last = Some(entry);
                 }
                 let entry = last.take_if(|last| last.offset == record.offset);
                 payloads.push(entry.map(|entry| Bytes::copy_from_slice(&entry.payload)));
