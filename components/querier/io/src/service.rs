@@ -20,7 +20,7 @@ use vivace_protocol::internal::{
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
-    Error, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer, runs,
+    Error, FoundMemory, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer, runs,
 };
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::mailbox::Reply;
@@ -185,9 +185,15 @@ impl Inner {
                 caller.whole_tenant()?;
                 let live = self.live(&caller, live, SEARCH_ROUTE).await?;
                 let gathered = runs::gather(&live, &traces).await;
-                let mut batches = Vec::new();
+                let (mut batches, mut memory) = (Vec::new(), FoundMemory::default());
                 for batch in gathered.map_err(|error| block_error(&error))? {
-                    batches.extend(only(&batch, &traces)?);
+                    if let Some(own) = only(&batch, &traces)? {
+                        // Its place in the answer, and its own if it is a copy.
+                        let times = 1 + usize::from(own.span_count() < batch.span_count());
+                        let charged = memory.grows(times * own.as_bytes().len());
+                        charged.map_err(|error| block_error(&error))?;
+                        batches.push(own);
+                    }
                     vivace_shards::breathe().await;
                 }
                 Ok(wire::encode_gathered(&Gathered {
