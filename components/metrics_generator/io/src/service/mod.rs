@@ -133,7 +133,10 @@ fn has_processors(limits: &ShardLimits) -> bool {
 /// How the generator is deployed.
 enum Mode {
     Embedded,
+    /// Its disk is scratch space, so offsets are committed only once samples are delivered.
     Sampler,
+    /// It commits as soon as samples are on its disk. Otherwise, after a pause, it would deliver what its successor has counted again.
+    Replica,
     /// Partitions come and go.
     ConsumerGroup(Arc<GroupAssignment>),
 }
@@ -175,7 +178,7 @@ impl RunningGenerator {
             ingest: context.leased_log(topic, GROUP.to_owned(), wanted),
             adaptive: context.adaptive_log(adaptive.0, adaptive.1),
         };
-        Self::start(context, log, Mode::Sampler)
+        Self::start(context, log, Mode::Replica)
     }
 
     /// Counts the partitions of the ingest topic that its consumer group gives this process.
@@ -204,7 +207,7 @@ impl RunningGenerator {
         log: impl service::InputLog,
         mode: Mode,
     ) -> Result<Self, BoxError> {
-        let in_sampler = matches!(mode, Mode::Sampler);
+        let in_sampler = matches!(mode, Mode::Sampler | Mode::Replica);
         let (config, instance) = (
             &context.config.metrics_generator,
             context.instance(in_sampler),
@@ -226,7 +229,7 @@ impl RunningGenerator {
         let mut collecting = None;
         if shard_id() == 0 {
             let collection = Collection {
-                queues: Arc::new(queues(config, in_sampler)?),
+                queues: Arc::new(queues(config, matches!(mode, Mode::Sampler))?),
                 config: config.clone(),
                 shared: context.shared,
                 overrides,
@@ -237,7 +240,7 @@ impl RunningGenerator {
             collecting = Some(spawn(Class::Background, async move {
                 all_started.await;
                 match mode {
-                    Mode::Embedded | Mode::Sampler => collection.run(stop).await,
+                    Mode::Embedded | Mode::Sampler | Mode::Replica => collection.run(stop).await,
                     Mode::ConsumerGroup(assigned) => {
                         collection.run_in_group(&assigned, &stop).await
                     }
