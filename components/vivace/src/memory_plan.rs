@@ -5,7 +5,7 @@
 //! | 1/8 of the process, at least 56 MiB, at most half | what no budget counts: code, stacks, tables, what the allocator keeps |
 //! | the rest | the budgets of the shards, in equal parts |
 //! | 3/8 of a shard; 40 MiB at most without `memory.limit` | live batches; older ones are read back from the log |
-//! | 1/8 of a shard | the index of live traces; when it is full, ingest is refused |
+//! | 1/8 of a shard | the index of live traces; when it is full, ingest is refused. Summaries of runs take up to half as much |
 //! | 1/4 and 1/4 of a shard | those two in a replica of `scalable-single-binary`, where one shard has all live data |
 //! | 1/32 of a shard, `live_store.max_block_bytes` at most; 24 MiB without both | a section that becomes blocks. Building takes three times its size |
 //! | 1/8 of a shard; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |

@@ -4,6 +4,8 @@
 use std::process::Command;
 use std::time::Duration;
 
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use serde_json::{Value, json};
 use vivace_testkit::{eventually, free_ports, metric_value};
 
@@ -59,6 +61,22 @@ fn count(server: &Server, token: &str, tenant: &str) -> Result<Option<f64>> {
     }
 }
 
+/// Until the metrics generator has committed all of the ingest topic.
+fn wait_for_generator_commit(broker: &str) -> Result {
+    let consumer: BaseConsumer = ClientConfig::new()
+        .set("bootstrap.servers", broker)
+        .set("group.id", "metrics-generator")
+        .create()?;
+    let (_, end) = consumer.fetch_watermarks("spans", 0, PATIENCE)?;
+    eventually(PATIENCE, || {
+        let mut partitions = TopicPartitionList::new();
+        partitions.add_partition("spans", 0);
+        let commits = consumer.committed_offsets(partitions, PATIENCE)?;
+        let commit = commits.elements()[0].offset();
+        Ok(matches!(commit, Offset::Offset(offset) if offset >= end))
+    })
+}
+
 fn wait_until_ready(server: &mut Server) -> Result {
     let waited = eventually(PATIENCE, || match server.try_wait()? {
         Some(status) => Err(format!("it has ended with {status}").into()),
@@ -69,7 +87,7 @@ fn wait_until_ready(server: &mut Server) -> Result {
 
 #[test]
 fn three_processes_authenticate_sample_and_generate_metrics_while_the_builder_leaves() -> Result {
-    let Some(prometheus) = Prometheus::start()? else {
+    let Some(mut prometheus) = Prometheus::start()? else {
         return Ok(());
     };
     let Some(kafka) = vivace_kafka::testing::Cluster::start()? else {
@@ -129,7 +147,7 @@ overrides: {{per_tenant_override_config: {shared}/overrides.yaml, defaults: {{{P
         });
         waited.map_err(|error| format!("{tenant}: {error}: {}", server.log()))
     };
-    let has_calls = |tenant: &str, spans: f64| -> Result {
+    let has_calls = |prometheus: &Prometheus, tenant: &str, spans: f64| -> Result {
         let calls = || -> Result<f64> {
             let selector = format!("traces_spanmetrics_calls_total{{tenant=\"{tenant}\"}}");
             let series = prometheus.samples(&selector)?;
@@ -150,8 +168,8 @@ overrides: {{per_tenant_override_config: {shared}/overrides.yaml, defaults: {{{P
         has(server, "plain", 30.0)?;
         has(server, "sampled", 15.0)?;
     }
-    has_calls("plain", 30.0)?;
-    has_calls("sampled", 30.0)?;
+    has_calls(&prometheus, "plain", 30.0)?;
+    has_calls(&prometheus, "sampled", 30.0)?;
 
     let metric = |number: usize, series: &str| -> Result<f64> {
         let url = format!("http://127.0.0.1:{}/metrics", internal[number]);
@@ -173,9 +191,15 @@ overrides: {{per_tenant_override_config: {shared}/overrides.yaml, defaults: {{{P
     let others = [(builder + 1) % 3, (builder + 2) % 3];
     deliver(&servers[others[0]], "plain", 31)?;
     has(&servers[others[1]], "plain", 40.0)?;
-    has_calls("plain", 40.0)?;
+    has_calls(&prometheus, "plain", 40.0)?;
     let flushed = r#"tempo_block_builder_flushed_blocks{tenant="plain"}"#;
     let successor = builder_among(&others)?;
     eventually(PATIENCE, || Ok(metric(successor, flushed)? > 0.0))?;
-    Ok(())
+
+    // Samples that wait for their endpoint are committed, so that a successor would not count their spans again.
+    prometheus.kill();
+    deliver(&servers[successor], "plain", 41)?;
+    wait_for_generator_commit(&kafka.address())?;
+    prometheus.launch()?;
+    has_calls(&prometheus, "plain", 50.0)
 }
