@@ -401,17 +401,6 @@ impl LevelAttributes {
         }
     }
 
-    /// The order in which a key's values are looked for; an attribute has them in one leaf. Strings cost the most, so they come last,
-    /// unless their dictionary was read: a comparison with a text does that first.
-    fn likely_kinds(&self, source: &Source<'_>) -> [usize; 4] {
-        let [strings, ..] = self.leaves.values;
-        if source.known_dictionary(strings).is_some() {
-            [0, 1, 2, 3]
-        } else {
-            [1, 2, 3, 0]
-        }
-    }
-
     /// The column of a key.
     pub async fn cells(
         &mut self,
@@ -438,7 +427,7 @@ impl LevelAttributes {
         let mut elements = Vec::new();
         let mut left = at.len();
         self.read_is_array(source, &extent.rows).await?;
-        for kind in self.likely_kinds(source) {
+        for kind in 0..KINDS.len() {
             if left == 0 {
                 break;
             }
