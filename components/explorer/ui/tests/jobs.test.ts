@@ -176,7 +176,7 @@ test('what differs from a usual trace', async () => {
   await page.locator('.results .root').first().click()
   await page.getByRole('button', { name: 'Compare' }).click()
   const comparison = page.getByRole('region', { name: 'Comparison of traces' })
-  const first = comparison.locator('tbody tr').first()
+  const first = comparison.getByRole('table', { name: 'Spans that differ' }).locator('tbody tr').first()
   await first.waitFor()
   expect(await first.textContent()).toContain('acme-pay.example/charge')
   await first.getByRole('button').first().click()
