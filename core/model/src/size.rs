@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use crate::{
-    AttributesView, EventView, LinkView, OwnedAttributes, Owner, ResourceView, ScopeView, SpanView,
-    StringId, ValueType, ValueView, View,
+    AttributesView, EventView, LinkView, ResourceView, ScopeView, SpanView, StringId, ValueType,
+    ValueView, View,
 };
 
 /// Bytes of a varint.
@@ -29,58 +29,9 @@ fn number(value: u64) -> u64 {
     if value == 0 { 0 } else { 1 + varint(value) }
 }
 
-fn value(value: ValueView<'_>) -> u64 {
-    match value {
-        ValueView::Empty => 0,
-        ValueView::String(text) => field(text.len() as u64),
-        ValueView::Bool(_) => 2,
-        ValueView::Int(value) => 1 + varint(value.cast_unsigned()),
-        ValueView::Double(_) => 9,
-        ValueView::Bytes(bytes) => field(bytes.len() as u64),
-        ValueView::Array(list) => field(list.map(|element| field(self::value(element))).sum()),
-        ValueView::KvList(list) => field(attributes(list)),
-    }
-}
-
-fn attributes(attributes: AttributesView<'_>) -> u64 {
-    attributes
-        .map(|(key, element)| field(text(key) + field(value(element))))
-        .sum()
-}
-
-fn resource(resource: ResourceView<'_>) -> u64 {
-    field(attributes(resource.attributes()) + number(resource.dropped_attributes_count().into()))
-        + text(resource.schema_url())
-}
-
-fn scope(scope: ScopeView<'_>) -> u64 {
-    let inner = text(scope.name()) + text(scope.version()) + attributes(scope.attributes());
-    field(inner + number(scope.dropped_attributes_count().into())) + text(scope.schema_url())
-}
-
-fn event(event: EventView<'_>) -> u64 {
-    field(
-        9 + text(event.name())
-            + attributes(event.attributes())
-            + number(event.dropped_attributes_count().into()),
-    )
-}
-
-fn link(link: LinkView<'_>) -> u64 {
-    let ids = field(link.trace_id().len() as u64) + field(link.span_id().len() as u64);
-    let flags = if link.flags() == 0 { 0 } else { 5 };
-    field(
-        ids + flags
-            + text(link.trace_state())
-            + attributes(link.attributes())
-            + number(link.dropped_attributes_count().into()),
-    )
-}
-
 /// Sizes of one batch's traces. Resources and scopes are measured once, strings too: most of a span is strings that many spans share.
 pub struct Sizes<'a> {
     view: &'a View<'a>,
-    attributes: OwnedAttributes<'a>,
     /// By string id: bytes of the string as a field.
     strings: Vec<u32>,
     /// Per pair of resource and scope met so far: its size.
@@ -95,7 +46,6 @@ impl<'a> Sizes<'a> {
         let strings = ids.map(|id| field(view.string(StringId(id)).len() as u64) as u32);
         Self {
             view,
-            attributes: view.owned_attributes(Owner::Span),
             strings: strings.collect(),
             contexts: Vec::new(),
             seen: Vec::new(),
@@ -115,31 +65,68 @@ impl<'a> Sizes<'a> {
         }
     }
 
-    /// The attributes of a span, without looking at any text.
-    fn attributes(&self, span: SpanView<'_>) -> u64 {
-        let (starts, keys, values) = (
-            self.attributes.starts(),
-            self.attributes.keys(),
-            self.attributes.values(),
-        );
-        let row = span.row();
+    /// Without looking at any text.
+    fn attributes(&self, mut attributes: AttributesView<'_>) -> u64 {
         let mut total = 0;
-        for at in starts.get(row) as usize..starts.get(row + 1) as usize {
-            let (key, bits) = (keys.get(at), values.get(at));
-            let value = match ValueType::from_code(key & 15) {
-                Some(ValueType::String) => self.string(bits as u32),
-                Some(ValueType::Bool) => 2,
-                Some(ValueType::Int) => 1 + varint(bits),
-                Some(ValueType::Double) => 9,
-                Some(ValueType::Empty) | None => 0,
-                // Rare enough to go the long way, for the whole span.
-                Some(ValueType::Array | ValueType::KvList | ValueType::Bytes) => {
-                    return attributes(span.attributes());
-                }
-            };
-            total += field(self.text(StringId(key >> 4)) + field(value));
+        while let Some((key, kind, bits)) = attributes.next_bits() {
+            total += field(self.text(key) + field(self.value(kind, bits)));
         }
         total
+    }
+
+    #[inline]
+    fn value(&self, kind: ValueType, bits: u64) -> u64 {
+        match kind {
+            ValueType::String => self.string(bits as u32),
+            ValueType::Bool => 2,
+            ValueType::Int => 1 + varint(bits),
+            ValueType::Double => 9,
+            ValueType::Empty => 0,
+            ValueType::Array | ValueType::KvList | ValueType::Bytes => self.nested(kind, bits),
+        }
+    }
+
+    #[inline(never)]
+    fn nested(&self, kind: ValueType, bits: u64) -> u64 {
+        field(match ValueView::new(self.view, kind as u32, bits) {
+            ValueView::Array(list) => {
+                let (mut elements, mut total) = (list.into_elements(), 0);
+                while let Some((_, kind, bits)) = elements.next_bits() {
+                    total += field(self.value(kind, bits));
+                }
+                total
+            }
+            ValueView::KvList(list) => self.attributes(list),
+            ValueView::Bytes(bytes) => bytes.len() as u64,
+            _ => 0,
+        })
+    }
+
+    fn resource(&self, resource: ResourceView<'_>) -> u64 {
+        let dropped = number(resource.dropped_attributes_count().into());
+        field(self.attributes(resource.attributes()) + dropped) + text(resource.schema_url())
+    }
+
+    fn scope(&self, scope: ScopeView<'_>) -> u64 {
+        let inner =
+            text(scope.name()) + text(scope.version()) + self.attributes(scope.attributes());
+        field(inner + number(scope.dropped_attributes_count().into())) + text(scope.schema_url())
+    }
+
+    fn event(&self, event: EventView<'_>) -> u64 {
+        let dropped = number(event.dropped_attributes_count().into());
+        field(9 + self.text(event.name_id()) + self.attributes(event.attributes()) + dropped)
+    }
+
+    fn link(&self, link: LinkView<'_>) -> u64 {
+        let ids = field(link.trace_id().len() as u64) + field(link.span_id().len() as u64);
+        let flags = if link.flags() == 0 { 0 } else { 5 };
+        field(
+            ids + flags
+                + self.text(link.trace_state_id())
+                + self.attributes(link.attributes())
+                + number(link.dropped_attributes_count().into()),
+        )
     }
 
     /// Bytes of the message `Span`, without the tag and the length before it.
@@ -163,9 +150,9 @@ impl<'a> Sizes<'a> {
             + self.text(span.trace_state_id())
             + self.text(span.name_id())
             + number(span.kind().cast_unsigned().into())
-            + self.attributes(span)
-            + span.events().map(event).sum::<u64>()
-            + span.links().map(link).sum::<u64>()
+            + self.attributes(span.attributes())
+            + span.events().map(|event| self.event(event)).sum::<u64>()
+            + span.links().map(|link| self.link(link)).sum::<u64>()
             + dropped
             + if status == 0 { 0 } else { field(status) }
     }
@@ -190,7 +177,8 @@ impl<'a> Sizes<'a> {
         if let Some((_, size)) = self.contexts.iter().find(|(known, _)| *known == context) {
             return *size;
         }
-        let size = resource(self.view.resource(context.0)) + scope(self.view.scope(context.1));
+        let size =
+            self.resource(self.view.resource(context.0)) + self.scope(self.view.scope(context.1));
         self.contexts.push((context, size));
         size
     }

@@ -77,6 +77,7 @@ impl<'a> AttributesView<'a> {
         Some((key, ValueView::new(self.view, kind as u32, bits)))
     }
 
+    #[inline]
     pub(crate) fn next_bits(&mut self) -> Option<(StringId, ValueType, u64)> {
         if self.at >= self.end {
             return None;
