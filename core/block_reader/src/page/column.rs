@@ -195,22 +195,18 @@ impl ColumnPage {
         let max = u32::from(shape.max_def);
         let mut levels: Hybrid<'_> = page.def_levels(shape.max_def)?;
         let skip = levels.skip_counting(slots.skip, max)?;
-        let take = levels.clone().skip_counting(slots.take, max)?;
-        let is_kept = match wanted {
-            DefLevels::None => false,
-            DefLevels::All => true,
-            DefLevels::Present => take > 0 || !self.def_levels.is_empty(),
-        };
-        if is_kept {
-            append_levels(
-                &mut levels,
-                slots.take,
-                shape.max_def,
-                self.slots,
-                &mut self.def_levels,
-                budget,
-            )?;
+        if wanted == DefLevels::None {
+            let take = levels.skip_counting(slots.take, max)?;
+            return Ok(Pick { skip, take });
         }
+        if wanted == DefLevels::Present
+            && self.def_levels.is_empty()
+            && levels.clone().skip_until(slots.take, max, 1)?.1 == 0
+        {
+            return Ok(Pick { skip, take: 0 });
+        }
+        let (before, out) = (self.slots, &mut self.def_levels);
+        let take = append_levels(&mut levels, slots.take, shape.max_def, before, out, budget)?;
         Ok(Pick { skip, take })
     }
 }

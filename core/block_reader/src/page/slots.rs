@@ -103,7 +103,7 @@ pub(super) fn find_slots(
     })
 }
 
-/// `before` slots came from earlier pages; those of them that were not kept read as 0.
+/// `before` slots came from earlier pages; those of them that were not kept read as 0. Returns how many of the new levels are `max`.
 pub(super) fn append_levels(
     levels: &mut Hybrid<'_>,
     take: usize,
@@ -111,16 +111,34 @@ pub(super) fn append_levels(
     before: usize,
     out: &mut Vec<u8>,
     budget: &mut Budget,
-) -> Decoded<()> {
+) -> Decoded<usize> {
     budget.take(take + before.saturating_sub(out.len()))?;
     out.resize(before, 0);
     levels.read(take, out, |level| level as u8)?;
     check(out.get(before..).unwrap_or_default(), max)
 }
 
-fn check(levels: &[u8], max: u8) -> Decoded<()> {
-    if levels.iter().fold(0, |highest, &level| highest.max(level)) > max {
-        return Err(Malformed::new("level exceeds the column's maximum"));
+/// Counts the levels that are `max`.
+fn check(levels: &[u8], max: u8) -> Decoded<usize> {
+    /// So many fit a counter of 8 bits, which vector instructions add the most of.
+    const COUNTED: usize = 128;
+    let (highest, count) = vivace_simd::wide(
+        #[inline(always)]
+        || {
+            let (mut highest, mut count) = (0, 0);
+            for levels in levels.chunks(COUNTED) {
+                let mut equal = 0_u8;
+                for &level in levels {
+                    highest = highest.max(level);
+                    equal = equal.wrapping_add(u8::from(level == max));
+                }
+                count += usize::from(equal);
+            }
+            (highest, count)
+        },
+    );
+    match highest > max {
+        true => Err(Malformed::new("level exceeds the column's maximum")),
+        false => Ok(count),
     }
-    Ok(())
 }

@@ -61,30 +61,26 @@ impl Slots {
 
     /// Of a group below, by a leaf that each of its owners has. None: the levels don't agree.
     pub(super) fn below(&self, level: u8, page: &ColumnPage) -> Option<Self> {
-        let above = self.rep_levels.iter().zip(&self.def_levels);
-        let mut above = above.map(|(rep, def)| (*rep, *def));
         let mut rows = Vec::with_capacity(self.rows.len());
-        let (mut owners, mut before) = (0, 0);
+        let (mut owners, mut before, mut above, mut fit) = (0, 0, 0, true);
         let slots = page.rep_levels.iter().zip(&page.def_levels);
         for ((&rep, &def), slot) in slots.zip(0_u32..) {
-            let fits = if rep == level {
-                def == level && before == level
-            } else {
-                let (above_rep, above_def) = above.next()?;
-                let is_owner = def == level && above_def + 1 == level;
-                rep == above_rep && (def == above_def || is_owner)
-            };
-            if !fits {
-                return None;
-            }
+            // Without a branch on whether a list goes on, which would go at random.
+            let above_rep = self.rep_levels.get(above).copied().unwrap_or(0);
+            let above_def = self.def_levels.get(above).copied().unwrap_or(0);
+            let (goes_on, is_owner) = (rep == level, def == level);
+            let is_like_above = (def == above_def) | (is_owner & (above_def + 1 == level));
+            fit &= (goes_on & is_owner & (before == level))
+                | (!goes_on & (rep == above_rep) & is_like_above);
+            above += usize::from(!goes_on);
             if rep == 0 {
                 rows.push((slot, owners));
             }
-            owners += u32::from(def == level);
+            owners += u32::from(is_owner);
             before = def;
         }
         rows.push((page.slots as u32, owners));
-        let is_whole = above.next().is_none() && page.rep_levels.len() == page.slots;
+        let is_whole = fit && above == self.rep_levels.len() && page.rep_levels.len() == page.slots;
         is_whole.then(|| Self {
             level,
             rep_levels: page.rep_levels.clone(),
@@ -151,15 +147,15 @@ impl Slots {
     /// what hangs below it, and how many of them have an owner.
     pub fn starts(&self, level: u8) -> Vec<(u32, u32)> {
         let count = self.rep_levels.iter().filter(|rep| **rep <= level).count();
-        let mut starts = Vec::with_capacity(count + 1);
-        let mut owners = 0;
+        let mut starts = vec![(0, 0); count + 1];
+        let (mut owners, mut found) = (0, 0);
         for ((rep, def), slot) in self.rep_levels.iter().zip(&self.def_levels).zip(0..) {
-            if *rep <= level {
-                starts.push((slot, owners));
-            }
+            // Overwritten by the next slot unless it is a start: a branch would go at random.
+            starts[found] = (slot, owners);
+            found += usize::from(*rep <= level);
             owners += u32::from(*def == self.level);
         }
-        starts.push((self.rep_levels.len() as u32, owners));
+        starts[count] = (self.rep_levels.len() as u32, owners);
         starts
     }
 

@@ -96,9 +96,8 @@ fn mixed(levels: &[u8], width: u32, out: &mut Vec<u8>) {
         let mut last = [0; 8];
         last[..rest.len()].copy_from_slice(rest);
         header_of_packed(groups.len() - pending + 1, out);
-        for group in groups[pending..].iter().chain([&last]) {
-            pack_group(*group, width, out);
-        }
+        pack_groups(&groups[pending..], width, out);
+        pack_groups(&[last], width, out);
     }
 }
 
@@ -107,18 +106,27 @@ fn pack_levels(groups: &[[u8; 8]], width: u32, out: &mut Vec<u8>) {
         return;
     }
     header_of_packed(groups.len(), out);
+    pack_groups(groups, width, out);
+}
+
+/// Stores whole words, each over the unused end of the one before: a copy of `width` bytes would be a call.
+fn pack_groups(groups: &[[u8; 8]], width: u32, out: &mut Vec<u8>) {
+    let mut at = out.len();
+    out.resize(at + groups.len() * width as usize + 8, 0);
     for group in groups {
-        pack_group(*group, width, out);
+        out[at..at + 8].copy_from_slice(&pack_group(*group, width).to_le_bytes());
+        at += width as usize;
     }
+    out.truncate(at);
 }
 
 /// Eight values of `width` (at most 8) bits each, the first in the lowest bits.
-fn pack_group(group: [u8; 8], width: u32, out: &mut Vec<u8>) {
+#[inline]
+fn pack_group(group: [u8; 8], width: u32) -> u64 {
     let bytes = u64::from_le_bytes(group);
     let pairs = bytes & 0x00ff_00ff_00ff_00ff | (bytes & 0xff00_ff00_ff00_ff00) >> (8 - width);
     let fours = pairs & 0x0000_ffff_0000_ffff | (pairs & 0xffff_0000_ffff_0000) >> (16 - 2 * width);
-    let packed = fours & 0xffff_ffff | fours >> 32 << (4 * width);
-    out.extend_from_slice(&packed.to_le_bytes()[..width as usize]);
+    fours & 0xffff_ffff | fours >> 32 << (4 * width)
 }
 
 fn header_of_packed(groups: usize, out: &mut Vec<u8>) {
@@ -156,18 +164,21 @@ pub(crate) fn codes(codes: &Codes<'_>, out: &mut Vec<u8>) {
     header_of_packed(groups, out);
     let padding = (groups * 8 - all.len()) * bytes;
     match bytes {
-        1 => out.extend(all.iter().map(|code| *code as u8)),
-        2 => all
-            .iter()
-            .for_each(|code| out.extend_from_slice(&(*code as u16).to_le_bytes())),
-        3 => all
-            .iter()
-            .for_each(|code| out.extend_from_slice(&code.to_le_bytes()[..3])),
-        _ => all
-            .iter()
-            .for_each(|code| out.extend_from_slice(&code.to_le_bytes())),
+        1 => low_bytes::<1>(all, out),
+        2 => low_bytes::<2>(all, out),
+        3 => low_bytes::<3>(all, out),
+        _ => low_bytes::<4>(all, out),
     }
     out.resize(out.len() + padding, 0);
+}
+
+/// Appends the `N` lowest bytes of each code.
+fn low_bytes<const N: usize>(codes: &[u32], out: &mut Vec<u8>) {
+    let at = out.len();
+    out.resize(at + codes.len() * N, 0);
+    for (place, code) in out[at..].as_chunks_mut::<N>().0.iter_mut().zip(codes) {
+        place.copy_from_slice(&code.to_le_bytes()[..N]);
+    }
 }
 
 /// Appends a number in groups of seven bits.

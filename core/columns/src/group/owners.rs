@@ -16,11 +16,10 @@ impl Levels<'_> {
     pub fn starts(&self, owners: usize) -> Option<Vec<u32>> {
         let mut starts = vec![0_u32; owners + 1];
         let (mut owner, mut count) = (0_usize, 0_u32);
+        // The next slot overwrites the start unless this one begins an owner: a branch would go at random.
         let mut step = |is_new: bool, is_element: bool| -> Option<()> {
-            if is_new {
-                *starts.get_mut(owner)? = count;
-                owner += 1;
-            }
+            *starts.get_mut(owner)? = count;
+            owner += usize::from(is_new);
             count += u32::from(is_element);
             Some(())
         };
@@ -30,7 +29,7 @@ impl Levels<'_> {
             }
         } else {
             for (&rep, &def) in self.rep.iter().zip(self.def) {
-                let is_new = rep < self.max_rep && def >= self.owner_def;
+                let is_new = (rep < self.max_rep) & (def >= self.owner_def);
                 step(is_new, def == self.max_def)?;
             }
         }
