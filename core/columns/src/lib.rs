@@ -29,7 +29,7 @@ pub use group::{
 pub use joined::{JoinedChunk, Joining, Looked, in_both};
 pub use reader::{FieldReader, ValueAt, kind, status};
 pub use selection::Selection;
-pub use shape::{Members, Shape};
+pub use shape::{Members, Shape, leading};
 pub use strings::Strings;
 pub use table::AttributeTable;
 pub use tree::{NO_PARENT, Tree, TreeIds, TreeSpan};

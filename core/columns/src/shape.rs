@@ -111,7 +111,7 @@ impl Members {
 
 /// `partition_point` where the point is mostly near the beginning.
 #[inline]
-pub(crate) fn leading<T>(values: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+pub fn leading<T>(values: &[T], is_before: impl Fn(&T) -> bool) -> usize {
     const NEAR: usize = 8;
     if let Some(near) = values.iter().take(NEAR).position(|value| !is_before(value)) {
         return near;

@@ -2,6 +2,7 @@
 
 use vivace_columns::{
     CellKind, Cells, Chunk, Column, FieldReader, Level, Members, Selection, Shape, elements_of,
+    leading,
 };
 use vivace_traceql::{Field, Static};
 
@@ -207,9 +208,13 @@ impl<'c> ColumnCursor<'c> {
                 (low, high)
             },
         );
-        let first = at.partition_point(|&owner| owner < low);
+        // Batches ascend. A search of the whole column would miss the CPU's cache at each step.
+        let is_ahead = at[..self.next].last().is_none_or(|&owner| owner < low);
+        let passed = if is_ahead { self.next } else { 0 };
+        let first = passed + leading(&at[passed..], |&owner| owner < low);
         let at = &at[first..];
-        let at = &at[..at.partition_point(|&owner| owner <= high)];
+        let at = &at[..leading(at, |&owner| owner <= high)];
+        self.next = first + at.len();
         self.found.clear();
         if at.is_empty() {
             return self.present();

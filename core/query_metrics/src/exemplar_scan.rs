@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use vivace_columns::{Chunk, FieldReader, Selection};
+use vivace_columns::{Chunk, FieldReader, Selection, leading};
 use vivace_model::TraceId;
 use vivace_traceql::{Attribute, Field, Intrinsic, MetricsFunction, Scope, Static};
 
@@ -23,6 +23,8 @@ pub(crate) struct ExemplarScan<'c> {
     selection: &'c Selection,
     /// By trace; empty if no exemplars are wanted.
     ids: &'c [TraceId],
+    /// The trace that was looked up last.
+    trace: usize,
     /// Rows of one trace that lie in open slots.
     rows: Vec<usize>,
     /// What exemplars show, with names; made for the first one.
@@ -45,6 +47,7 @@ impl<'c> ExemplarScan<'c> {
             leaf,
             selection,
             ids,
+            trace: 0,
             rows: Vec::new(),
             readers: None,
             id_name: None,
@@ -90,11 +93,14 @@ impl<'c> ExemplarScan<'c> {
         }
     }
 
-    fn trace_of(&self, span: u32) -> usize {
+    /// Mostly a little behind the last one.
+    fn trace_of(&mut self, span: u32) -> usize {
         let starts = &self.chunk.shape().trace_starts;
-        starts
-            .partition_point(|&start| start <= span)
-            .saturating_sub(1)
+        let is_ahead = starts.get(self.trace).is_some_and(|&start| start <= span);
+        let passed = if is_ahead { self.trace } else { 0 };
+        let begun = passed + leading(&starts[passed..], |&start| start <= span);
+        self.trace = begun.saturating_sub(1);
+        self.trace
     }
 
     /// Offers the rows from one on that are of its trace, closes slots that no later trace can enter, and gives the next row.
