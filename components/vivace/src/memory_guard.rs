@@ -36,6 +36,10 @@ const LOOKS_WITHOUT_LIMIT: u32 = 12;
 const SPARE_AT_LAST: u64 = 16 << 20;
 const LOOKS_AT_LAST: u32 = 20 * LOOKS_WITHOUT_LIMIT;
 
+/// Pages that were needed a moment ago stay, since the next block or query would fault them in again. What counts as needed shrinks
+/// by this part in `LOOKS_WITHOUT_LIMIT` looks, so by half in 10 s.
+const FORGOTTEN_PART: u64 = 64;
+
 /// Milliseconds for which the allocator may keep a page that nobody uses, unless it is told to give it back. Without a configured
 /// limit nobody waits for memory, so no shard has to: giving back what a query had takes up to 0.15 s. What an operator has set stays.
 const KEPT_WITHOUT_LIMIT: std::ffi::c_long = 3_600_000;
@@ -90,7 +94,7 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
     if !limit.is_configured && std::env::var_os(PURGE_DELAY_VARIABLE).is_none() {
         keep_pages();
     }
-    let (mut looks, mut step) = (0, 1);
+    let (mut looks, mut step, mut needed) = (0, 1, 0);
     // One at a time, beside the looks: it may wait for a CPU.
     let mut tidying = None;
     loop {
@@ -105,16 +109,26 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
             true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
             false => 1,
         };
-        let garbage = resident.saturating_sub(memory::process_used().saturating_sub(reserved()));
+        let taken = memory::process_used().saturating_sub(reserved());
+        let garbage = resident.saturating_sub(taken);
+        needed = lately_needed(needed, taken, looks);
         let is_short = resident > limit.bytes / 100 * COLLECT_PERCENT
             && garbage > limit.bytes / COLLECT_SPARE_PART;
         let is_idle = tidying.as_ref().is_none_or(Task::is_finished);
         if is_short {
             COLLECTIONS.fetch_add(1, Ordering::Relaxed);
             WANTED.notify_waiters();
-        } else if is_idle && limit.should_tidy(looks, spare, garbage) {
+        } else if is_idle && limit.should_tidy(looks, spare, resident.saturating_sub(needed)) {
             tidying = Some(spawn(Class::Ingest, tidy()));
         }
+    }
+}
+
+/// The decaying maximum of what is charged and `taken`.
+fn lately_needed(before: u64, taken: u64, looks: u32) -> u64 {
+    match looks.is_multiple_of(LOOKS_WITHOUT_LIMIT) {
+        true => taken.max(before - before / FORGOTTEN_PART),
+        false => taken.max(before),
     }
 }
 
@@ -202,6 +216,16 @@ mod tests {
         assert!(tidies(false, LOOKS_WITHOUT_LIMIT, 80));
         assert!(!tidies(false, LOOKS_WITHOUT_LIMIT, 20));
         assert!(tidies(false, 0, 20));
+    }
+
+    #[test]
+    fn a_peak_counts_as_needed_for_some_seconds() {
+        let mib_after = |seconds: u32| {
+            let looks = 1..=seconds * 1000 / PERIOD.as_millis() as u32;
+            let idle = |needed, looks| lately_needed(needed, 10 << 20, looks);
+            looks.fold(lately_needed(0, 200 << 20, 0), idle) >> 20
+        };
+        assert_eq!([0, 3, 10, 60].map(mib_after), [200, 165, 104, 10]);
     }
 
     #[test]
