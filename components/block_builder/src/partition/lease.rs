@@ -208,7 +208,10 @@ impl Lease {
 
     fn build(&mut self) {
         if self.builder.is_none() {
-            tracing::info!(partition = self.partition, "this process builds blocks now");
+            tracing::info!(
+                partition = self.partition,
+                "acquired the block builder lease"
+            );
             let deps = Rc::clone(&self.deps);
             self.builder = Some(Builder::beside_live_store(deps, self.partition));
             self.waiting_since = Instant::now();
@@ -221,7 +224,7 @@ impl Lease {
             builder.stop().await;
             tracing::info!(
                 partition = self.partition,
-                "this process no longer builds blocks"
+                "lost or released the block builder lease"
             );
             // What kept it from building does not keep the process from its other work.
             (self.deps.health)(None);
