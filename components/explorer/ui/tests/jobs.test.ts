@@ -155,10 +155,13 @@ test('back from a trace, the list is as it was', async () => {
 
 test('the slowest traces first, and the next ones on demand', async () => {
   const page = await open('#/search?limit=20')
-  // The former list stays until the new one has loaded, with a button that continues the former.
-  const loaded = page.waitForResponse(/order=slowest/)
+  let answer = () => {}
+  const allowed = new Promise<void>((resolve) => (answer = resolve))
+  await page.route(/order=slowest/, (request) => allowed.then(() => request.fallback()))
   await page.getByRole('combobox', { name: 'Order' }).selectOption('slowest')
-  await loaded
+  // The former list stays until the new one has loaded, and must not be continued in the new order.
+  await page.getByRole('button', { name: 'Show faster traces', disabled: true }).waitFor()
+  answer()
   await page.locator('[aria-busy=false]').getByText('The 20 slowest').waitFor()
   await page.getByRole('button', { name: 'Show faster traces' }).click()
   await page.getByText('The 40 slowest').waitFor()

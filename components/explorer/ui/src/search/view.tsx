@@ -232,7 +232,11 @@ export function SearchView(): VNode {
               {more.error !== undefined && <Failure error={more.error} retry={() => void showMore()} />}
               {more.all.next && more.error === undefined && (
                 <p class="row-of-buttons">
-                  <button type="button" disabled={more.loading} onClick={() => void showMore()}>
+                  <button
+                    type="button"
+                    disabled={more.loading || found.loading}
+                    onClick={() => void showMore()}
+                  >
                     {more.loading
                       ? 'Searching…'
                       : order === 'newest'
