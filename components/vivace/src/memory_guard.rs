@@ -83,6 +83,30 @@ impl Limit {
     }
 }
 
+/// Tells which resident memory is unlikely to be used again soon.
+#[derive(Default)]
+struct Demand {
+    /// The decaying maximum of what is charged and taken.
+    needed: u64,
+    peak_resident: u64,
+}
+
+impl Demand {
+    /// Bytes to give back. While the process grows beyond its peak, that is all which is not in use now.
+    fn surplus(&mut self, looks: u32, resident: u64, taken: u64) -> u64 {
+        self.needed = self.needed.max(taken);
+        let kept = match resident > self.peak_resident {
+            true => taken,
+            false => self.needed,
+        };
+        if looks.is_multiple_of(LOOKS_WITHOUT_LIMIT) {
+            self.needed -= self.needed / FORGOTTEN_PART;
+            self.peak_resident = self.peak_resident.max(resident);
+        }
+        resident.saturating_sub(kept)
+    }
+}
+
 /// Watches for the whole process. `reserved` tells how many bytes are charged, but not taken yet.
 pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
     let Ok(file) = File::open("/proc/self/statm") else {
@@ -94,7 +118,7 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
     if !limit.is_configured && std::env::var_os(PURGE_DELAY_VARIABLE).is_none() {
         keep_pages();
     }
-    let (mut looks, mut step, mut needed) = (0, 1, 0);
+    let (mut looks, mut step, mut demand) = (0, 1, Demand::default());
     // One at a time, beside the looks: it may wait for a CPU.
     let mut tidying = None;
     loop {
@@ -111,24 +135,16 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         };
         let taken = memory::process_used().saturating_sub(reserved());
         let garbage = resident.saturating_sub(taken);
-        needed = lately_needed(needed, taken, looks);
+        let surplus = demand.surplus(looks, resident, taken);
         let is_short = resident > limit.bytes / 100 * COLLECT_PERCENT
             && garbage > limit.bytes / COLLECT_SPARE_PART;
         let is_idle = tidying.as_ref().is_none_or(Task::is_finished);
         if is_short {
             COLLECTIONS.fetch_add(1, Ordering::Relaxed);
             WANTED.notify_waiters();
-        } else if is_idle && limit.should_tidy(looks, spare, resident.saturating_sub(needed)) {
+        } else if is_idle && limit.should_tidy(looks, spare, surplus) {
             tidying = Some(spawn(Class::Ingest, tidy()));
         }
-    }
-}
-
-/// The decaying maximum of what is charged and `taken`.
-fn lately_needed(before: u64, taken: u64, looks: u32) -> u64 {
-    match looks.is_multiple_of(LOOKS_WITHOUT_LIMIT) {
-        true => taken.max(before - before / FORGOTTEN_PART),
-        false => taken.max(before),
     }
 }
 
@@ -219,13 +235,19 @@ mod tests {
     }
 
     #[test]
-    fn a_peak_counts_as_needed_for_some_seconds() {
-        let mib_after = |seconds: u32| {
+    fn pages_of_a_peak_stay_for_some_seconds_unless_the_process_grows() {
+        let surplus_mib = |seconds: u32, resident: u64| {
+            let mut demand = Demand::default();
+            assert_eq!(demand.surplus(0, 200 << 20, 200 << 20), 0);
             let looks = 1..=seconds * 1000 / PERIOD.as_millis() as u32;
-            let idle = |needed, looks| lately_needed(needed, 10 << 20, looks);
-            looks.fold(lately_needed(0, 200 << 20, 0), idle) >> 20
+            for looks in looks {
+                demand.surplus(looks, 200 << 20, 10 << 20);
+            }
+            demand.surplus(1, resident << 20, 10 << 20) >> 20
         };
-        assert_eq!([0, 3, 10, 60].map(mib_after), [200, 165, 104, 10]);
+        let after = [0, 3, 10, 60].map(|seconds| surplus_mib(seconds, 200));
+        assert_eq!(after, [3, 37, 96, 190]);
+        assert_eq!(surplus_mib(0, 201), 191);
     }
 
     #[test]
