@@ -54,7 +54,12 @@ impl Shape {
     pub fn traces_with<'s>(&'s self, spans: &'s Bitmap) -> impl Iterator<Item = u32> + 's {
         let mut next = 0;
         std::iter::from_fn(move || {
-            let span = spans.next_from(*self.trace_starts.get(next)?)?;
+            let &[start, end] = self.trace_starts.get(next..)?.first_chunk()?;
+            if start < end && spans.contains(start) {
+                next += 1;
+                return Some(next as u32 - 1);
+            }
+            let span = spans.next_from(start)?;
             next += 1 + leading(&self.trace_starts[next + 1..], |start| *start <= span);
             (next < self.trace_starts.len()).then(|| next as u32 - 1)
         })

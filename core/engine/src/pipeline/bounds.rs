@@ -25,6 +25,8 @@ static INCREMENTS: [[u8; COUNTERS]; COUNTERS] = {
 pub(super) struct SpanBound {
     /// By span, the codes of the query's first `by`.
     codes: Option<Vec<u32>>,
+    /// Every span is a candidate, so none need be counted.
+    are_all: bool,
 }
 
 impl SpanBound {
@@ -34,12 +36,18 @@ impl SpanBound {
         chunk: &mut dyn Chunk,
         candidates: &Bitmap,
     ) -> Result<Self, EngineError> {
+        let are_all = candidates.is_full();
         let is_filter = |step: &&Step| matches!(step, Step::Set(SetExpr::Filter(_)));
         let expr = match plan.steps.iter().find(|step| !is_filter(step)) {
             Some(Step::By { expr, .. }) if plan.least_spans > 1 && !candidates.is_empty() => {
                 &plan.exprs[*expr]
             }
-            _ => return Ok(Self { codes: None }),
+            _ => {
+                return Ok(Self {
+                    codes: None,
+                    are_all,
+                });
+            }
         };
         let mut keep = Keep::all();
         keep.set(chunk, candidates);
@@ -48,14 +56,17 @@ impl SpanBound {
         loaded.map_err(EngineError::Load)?;
         let selection = Selection::default();
         let codes = expr.codes(&Rows::of_spans(&*chunk, &expr.fields, &selection));
-        Ok(Self { codes })
+        Ok(Self { codes, are_all })
     }
 
-    /// The bound of one trace. It is tightened only where it is at least `worth`.
+    /// The bound of one trace, whose candidates are still those of `load`. It is tightened only where it is at least `worth`.
     #[inline]
     pub fn of(&self, shape: &Shape, candidates: &Bitmap, trace: u32, worth: usize) -> usize {
         let spans = shape.spans_of(trace);
-        let count = candidates.count_of(spans.clone()) as usize;
+        let count = match self.are_all {
+            true => spans.len(),
+            false => candidates.count_of(spans.clone()) as usize,
+        };
         let codes = self.codes.as_ref();
         let codes = codes.and_then(|codes| codes.get(spans.start as usize..spans.end as usize));
         let Some(codes) = codes.filter(|_| (worth..=u8::MAX.into()).contains(&count)) else {
