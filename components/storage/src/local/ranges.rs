@@ -12,6 +12,8 @@ use super::Local;
 use crate::error::Error;
 use crate::limits::RANGE_BYTES;
 
+static ZEROS: [u8; 4096] = [0; 4096];
+
 impl Local {
     /// Several ranges of a file, each whole, in their order.
     pub(crate) async fn get_ranges(
@@ -61,7 +63,10 @@ fn read(path: &Path, ranges: &[Range<u64>], mut buffer: Vec<u8>) -> io::Result<B
     for range in ranges {
         let start = buffer.len();
         let len = usize::try_from(range.end.saturating_sub(range.start)).unwrap_or(usize::MAX);
-        buffer.resize(start.saturating_add(len), 0);
+        // This crate is optimized for size, where `resize` stores one byte at a time.
+        for zeroed in (0..len).step_by(ZEROS.len()) {
+            buffer.extend_from_slice(&ZEROS[..ZEROS.len().min(len - zeroed)]);
+        }
         match file.read_exact_at(&mut buffer[start..], range.start) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
