@@ -225,7 +225,10 @@ impl LevelAttributes {
         let mut slots = None;
         if !is_empty {
             let levels = source.leaf(leaf).map(|leaf| (leaf.max_rep, leaf.max_def));
-            let mut data = source.read(leaf, rows.clone(), parts).await?;
+            let mut data = match kind {
+                0 => source.read_codes(leaf, rows.clone(), parts).await?,
+                _ => source.read(leaf, rows.clone(), parts).await?,
+            };
             if !data.page.values.is_empty() {
                 let strings = match (&mut data.page.values, data.dictionary) {
                     (Values::Codes(_), Some(dictionary)) => Strings::of_dictionary(dictionary),
@@ -251,6 +254,17 @@ impl LevelAttributes {
         }
         if let Some(place) = self.values.get_mut(kind) {
             *place = Some(slots);
+        }
+        Ok(())
+    }
+
+    /// Decodes the dictionary of strings, which all keys share: a column of numbers does without it.
+    fn read_strings(&mut self, source: &mut Source<'_>) -> Result<(), LoadError> {
+        if let [Some(Some(slots)), ..] = &mut self.values
+            && let Values::Codes(codes) = &slots.values
+            && slots.strings.is_empty()
+        {
+            slots.strings = source.strings_of(self.leaves.values[0], codes)?;
         }
         Ok(())
     }
@@ -302,6 +316,7 @@ impl LevelAttributes {
         for kind in 0..KINDS.len() {
             self.read_values(source, kind, &extent.rows).await?;
         }
+        self.read_strings(source)?;
         Ok(extent)
     }
 
@@ -425,7 +440,7 @@ impl LevelAttributes {
         let mut kinds = vec![CellKind::Nil; at.len()];
         let mut bits = vec![0; at.len()];
         let mut elements = Vec::new();
-        let mut left = at.len();
+        let (mut left, mut strings) = (at.len(), Strings::none());
         self.read_is_array(source, &extent.rows).await?;
         for kind in 0..KINDS.len() {
             if left == 0 {
@@ -447,6 +462,10 @@ impl LevelAttributes {
                 }
                 source.worked(attributes.len()).await;
             }
+            if kind == 0 && left < at.len() {
+                self.read_strings(source)?;
+                strings = self.strings();
+            }
         }
         let mut found = Found { at, kinds, bits };
         let mut hidden = Vec::new();
@@ -464,7 +483,6 @@ impl LevelAttributes {
                 }
             }
         }
-        let strings = self.strings();
         if wanted.level == Level::Resource && key == WellKnown::ServiceName.attribute() {
             found.drop_empty_texts(|number| strings.get(number).is_empty());
         }

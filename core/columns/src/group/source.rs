@@ -15,6 +15,10 @@ use super::error::LoadError;
 use super::limits::{BYTES_PER_SLOT, OVERSIZED_CHUNK_BYTES, SLOTS_PER_PAUSE};
 use super::parts::LeafRows;
 use super::room::Room;
+use crate::strings::Strings;
+
+const NO_DICTIONARY: &str = "dictionary-encoded page without a dictionary";
+const UNKNOWN_CODE: &str = "dictionary index out of range";
 
 /// The rows of a chunk, and what is held of them.
 pub(super) struct Source<'r> {
@@ -310,6 +314,38 @@ impl<'r> Source<'r> {
         rows: Range<u32>,
         wanted: Wanted,
     ) -> Result<LeafData, LoadError> {
+        self.decode(leaf, rows, wanted, true).await
+    }
+
+    /// The same for a leaf of strings, but a dictionary that can be read later is left to `strings_of`.
+    pub async fn read_codes(
+        &mut self,
+        leaf: usize,
+        rows: Range<u32>,
+        wanted: Wanted,
+    ) -> Result<LeafData, LoadError> {
+        let needs_dictionary = self.unread_dictionaries(&[leaf]).is_empty();
+        self.decode(leaf, rows, wanted, needs_dictionary).await
+    }
+
+    /// What the codes of `read_codes` stand for.
+    pub fn strings_of(&mut self, leaf: usize, codes: &[u32]) -> Result<Strings, LoadError> {
+        self.read_dictionaries(&self.unread_dictionaries(&[leaf]))?;
+        let known = self.dictionaries.get(&leaf);
+        let known = known.ok_or_else(|| self.corrupt(leaf, NO_DICTIONARY))?;
+        match has_all(known, codes) {
+            true => Ok(Strings::of_dictionary(known.clone())),
+            false => Err(self.corrupt(leaf, UNKNOWN_CODE)),
+        }
+    }
+
+    async fn decode(
+        &mut self,
+        leaf: usize,
+        rows: Range<u32>,
+        wanted: Wanted,
+        needs_dictionary: bool,
+    ) -> Result<LeafData, LoadError> {
         self.pass(leaf, &rows)?;
         let block = self.block.clone();
         let group = block.row_groups().get(self.group);
@@ -327,32 +363,28 @@ impl<'r> Source<'r> {
             Err(corrupt) => return Err(self.corrupt_at(corrupt)),
         };
         let mut dictionary = None;
-        if let Values::Codes(codes) = &page.values {
+        if needs_dictionary && let Values::Codes(codes) = &page.values {
             let known = match self.dictionaries.get(&leaf) {
                 Some(known) => known.clone(),
                 None => {
                     self.admit_dictionary(leaf)?;
                     let read = column.dictionary();
                     let read = read.map_err(|corrupt| self.corrupt_at(corrupt))?;
-                    let none =
-                        || self.corrupt(leaf, "dictionary-encoded page without a dictionary");
-                    let read = read.ok_or_else(none)?;
+                    let read = read.ok_or_else(|| self.corrupt(leaf, NO_DICTIONARY))?;
                     self.keep_dictionary(leaf, &read)?;
                     read
                 }
             };
-            let unknown = "dictionary index out of range";
             match &*known {
                 Dictionary::Bytes(_) => {
-                    let highest = codes.iter().fold(0, |highest, &code| highest.max(code));
-                    if !codes.is_empty() && highest as usize >= known.len() {
-                        return Err(self.corrupt(leaf, unknown));
+                    if !has_all(&known, codes) {
+                        return Err(self.corrupt(leaf, UNKNOWN_CODE));
                     }
                     dictionary = Some(known);
                 }
                 Dictionary::Numbers(_) => {
                     let values = known.resolve(codes);
-                    page.values = values.ok_or_else(|| self.corrupt(leaf, unknown))?;
+                    page.values = values.ok_or_else(|| self.corrupt(leaf, UNKNOWN_CODE))?;
                 }
             }
         }
@@ -422,6 +454,11 @@ impl<'r> Source<'r> {
         let known = |leaf| self.dictionaries.get(leaf).cloned();
         Ok(leaves.iter().map(known).collect())
     }
+}
+
+fn has_all(dictionary: &Dictionary, codes: &[u32]) -> bool {
+    let highest = codes.iter().fold(0, |highest, &code| highest.max(code));
+    codes.is_empty() || (highest as usize) < dictionary.len()
 }
 
 /// A column chunk as stored and as decompressed, if it is oversized; else 0.
