@@ -217,6 +217,14 @@ mod tests {
     }
 
     #[test]
+    #[allow(unsafe_code, reason = "the allocator has no safe interface for this")]
+    fn blocks_of_100_kib_have_no_size_class() {
+        // SAFETY: computes a number from a number.
+        let size = unsafe { libmimalloc_sys::mi_good_size(100 << 10) };
+        assert!(size < 112 << 10, "see HOST_CFLAGS in .cargo/config.toml");
+    }
+
+    #[test]
     fn pages_that_shrink_the_budgets_are_released_far_below_the_limit() {
         let tidies = |is_configured, looks, mib: u64| {
             let limit = Limit {
