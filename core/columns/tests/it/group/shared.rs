@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use vivace_block::Format;
 use vivace_columns::{
-    Bitmap, Cells, Chunk, ChunkMemory, Column, GroupChunk, Level, LoadError, OwnLimit, PartName,
-    Room, SharedPart, SharedParts, first_rows, spans_in,
+    Bitmap, CellKind, Cells, Chunk, ChunkMemory, Column, GroupChunk, Kinds, Level, LoadError,
+    OwnLimit, PartName, Room, SharedPart, SharedParts, first_rows, spans_in,
 };
 use vivace_pause::{block_on, never};
 
@@ -303,4 +303,24 @@ fn picked_and_packed_columns_of_a_large_chunk_have_the_same_values() {
     let name = PartName::Cells(Column::Intrinsic(vivace_traceql::Intrinsic::Kind));
     let bytes = kept.0.borrow()[&name].memory_bytes();
     assert!(bytes < plain.shape().spans() as usize * 5, "{bytes}");
+}
+
+#[test]
+fn a_column_of_numbers_leaves_the_dictionary_of_other_attributes_alone() {
+    let mut with_numbers = 0;
+    for block in recorded() {
+        let rows = 0..block.open.row_groups()[0].rows;
+        for column in naive::columns(&naive::keys(&block.traces())) {
+            let mut chunk = super::walk::open(&block, 0, rows.clone());
+            block_on(chunk.load(std::slice::from_ref(&column), None)).unwrap();
+            let cells = chunk.cells(&column).unwrap();
+            if matches!(column, Column::Attribute(..))
+                && matches!(cells.kinds, Kinds::All(CellKind::Int | CellKind::Float))
+            {
+                assert!(cells.strings.is_empty(), "{} {column:?}", block.name);
+                with_numbers += 1;
+            }
+        }
+    }
+    assert!(with_numbers > 2, "{with_numbers}");
 }
