@@ -32,6 +32,10 @@ pub const READ_BYTES: usize = 2 << 20;
 /// Bytes that the partitions of one consumer may have waiting; one fetch may go beyond it.
 pub const CONSUMER_BYTES: usize = 64 << 20;
 
+/// Compressed bytes of one partition in a fetch, with lz4, zstd or gzip. librdkafka decompresses a whole fetch at once: snappy expands
+/// at most 21 times, but spans with long repetitive values have expanded 70 times with lz4.
+pub const DENSE_FETCH_BYTES: usize = 512 << 10;
+
 /// Partitions of the first shared consumer. Each further one has four times as many, with a quarter of the bytes for each.
 pub const FIRST_CONSUMER_PARTITIONS: usize = 16;
 

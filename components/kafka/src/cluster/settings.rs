@@ -16,8 +16,8 @@ use super::native::token;
 use super::oauth::{Source, Tokens};
 use crate::error::Error;
 use crate::limits::{
-    BUFFERED_BYTES, CONSUMER_BYTES, FETCH_BACKOFF, FIRST_CONSUMER_PARTITIONS, LINGER,
-    OVERHEAD_BYTES, RECORD_BYTES, REQUEST_TIMEOUT, REVOKE_WAIT, SESSION, SHARED_FETCH_WAIT,
+    BUFFERED_BYTES, CONSUMER_BYTES, DENSE_FETCH_BYTES, FETCH_BACKOFF, FIRST_CONSUMER_PARTITIONS,
+    LINGER, OVERHEAD_BYTES, RECORD_BYTES, REQUEST_TIMEOUT, REVOKE_WAIT, SESSION, SHARED_FETCH_WAIT,
     SHORT_SESSION, SOCKET_TIMEOUT, SOLE_FETCH_WAIT, WRITE_GRACE,
 };
 use crate::member::Membership;
@@ -162,8 +162,15 @@ impl Settings {
         let mut config = self.fetching();
         config.set("fetch.wait.max.ms", millis(wait));
         config.set("queued.max.messages.kbytes", (bytes >> 10).to_string());
-        config.set("max.partition.fetch.bytes", bytes.to_string());
-        config.set("fetch.max.bytes", (CONSUMER_BYTES / 4).to_string());
+        let of_partition = match self.compression {
+            ProducerCompression::None | ProducerCompression::Snappy => partition_bytes(0),
+            _ => DENSE_FETCH_BYTES,
+        };
+        config.set(
+            "max.partition.fetch.bytes",
+            bytes.min(of_partition).to_string(),
+        );
+        config.set("fetch.max.bytes", (4 * of_partition).to_string());
         config
     }
 
@@ -372,7 +379,6 @@ mod tests {
         for (sharing, wait) in [(Sharing::Sole, "500"), (Sharing::Shared(0), "50")] {
             let consumer = settings.consumer(sharing);
             assert_eq!(consumer.get("fetch.wait.max.ms"), Some(wait));
-            assert_eq!(consumer.get("max.partition.fetch.bytes"), Some("4194304"));
         }
     }
 
@@ -382,5 +388,24 @@ mod tests {
             .map(|n| (partitions(n), partition_bytes(n)))
             .collect();
         assert_eq!(room, [(16, 4 << 20), (64, 1 << 20), (256, 256 << 10)]);
+    }
+
+    #[test]
+    fn fetches_are_smaller_with_codecs_that_expand_more_than_snappy() {
+        use ProducerCompression::{Snappy, Unset, Zstd};
+        for (codec, expected) in [
+            (Snappy, [4096, 16384]),
+            (Unset, [512, 2048]),
+            (Zstd, [512, 2048]),
+        ] {
+            let mut kafka = kafka();
+            kafka.producer_compression = codec;
+            let config = Settings::new(&kafka).unwrap().consumer(Sharing::Sole);
+            let kib = |key| config.get(key).unwrap().parse::<usize>().unwrap() >> 10;
+            assert_eq!(
+                ["max.partition.fetch.bytes", "fetch.max.bytes"].map(kib),
+                expected
+            );
+        }
     }
 }
