@@ -118,6 +118,8 @@ impl<'a> Meter<'a> {
             let now = Instant::now();
             end = match end {
                 None => is_due.then(|| now + BEGIN_MAX),
+                // A merged block is an arrival too, so the next merges of its window wait as long again.
+                Some(_) if has_changed && options.steady_late => None,
                 Some(_) if has_changed => Some(now + QUIET),
                 Some(end) if has_work => Some(end.max(now + QUIET)),
                 unchanged => unchanged,
