@@ -22,6 +22,8 @@ const LOOK: Duration = Duration::from_secs(1);
 const QUIET: Duration = Duration::from_secs(42);
 /// The last merges of late spans are due when no block has arrived for 75 s. None begins before this.
 const LATE_QUIET: Duration = Duration::from_secs(70);
+/// A cluster's worker publishes a merged block so much later, and only then does it arrive.
+const PUBLISHED_AFTER: Duration = Duration::from_secs(65);
 /// They have begun so long after that. The scheduler may take one cycle to notice the last block, and one to find them due.
 const BEGIN_MAX: Duration = Duration::from_secs(65);
 /// A process that uses more CPU time between two looks has work, also if it is no job: trace indexes, for example.
@@ -100,6 +102,10 @@ impl<'a> Meter<'a> {
     /// Time without work does not count: under steady traffic there is none.
     fn wait_for_rest(&mut self, spans: u64, options: &SteadyOptions) -> Result<(), Error> {
         let (began, wait) = (Instant::now(), Duration::from_secs(options.steady_wait));
+        let late_quiet = match self.deployment.members.len() {
+            1 => LATE_QUIET,
+            _ => LATE_QUIET + PUBLISHED_AFTER,
+        };
         let mut last = Progress::of(self.deployment)?;
         let (mut changed, mut end) = (began, None::<Instant>);
         self.look(true)?;
@@ -112,7 +118,7 @@ impl<'a> Meter<'a> {
             }
             let has_work = self.look(has_changed || !progress.is_idle(spans))?;
             let is_due = match options.steady_late {
-                true => progress.is_idle(spans) && changed.elapsed() >= LATE_QUIET,
+                true => progress.is_idle(spans) && changed.elapsed() >= late_quiet,
                 false => began.elapsed() >= wait,
             };
             let now = Instant::now();
