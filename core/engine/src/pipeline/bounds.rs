@@ -9,17 +9,7 @@ use crate::filter::Rows;
 use crate::keep::Keep;
 
 /// Codes share so many counters, which only raises the bound.
-const COUNTERS: usize = 32;
-
-/// What a code adds to each counter. Whole rows are added in registers: one counter in memory would wait for its last store.
-static INCREMENTS: [[u8; COUNTERS]; COUNTERS] = {
-    let (mut rows, mut code) = ([[0; COUNTERS]; COUNTERS], 0);
-    while code < COUNTERS {
-        rows[code][code] = 1;
-        code += 1;
-    }
-    rows
-};
+const COUNTERS: usize = 64;
 
 /// An upper bound of the spans that a spanset of a trace has when it reaches a `count()`. Bounds of a trace's parts add up.
 pub(super) struct SpanBound {
@@ -72,18 +62,19 @@ impl SpanBound {
         let Some(codes) = codes.filter(|_| (worth..=u8::MAX.into()).contains(&count)) else {
             return count;
         };
-        let add = |counters: [u8; COUNTERS], code: u32| {
-            let increments = &INCREMENTS[code as usize % COUNTERS];
-            std::array::from_fn(|at| counters[at].wrapping_add(increments[at]))
+        let (mut counters, mut largest) = ([0_u8; COUNTERS], 0);
+        let mut add = |code: u32| {
+            let counter = &mut counters[code as usize % COUNTERS];
+            *counter += 1;
+            largest = largest.max(*counter);
         };
-        let counters = match count == codes.len() {
-            true => codes.iter().copied().fold([0; COUNTERS], add),
+        match count == codes.len() {
+            true => codes.iter().copied().for_each(add),
             false => candidates
                 .iter_range(spans.clone())
-                .map(|span| codes[(span - spans.start) as usize])
-                .fold([0; COUNTERS], add),
-        };
-        counters.into_iter().fold(0, u8::max).into()
+                .for_each(|span| add(codes[(span - spans.start) as usize])),
+        }
+        largest.into()
     }
 }
 
