@@ -50,12 +50,12 @@ pub fn start(
         return Ok(RunningModule::holding(MODULE, ()));
     };
     let own = samplers.clone();
-    let log = EmbeddedLog {
-        ingest: log.handle.clone(),
-        id: log.id,
-        adaptive: Box::new(move || own.log()),
-        set_has_generator: Box::new(move |has| samplers.set_has_generator(has)),
-    };
+    let log = EmbeddedLog::new(
+        log.handle.clone(),
+        log.id,
+        Box::new(move || own.log()),
+        Box::new(move |has| samplers.set_has_generator(has)),
+    )?;
     Ok(running(shard, RunningGenerator::embedded(context, log)?))
 }
 

@@ -8,7 +8,7 @@ use vivace_bench::data::Random;
 use vivace_shards::time::unix_nanos;
 use vivace_testkit::eventually;
 
-use crate::common::{Result, Server, list, with_params};
+use crate::common::{Options, Result, Server, list, with_params};
 use crate::support::prometheus::{Prometheus, increase};
 
 /// How long samples may take to come through.
@@ -296,6 +296,48 @@ fn crashes_on_both_sides_neither_lose_nor_repeat_spans() -> Result {
     Ok(())
 }
 
+fn wait_for_count(prometheus: &Prometheus, spans: u64) -> Result {
+    let mut series = Vec::new();
+    let waited = eventually(WAIT, || {
+        series = prometheus.samples("traces_spanmetrics_latency_count")?;
+        Ok(series
+            .iter()
+            .any(|(_, samples)| increase(samples) == spans as f64))
+    });
+    Ok(waited.map_err(|error| format!("{error}: {spans} spans, but {series:?}"))?)
+}
+
+/// The generator's committed offsets, summed over all partitions.
+fn committed_records(server: &Server) -> Result<u64> {
+    let text = server.get("/metrics")?.text();
+    let prefix = "vivace_ingest_log_committed_offset{group=\"metrics-generator\"";
+    let samples = text.lines().filter(|line| line.starts_with(prefix));
+    let offsets = samples.filter_map(|line| line.rsplit(' ').next());
+    Ok(offsets
+        .map(str::parse::<u64>)
+        .sum::<std::result::Result<_, _>>()?)
+}
+
+/// The process is ready before its generator reads. Here a file is in the way of the generator's folder.
+#[test]
+fn spans_count_from_the_moment_that_a_new_server_is_ready() -> Result {
+    let Some(prometheus) = Prometheus::start()? else {
+        return Ok(());
+    };
+    let mut server = Server::prepare(Options::yaml(prometheus.generator(BOTH)))?;
+    let folder = server.config_path().with_file_name("generator");
+    std::fs::write(&folder, "")?;
+    server.launch()?;
+    server.wait_ready()?;
+    for id in 1..=5 {
+        send(&server, "single-tenant", &[tick(id, "tick")])?;
+    }
+    let failure = "failed to open its storage directory";
+    eventually(WAIT, || Ok(server.log().contains(failure)))?;
+    std::fs::remove_file(&folder)?;
+    wait_for_count(&prometheus, 5)
+}
+
 /// Containers without a volume begin with an empty folder, and Prometheus has newer samples than the zeros that series begin with.
 #[test]
 fn a_lost_folder_costs_no_later_samples() -> Result {
@@ -310,13 +352,9 @@ fn a_lost_folder_costs_no_later_samples() -> Result {
             let span = tick(sent, "tick");
             send(&server, "single-tenant", &[span])?;
         }
-        eventually(WAIT, || {
-            let series = prometheus.samples("traces_spanmetrics_latency_count")?;
-            Ok(series
-                .iter()
-                .any(|(_, samples)| increase(samples) == sent as f64))
-        })
-        .map_err(|error| format!("round {round}: {error}"))?;
+        wait_for_count(&prometheus, sent).map_err(|error| format!("round {round}: {error}"))?;
+        // Samples may be delivered before their offsets are committed. Without the folder those spans would count twice.
+        eventually(WAIT, || Ok(committed_records(&server)? == sent))?;
         server.kill()?;
         std::fs::remove_dir_all(server.config_path().with_file_name("generator"))?;
         server.launch()?;

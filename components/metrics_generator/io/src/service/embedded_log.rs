@@ -15,16 +15,38 @@ const _: () = assert!(FIRST_ADAPTIVE > MAX_PARTITIONS);
 
 /// The logs of one shard of a single process.
 pub struct EmbeddedLog {
-    pub ingest: Handle,
+    ingest: Handle,
     /// The ID of the ingest log.
-    pub id: u64,
+    id: u64,
     /// Returns the adaptive log, once its first spans have opened it.
-    pub adaptive: Box<dyn Fn() -> Option<Handle>>,
+    adaptive: Box<dyn Fn() -> Option<Handle>>,
     /// Tells the samplers whether the adaptive log has to keep records for the generator.
-    pub set_has_generator: Box<dyn Fn(bool)>,
+    set_has_generator: Box<dyn Fn(bool)>,
+    /// Where counting begins in a partition without a commit. The generator may begin to read only after spans were acknowledged.
+    ends_at_start: BTreeMap<u32, u64>,
 }
 
 impl EmbeddedLog {
+    /// Call it before the process is ready.
+    pub fn new(
+        ingest: Handle,
+        id: u64,
+        adaptive: Box<dyn Fn() -> Option<Handle>>,
+        set_has_generator: Box<dyn Fn(bool)>,
+    ) -> Result<Self, BoxError> {
+        let mut ends_at_start = BTreeMap::new();
+        for partition in ingest.owned() {
+            ends_at_start.insert(partition, ingest.end_offset(partition)?);
+        }
+        Ok(Self {
+            ingest,
+            id,
+            adaptive,
+            set_has_generator,
+            ends_at_start,
+        })
+    }
+
     /// The log of a partition, and its number there.
     fn find(&self, partition: u32) -> Result<(Handle, u32), BoxError> {
         match partition.checked_sub(FIRST_ADAPTIVE) {
@@ -73,7 +95,7 @@ impl service::InputLog for EmbeddedLog {
         &self,
         partitions: &[u32],
     ) -> Result<BTreeMap<u32, CountedOffset>, BoxError> {
-        let mut commits = BTreeMap::new();
+        let (mut commits, mut new) = (BTreeMap::new(), BTreeMap::new());
         for &partition in partitions {
             let (log, number) = self.find(partition)?;
             // The adaptive log is opened by its first spans, before the generator can commit.
@@ -81,7 +103,14 @@ impl service::InputLog for EmbeddedLog {
             if let Some(offset) = log.committed(number, GROUP)?.or(first) {
                 // The log has kept what is needed, and nothing else.
                 commits.insert(partition, CountedOffset { offset, needed: 0 });
+            } else if let Some(&offset) = self.ends_at_start.get(&partition) {
+                let needed = offset;
+                new.insert(partition, CountedOffset { offset, needed });
             }
+        }
+        if !new.is_empty() {
+            self.commit(&new).await?;
+            commits.extend(new);
         }
         Ok(commits)
     }
