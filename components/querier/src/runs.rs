@@ -169,10 +169,21 @@ pub async fn trace_ids(runs: &[LiveRun]) -> Result<(Vec<Vec<TraceId>>, FoundMemo
 }
 
 /// Batches with all spans of some traces, these ascending, and maybe others. A trace is in several of them if it is in several records.
-#[boxed]
 pub async fn gather(runs: &[LiveRun], ids: &[TraceId]) -> Result<Vec<SpanBatch>, Error> {
+    let gathered = gather_within(runs, ids, usize::MAX).await?;
+    Ok(gathered.unwrap_or_default())
+}
+
+/// The same, or None as soon as the spans of these traces take more than about `most_bytes`.
+#[boxed]
+pub async fn gather_within(
+    runs: &[LiveRun],
+    ids: &[TraceId],
+    most_bytes: usize,
+) -> Result<Option<Vec<SpanBatch>>, Error> {
     let mut gathered = Gathered {
         ids,
+        bytes: 0,
         has_part: vec![false; ids.len()],
         builders: Default::default(),
         batches: Vec::new(),
@@ -184,18 +195,23 @@ pub async fn gather(runs: &[LiveRun], ids: &[TraceId]) -> Result<Vec<SpanBatch>,
         if !records.is_empty() {
             for batch in reader.batches(&records).await? {
                 gathered.add(batch)?;
+                if gathered.bytes > most_bytes {
+                    return Ok(None);
+                }
                 breathe().await;
             }
         }
         breathe().await;
     }
     gathered.flush()?;
-    Ok(gathered.batches)
+    Ok(Some(gathered.batches))
 }
 
 /// Copies small parts of batches together: they take less memory then, and each batch has a fixed cost wherever it is sent and joined.
 struct Gathered<'i> {
     ids: &'i [TraceId],
+    /// Their share of `batches`.
+    bytes: usize,
     /// By trace: one of its parts has been added.
     has_part: Vec<bool>,
     /// For first parts, and for later ones. A search completes only those of its results that are in several batches.
@@ -217,6 +233,7 @@ impl Gathered<'_> {
         if spans > COPIED_SPANS.max(view.span_count() / COPIED_SHARE) {
             // The parts of a trace keep their order.
             self.flush()?;
+            self.bytes += batch.as_bytes().len() / view.span_count() * spans;
             self.batches.push(batch);
             return Ok(());
         }
@@ -241,6 +258,7 @@ impl Gathered<'_> {
         for batch in used.filter_map(SpanBatchBuilder::finish) {
             let mut memory = FoundMemory::default();
             memory.grows(batch.as_bytes().len())?;
+            self.bytes += batch.as_bytes().len();
             self.batches.push(batch.with_owner(memory));
         }
         Ok(())

@@ -184,9 +184,17 @@ impl Inner {
             } => {
                 caller.whole_tenant()?;
                 let live = self.live(&caller, live, SEARCH_ROUTE).await?;
-                let gathered = runs::gather(&live, &traces).await;
+                // The caller asks for fewer traces then. A single one is judged by its exact size.
+                let most = match traces.len() {
+                    1 => usize::MAX,
+                    _ => MESSAGE_BYTES,
+                };
+                let gathered = runs::gather_within(&live, &traces, most).await;
+                let Some(gathered) = gathered.map_err(|error| block_error(&error))? else {
+                    return Ok(Err(wire::WireError::TooLarge { bytes: most + 1 }));
+                };
                 let (mut batches, mut memory) = (Vec::new(), FoundMemory::default());
-                for batch in gathered.map_err(|error| block_error(&error))? {
+                for batch in gathered {
                     if let Some(own) = only(&batch, &traces)? {
                         // Its place in the answer, and its own if it is a copy.
                         let times = 1 + usize::from(own.span_count() < batch.span_count());

@@ -23,6 +23,7 @@ mod hostile;
 mod jaeger_query;
 mod kafka_receiver;
 mod kill;
+mod large_joins;
 mod large_lookups;
 mod lifecycle;
 #[path = "../common/load.rs"]

@@ -1,10 +1,11 @@
 //! Evaluates every trace of a view whole: jobs on units leave the split traces out and say which filters their parts meet, and later jobs
 //! join those that can match.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Gaps, JobOutput};
+use vivace_protocol::internal::{Cost, Gaps, JobOutput};
 use vivace_querier::{TenantView, runs};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::trace::Span;
@@ -12,7 +13,8 @@ use vivace_shards::trace::Span;
 use super::apart::Apart;
 use super::jobs::{Cut, failed};
 use super::limits::ITEMS_PER_BREATH;
-use super::stages::{ANY_TIME, job};
+use super::oversized::needs_split;
+use super::stages::{ANY_TIME, Job, Outcome, job};
 use super::whole::{Finished, count};
 
 /// Jobs that join traces at once, for each worker. They hold much, and no gate makes them wait for memory.
@@ -104,32 +106,56 @@ impl Cut {
         self.join(joins.collect(), later).await;
     }
 
-    pub async fn join(self: &Rc<Self>, joins: Vec<Join>, later: Option<u64>) {
+    pub async fn join(self: &Rc<Self>, mut joins: Vec<Join>, later: Option<u64>) {
         let at_once = JOINS_PER_WORKER * self.inner.workers.count().max(1);
-        let mut joins = joins.into_iter();
-        while !joins.as_slice().is_empty() {
-            let jobs = joins.by_ref().take(at_once).map(|join| {
-                let cut = Rc::clone(self);
-                job(0, u64::MAX, async move || {
-                    Span::current().text("query.source", "traces");
-                    let (inner, held) = (&cut.inner, &cut.held);
-                    let view = match join.has_live {
-                        true => inner.whole(held, &join.view, &join.ids).await?,
-                        false => join.view.clone(),
-                    };
-                    let answer = inner.run_whole(&cut.job, held, view, &join.ids);
-                    let partial = answer.await?.partial;
-                    if let JobOutput::Traces(found) = &partial.found {
-                        cut.joined_results.update(|count| count + found.len());
-                    }
-                    Ok((Some(partial.found), partial.cost))
-                })
-            });
-            let jobs = jobs.collect();
-            let is_last = joins.as_slice().is_empty();
+        let may_split = !self.held.elsewhere.is_empty();
+        joins.reverse();
+        let waiting = Rc::new(RefCell::new(joins));
+        loop {
+            let next = std::iter::from_fn(|| waiting.borrow_mut().pop()).take(at_once);
+            let jobs: Vec<Job> = next.map(|join| self.join_job(join, &waiting)).collect();
+            if jobs.is_empty() {
+                return;
+            }
+            let is_last = !may_split && waiting.borrow().is_empty();
             self.stages
                 .run(jobs, if is_last { later } else { ANY_TIME })
                 .await;
         }
+    }
+
+    /// If its live spans do not fit into a message, the job finds nothing, and pushes its halves onto `waiting`.
+    fn join_job(self: &Rc<Self>, join: Join, waiting: &Rc<RefCell<Vec<Join>>>) -> Job {
+        let (cut, waiting) = (Rc::clone(self), Rc::clone(waiting));
+        job(0, u64::MAX, async move || {
+            Span::current().text("query.source", "traces");
+            let may_split = !cut.held.elsewhere.is_empty();
+            match cut.run_join(&join).await {
+                Err(error) if may_split && needs_split(&error, join.ids.len()) => {
+                    let halves = join.ids.chunks(join.ids.len().div_ceil(2));
+                    waiting.borrow_mut().extend(halves.rev().map(|ids| Join {
+                        ids: ids.to_vec(),
+                        view: join.view.clone(),
+                        has_live: join.has_live,
+                    }));
+                    Ok((None, Cost::default()))
+                }
+                outcome => outcome,
+            }
+        })
+    }
+
+    async fn run_join(&self, join: &Join) -> Outcome {
+        let (inner, held) = (&self.inner, &self.held);
+        let view = match join.has_live {
+            true => inner.whole(held, &join.view, &join.ids).await?,
+            false => join.view.clone(),
+        };
+        let answer = inner.run_whole(&self.job, held, view, &join.ids);
+        let partial = answer.await?.partial;
+        if let JobOutput::Traces(found) = &partial.found {
+            self.joined_results.update(|count| count + found.len());
+        }
+        Ok((Some(partial.found), partial.cost))
     }
 }

@@ -5,6 +5,7 @@ mod causes;
 mod exact;
 mod jobs;
 mod limits;
+mod oversized;
 mod recent;
 mod redact;
 mod results;

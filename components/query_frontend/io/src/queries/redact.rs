@@ -13,6 +13,7 @@ use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 use vivace_redaction::RunningRedaction;
 
 use super::jobs::{failed, taken};
+use super::oversized::in_parts;
 use super::search::traces;
 use super::source::ShardQueries;
 use super::view::Live;
@@ -70,10 +71,14 @@ impl ShardQueries {
             .await?;
         let mut all = TraceSet::default();
         for some in ids.chunks(IDS_AT_ONCE) {
-            let view = inner.whole(&held, &held.view, some).await?;
-            let answer = inner.run_whole(&job, &held, view, some).await?;
-            let stored = taken(answer.partial.found, traces)?;
-            all.extend(stored.into_iter().map(|trace| trace.trace_id));
+            let find = async |ids: &[TraceId]| {
+                let view = inner.whole(&held, &held.view, ids).await?;
+                let answer = inner.run_whole(&job, &held, view, ids).await?;
+                let stored = taken(answer.partial.found, traces)?;
+                all.extend(stored.into_iter().map(|trace| trace.trace_id));
+                Ok(())
+            };
+            in_parts(some, find).await?;
             let missing = some.iter().filter(|id| !all.contains(*id));
             let missing: Vec<String> = missing
                 .map(|id| format!("trace:id = \"{:032x}\"", u128::from_be_bytes(id.0)))

@@ -1,6 +1,6 @@
 //! Searches.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use vivace_querier::{TenantView, block_of_sort_key, with_sort_keys};
 use vivace_query_frontend::{FrontendJobs, SearchSpec, TraceSourceError};
 
 use super::jobs::{no_jobs, taken};
+use super::oversized::in_parts;
 use super::source::Inner;
 use super::unsampled::WholeTraces;
 use super::view::Held;
@@ -81,44 +82,58 @@ impl Inner {
             Some(Err(other)) if other.is::<WholeTraces>() => return Ok(found),
             _ => self.view_of(caller, spec).await?,
         };
+        let mut whole = HashMap::new();
+        let evaluate =
+            async |some: &[TraceResult]| self.evaluate_whole(&job, &held, some, &mut whole).await;
+        in_parts(&found, evaluate).await?;
+        // What was found of a trace in one place gives way to the whole, or to nothing if the whole does not match.
+        let complete = |one: TraceResult| match whole.get_mut(&one.trace_id) {
+            Some(whole) => whole.take(),
+            None => Some(one),
+        };
+        Ok(found.into_iter().filter_map(complete).collect())
+    }
+
+    /// Evaluates those results again that may be of a part of their trace, and adds them to `whole`. None: the trace does not match.
+    async fn evaluate_whole(
+        &self,
+        job: &Arc<QueryJob>,
+        held: &Held,
+        found: &[TraceResult],
+        whole: &mut HashMap<TraceId, Option<TraceResult>>,
+    ) -> Result<(), TraceSourceError> {
         // Then each trace was evaluated whole already.
-        let are_whole = self.plan(&job)?.needs_whole_traces() && !held.has_parts.get();
+        let are_whole = self.plan(job)?.needs_whole_traces() && !held.has_parts.get();
         let (mut view, mut several) = (None, BTreeSet::new());
         if !are_whole && held.has_several_places(&held.view) {
             let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
             ids.sort_unstable();
             ids.dedup();
-            let all = self.whole(&held, &held.view, &ids).await?;
+            let all = self.whole(held, &held.view, &ids).await?;
             let places = self.querier.in_several_places(&all, &ids).await;
             let (ids, places) = places.map_err(|error| block_error(&error))?;
             several.extend(ids);
             view = Some(places);
         }
-        let mut jobs = in_their_blocks(&held.view, &found, &mut several);
+        let mut jobs = in_their_blocks(&held.view, found, &mut several);
         if !several.is_empty() {
             let ids: Vec<TraceId> = several.into_iter().collect();
             let view = match view {
                 Some(view) => view,
-                None => self.whole(&held, &held.view, &ids).await?,
+                None => self.whole(held, &held.view, &ids).await?,
             };
             jobs.push((view, ids));
         }
-        let asked: HashSet<TraceId> = jobs.iter().flat_map(|(_, ids)| ids).copied().collect();
-        let (job, held) = (&job, &held);
+        let asked = jobs.iter().flat_map(|(_, ids)| ids);
+        whole.extend(asked.map(|id| (*id, None)));
         let mut answers = stream::iter(jobs)
             .map(|(view, ids)| async move { self.run_whole(job, held, view, &ids).await })
             .buffer_unordered(COMPLETING_JOBS);
-        let mut whole = HashMap::new();
         while let Some(answer) = answers.try_next().await? {
             let traces = taken(answer.partial.found, traces)?.into_iter();
-            whole.extend(traces.map(|one| (one.trace_id, one)));
+            whole.extend(traces.map(|one| (one.trace_id, Some(one))));
         }
-        // What was found of a trace in one place gives way to the whole, or to nothing if the whole does not match.
-        let complete = |one: TraceResult| match asked.contains(&one.trace_id) {
-            true => whole.remove(&one.trace_id),
-            false => Some(one),
-        };
-        Ok(found.into_iter().filter_map(complete).collect())
+        Ok(())
     }
 }
 
