@@ -34,6 +34,11 @@ impl Provider {
         lock(&self.published).clone()
     }
 
+    fn has_keys_from(&self, since: Instant) -> bool {
+        self.published()
+            .is_some_and(|known| known.fetched_at >= since)
+    }
+
     /// Runs until it is dropped.
     pub async fn run(&self) {
         loop {
@@ -52,21 +57,19 @@ impl Provider {
 
     /// Waits for a fetch that began at `since` or later, unless requests have caused one too recently.
     pub(super) async fn refetch(self: &Arc<Self>, since: Instant) {
+        // Before the wait: the first fetch may be in flight.
+        let had_keys = self.published().is_some();
         let mut turn = Arc::clone(&self.fetching).lock_owned().await;
-        let is_fresh = self
-            .published()
-            .is_some_and(|known| known.fetched_at >= since);
-        if is_fresh || turn.is_some_and(|last| last.elapsed() < KEYS_PAUSE) {
+        if self.has_keys_from(since) || turn.is_some_and(|last| last.elapsed() < KEYS_PAUSE) {
             return;
         }
         *turn = Some(Instant::now());
         let provider = Arc::clone(self);
         // It goes on if the client leaves, since no other may start for a while.
         let fetch = async move {
-            let had_keys = provider.published().is_some();
             provider.fetch().await;
             // The first keys don't delay the fetch for a new one.
-            turn.take_if(|_| !had_keys && provider.published().is_some());
+            turn.take_if(|_| !had_keys && provider.has_keys_from(since));
             drop(turn);
         };
         spawn(Class::Query, fetch).detach();

@@ -47,6 +47,14 @@ fn key_set(ids: &[u8]) -> Value {
 fn provider(
     answer: impl Fn(&str, &RequestContext, &str) -> (u16, Value) + 'static,
 ) -> (SocketAddr, Task<()>) {
+    provider_after(async {}, answer)
+}
+
+/// The same, but connections wait until `ready` has ended.
+fn provider_after(
+    ready: impl Future<Output = ()> + 'static,
+    answer: impl Fn(&str, &RequestContext, &str) -> (u16, Value) + 'static,
+) -> (SocketAddr, Task<()>) {
     let listener =
         TcpListener::bind("127.0.0.1:0".parse().unwrap(), ListenOptions::default()).unwrap();
     let address = listener.local_addr().unwrap();
@@ -61,6 +69,7 @@ fn provider(
     };
     let router = Rc::new(Router::open().route(Methods::Any, "/{*path}", "any", handler));
     let serving = async move {
+        ready.await;
         let served = serve(
             listener,
             router,
@@ -182,6 +191,33 @@ fn a_new_key_works_at_once_and_invented_ones_cause_few_fetches() {
             )
             .await;
         assert_eq!(replica.status(ask(READ).bearer(&new)).await, 403);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_request_during_the_first_fetch_does_not_delay_a_new_key() {
+    on_shard(|| async {
+        let (published, ready) = (Rc::new(RefCell::new(vec![1])), shutdown::Signal::new());
+        let (ids, own) = (Rc::clone(&published), ready.clone());
+        let (address, _provider) = provider_after(
+            async move {
+                own.wait().await;
+            },
+            move |_, _, _| (200, key_set(&ids.borrow())),
+        );
+        let folder = tempfile::tempdir()?;
+        let replica = Replica::first(folder.path(), &settings(address, "")).await;
+        replica.token("team", json!({})).await;
+        let _provider_starts = spawn(Class::Query, async move {
+            sleep(Duration::from_millis(100)).await;
+            ready.trigger("a request waits");
+        });
+        for key in [1, 2] {
+            published.replace(vec![key]);
+            let request = ask(READ).bearer(&jwt(key, "ann", &["traces-team"]));
+            assert_eq!(replica.status(request).await, 200, "key {key}");
+        }
         Ok(())
     });
 }
