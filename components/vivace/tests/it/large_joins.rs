@@ -6,7 +6,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_testkit::eventually;
 
-use crate::common::{Result, export_request, list, post_to, series_sum};
+use crate::common::{Result, export_request, list, post_to, series_sum, with_params};
 use crate::large_lookups::overrides;
 use crate::load::unix_nanos;
 use crate::support::cluster::{Cluster, Size};
@@ -74,8 +74,11 @@ fn every_trace_is_joined(partitions: usize) -> Result {
             ("end", &*end),
             ("limit", "100"),
         ];
-        let answer = cluster.face.query(path, &params);
-        answer.map_err(|error| format!("{query}: {error}\n{}", cluster.logs()))
+        let answer = cluster.face.get(&with_params(path, &params))?;
+        match answer.status {
+            200 => answer.json(),
+            _ => Err(format!("{query}: {}\n{}", answer.text(), cluster.logs()).into()),
+        }
     };
     eventually(Duration::from_secs(60), || {
         let counted = ask("/api/metrics/query", "{} | count_over_time()");
