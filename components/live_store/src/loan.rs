@@ -26,7 +26,7 @@ impl Loan {
         self.bytes += bytes;
         let mut state = self.store.state.borrow_mut();
         state.lent += bytes;
-        let limit = state.live_limit(self.store.config.max_live_bytes);
+        let limit = state.live_limit(&self.store.config);
         while state.live_bytes > limit && state.evict_oldest() {}
     }
 }

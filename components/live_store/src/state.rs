@@ -1,11 +1,11 @@
 //! The mutable inside of a store: tenants, partitions, and the order in which bytes are given up.
 
-use crate::Error;
 use crate::limits::{DISCARD_LINES_PER_SECOND, LENT_PART, MAX_INDEX_ENTRIES};
 use crate::partition::{Batch, Partition};
 use crate::runs::Runs;
 use crate::shared::{SharedLiveState, TenantShared};
 use crate::tracker::Tracker;
+use crate::{Config, Error};
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -199,8 +199,14 @@ impl State {
         true
     }
 
-    /// Bytes of batches that may be in memory now, of `most`.
-    pub fn live_limit(&self, most: u64) -> u64 {
+    /// Bytes of batches that may be in memory now. They give way to what the index and the memory of spans take beyond their
+    /// share: queries need the rest of the budget.
+    pub fn live_limit(&self, config: &Config) -> u64 {
+        let excess = self
+            .index_charge
+            .bytes()
+            .saturating_sub(config.max_index_bytes);
+        let most = config.max_live_bytes.saturating_sub(excess);
         most - self.lent.min(most / LENT_PART.1 * LENT_PART.0)
     }
 

@@ -180,7 +180,7 @@ impl Store {
         let hashes = view
             .trace_runs()
             .map(|(trace, _)| inner.hash(number, trace));
-        let limit = state.live_limit(inner.config.max_live_bytes);
+        let limit = state.live_limit(&inner.config);
         let new = state.insert(partition, offset, number, batch, hashes, limit);
         if let Some(Some(tenant)) = state.tenants.get(number as usize) {
             tenant.shared.records_processed.fetch_add(1, Relaxed);

@@ -209,3 +209,31 @@ fn a_record_that_is_damaged_or_deleted_fails_the_query() {
         ));
     });
 }
+
+#[test]
+fn batches_give_way_to_what_is_remembered_of_spans() {
+    simulate(|| async {
+        let (max_live_bytes, max_index_bytes) = (2 << 20, 64 << 10);
+        let store = new_store(Config {
+            max_index_bytes,
+            is_asked_in_parts: true,
+            ..with_memory(max_live_bytes)
+        });
+        for trace in 0..100 {
+            append(
+                &store,
+                "a",
+                &Vec::from_iter((1..=500).map(|span| (trace, span, 0))),
+            );
+            sleep(Duration::from_millis(10)).await;
+        }
+        append(&store, "a", &[(100, 1, 0)]);
+        let batches = store.0.inner.state.borrow().live_bytes;
+        assert!(
+            batches > 0 && batches < max_live_bytes - (300 << 10),
+            "{batches}"
+        );
+        let used = memory::current().used_for(Kind::LiveData);
+        assert!(used <= max_live_bytes + 2 * max_index_bytes, "{used}");
+    });
+}
