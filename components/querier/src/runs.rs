@@ -181,6 +181,9 @@ pub async fn gather_within(
     ids: &[TraceId],
     most_bytes: usize,
 ) -> Result<Option<Vec<SpanBatch>>, Error> {
+    if is_likely_above(runs, ids, most_bytes as u64).await {
+        return Ok(None);
+    }
     let mut gathered = Gathered {
         ids,
         bytes: 0,
@@ -205,6 +208,25 @@ pub async fn gather_within(
     }
     gathered.flush()?;
     Ok(Some(gathered.batches))
+}
+
+/// Judges the size of some traces without reading a record, by their share of the traces in each summary.
+async fn is_likely_above(runs: &[LiveRun], ids: &[TraceId], most_bytes: u64) -> bool {
+    if runs.iter().map(LiveRun::bytes).sum::<u64>() <= most_bytes {
+        return false;
+    }
+    let mut bytes = 0;
+    for live in runs {
+        if let Some(summary) = RunReader::new(live).known_summary() {
+            let own = in_both(&summary.traces, ids).count() as u64;
+            bytes += live.bytes() * own / summary.traces.len().max(1) as u64;
+        }
+        if bytes > most_bytes {
+            return true;
+        }
+        breathe().await;
+    }
+    false
 }
 
 /// Copies small parts of batches together: they take less memory then, and each batch has a fixed cost wherever it is sent and joined.

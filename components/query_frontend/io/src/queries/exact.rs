@@ -124,7 +124,7 @@ impl Cut {
         }
     }
 
-    /// If its live spans do not fit into a message, the job finds nothing, and pushes its halves onto `waiting`.
+    /// If its live spans do not fit into a message or into memory, the job finds nothing, and pushes its halves onto `waiting`.
     fn join_job(self: &Rc<Self>, join: Join, waiting: &Rc<RefCell<Vec<Join>>>) -> Job {
         let (cut, waiting) = (Rc::clone(self), Rc::clone(waiting));
         job(0, u64::MAX, async move || {

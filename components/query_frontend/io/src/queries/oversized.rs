@@ -1,12 +1,23 @@
-//! The live spans of some traces travel between processes as one message. If they do not fit, the traces are split in halves.
+//! The live spans of some traces travel between processes as one message. If they do not fit into it, or into memory, the
+//! traces are split in halves.
 
 use vivace_protocol::internal::wire;
 use vivace_query_frontend::TraceSourceError;
 
+/// Part of the text of `OverBudget`, which is the same in all releases.
+const OVER_BUDGET: &str = "memory budget exceeded";
+
+/// With so few traces, a lack of memory has other causes, and the job is retried as it is.
+const FEW_TRACES: usize = 4096;
+
 /// Whether work on so many traces may succeed in halves. A response that is too large is `Busy`, and such a request is `Failed`.
 pub(super) fn needs_split(error: &TraceSourceError, traces: usize) -> bool {
     use TraceSourceError::{Busy, Failed};
-    traces > 1 && matches!(error, Busy(text) | Failed(text) if wire::says_too_large(text))
+    match error {
+        Busy(text) | Failed(text) if wire::says_too_large(text) => traces > 1,
+        Busy(text) if text.contains(OVER_BUDGET) => traces > FEW_TRACES,
+        _ => false,
+    }
 }
 
 /// Runs `work` on all traces at once, or else on parts of them, in their order.
@@ -58,5 +69,13 @@ mod tests {
         assert_eq!(parts, [&[1, 2][..], &[9], &[8]]);
         assert!(parts_of(&[1, 11]).unwrap_err().contains("11 bytes"));
         assert!(parts_of(&[0, 0]).unwrap_err().contains("queue is full"));
+    }
+
+    #[test]
+    fn a_lack_of_memory_splits_only_many_traces() {
+        let refusal = vivace_shards::memory::OverBudget { used: 2, limit: 1 };
+        let error = TraceSourceError::Busy(format!("live-store: {refusal}"));
+        assert!(needs_split(&error, FEW_TRACES + 1));
+        assert!(!needs_split(&error, FEW_TRACES));
     }
 }
