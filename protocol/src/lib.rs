@@ -7,6 +7,7 @@ mod arbitrary;
 pub mod backend_work;
 #[cfg(test)]
 mod batches;
+pub mod error_kind;
 #[cfg(test)]
 mod expect;
 pub mod internal;

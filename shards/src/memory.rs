@@ -56,7 +56,7 @@ pub enum Pressure {
     Full,
 }
 
-/// A charge that did not fit. A retry can help once others have given memory back.
+/// A charge that did not fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("memory budget exceeded: {used} of {limit} bytes of this shard are in use")]
 pub struct OverBudget {
@@ -64,12 +64,14 @@ pub struct OverBudget {
     pub used: u64,
     /// What may be in use.
     pub limit: u64,
+    /// A query's charge would not fit beside live data even if nothing else ran.
+    pub is_permanent: bool,
 }
 
 impl OverBudget {
-    /// Always: memory comes back when requests end.
+    /// Whether it may fit once other requests have ended.
     pub fn is_retryable(&self) -> bool {
-        true
+        !self.is_permanent
     }
 }
 
@@ -109,7 +111,7 @@ impl Budget {
 
     /// Takes `bytes` if they fit.
     pub fn try_charge(self: &Arc<Self>, bytes: u64, kind: Kind) -> Result<Charge, OverBudget> {
-        self.take(bytes, kind)?;
+        self.take(0, bytes, kind)?;
         Ok(Charge {
             budget: Arc::clone(self),
             bytes,
@@ -164,7 +166,8 @@ impl Budget {
         }
     }
 
-    fn take(&self, bytes: u64, kind: Kind) -> Result<(), OverBudget> {
+    /// Takes `bytes` for a charge that has `held` already.
+    fn take(&self, held: u64, bytes: u64, kind: Kind) -> Result<(), OverBudget> {
         let limit = self.chargeable();
         let ceiling = match kind {
             Kind::Background => percent(limit, SHEDDING_PERCENT),
@@ -181,10 +184,16 @@ impl Budget {
                 self.by_kind[kind as usize].fetch_add(bytes, Ordering::Relaxed);
                 Ok(())
             }
-            Err(used) => Err(OverBudget {
-                used,
-                limit: ceiling,
-            }),
+            Err(used) => {
+                // An eighth stands for what even an idle shard uses. A small charge is never at fault.
+                let room = ceiling.saturating_sub(self.used_for(Kind::LiveData)) / 8 * 7;
+                let is_too_large = held.saturating_add(bytes) > room.max(ceiling / 8);
+                Err(OverBudget {
+                    used,
+                    limit: ceiling,
+                    is_permanent: kind == Kind::Query && is_too_large,
+                })
+            }
         }
     }
 
@@ -229,7 +238,7 @@ impl Charge {
 
     /// Takes more; on refusal it holds what it held.
     pub fn try_grow(&mut self, more: u64) -> Result<(), OverBudget> {
-        self.budget.take(more, self.kind)?;
+        self.budget.take(self.bytes, more, self.kind)?;
         self.bytes += more;
         Ok(())
     }

@@ -105,7 +105,7 @@ impl Inner {
             let why = format!("no heartbeat from the compactor for {COMPACTOR_SILENCE:?}");
             tracing::warn!(job, worker, "{why}; reassigning the job");
             // It runs, so it can fail.
-            let _ = self.end(&job, Outcome::Failed { why });
+            let _ = self.end(&job, Outcome::failed(why));
         }
     }
 }

@@ -244,7 +244,7 @@ impl Inner {
             );
             let why = format!("no update from the worker for {patience}");
             // It runs, so it can fail.
-            let _ = self.end(&id, Outcome::Failed { why });
+            let _ = self.end(&id, Outcome::failed(why));
         }
     }
 

@@ -257,14 +257,14 @@ impl State {
 
 fn end(job: &mut Job, outcome: Outcome, now: i64) {
     match outcome {
-        Outcome::Failed { mut why } => {
+        Outcome::Failed { mut why, kind } => {
             if why.len() > REASON_BYTES {
                 let end = (0..=REASON_BYTES)
                     .rev()
                     .find(|at| why.is_char_boundary(*at));
                 why.truncate(end.unwrap_or(0));
             }
-            return job.fail(why, now);
+            return job.fail(why, kind, now);
         }
         Outcome::Compacted { outputs: made } => {
             if let Task::Compaction { outputs, .. } = &mut job.task {

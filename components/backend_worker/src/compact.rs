@@ -110,7 +110,7 @@ impl Worker {
         let opened = metas.iter().zip(&files);
         let opened = opened.map(|(meta, file)| OpenBlock::open(meta, file));
         let opened = try_join_all(opened).await;
-        let opened = opened.map_err(|error| Error::Merge(error.to_string()))?;
+        let opened = opened.map_err(|error| Error::Merge(error.into()))?;
         let inputs = metas.iter().zip(&opened).zip(&files);
         let inputs: Vec<_> = inputs
             .map(|((meta, block), ranges)| Input {
@@ -138,7 +138,7 @@ impl Worker {
             vivace_shards::breathe,
         )
         .await;
-        let merged = merged.map_err(|error| Error::Merge(error.to_string()))?;
+        let merged = merged?;
         let Some(built) = merged.built else {
             return Ok(None);
         };

@@ -2,6 +2,10 @@
 
 use thiserror::Error;
 use uuid::Uuid;
+use vivace_block_reader::ReadError;
+use vivace_block_writer::compactor::Error as MergeError;
+use vivace_block_writer::{EncodeError, WriteError};
+use vivace_protocol::backend_work::FailureKind;
 use vivace_shards::BoxError;
 
 #[derive(Debug, Error)]
@@ -15,8 +19,8 @@ pub enum Error {
     #[error("block {block} to compact was not found")]
     NotThere { block: Uuid },
     /// The inputs can't become one block.
-    #[error("{0}")]
-    Merge(String),
+    #[error(transparent)]
+    Merge(#[from] MergeError),
     /// What is looked for can't be found out.
     #[error("cannot search for the traces to remove: {0}")]
     Search(String),
@@ -26,6 +30,20 @@ impl Error {
     /// Whether the same job may succeed later.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Store { .. } | Self::NotThere { .. })
+    }
+
+    pub fn kind(&self) -> FailureKind {
+        match self {
+            Self::Merge(MergeError::Read(
+                ReadError::Ranges { file, .. }
+                | ReadError::Corrupt { file, .. }
+                | ReadError::Format { file, .. },
+            )) => FailureKind::of_file(file),
+            Self::Merge(MergeError::Write(WriteError::Encode(
+                EncodeError::TooLarge { .. } | EncodeError::TraceTooLarge { .. },
+            ))) => FailureKind::TooLarge,
+            _ => FailureKind::Other,
+        }
     }
 
     pub(crate) fn store(what: &'static str) -> impl FnOnce(vivace_storage::Error) -> Self {

@@ -129,6 +129,7 @@ impl Worker {
             tracing::warn!(msg = "job failed; reporting the failure to the scheduler", job = job.id, tenant = job.tenant, %error);
             Outcome::Failed {
                 why: error.to_string(),
+                kind: error.kind(),
             }
         });
         let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);

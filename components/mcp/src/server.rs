@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use prometheus::IntCounterVec;
 use serde_json::{Map, Value, json};
+use vivace_protocol::error_kind::{BUSY, ERROR_KIND_HEADER, TOO_LARGE};
 use vivace_shards::http::{RequestContext, Route, Router};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::trace::{Kind, Span};
@@ -146,16 +147,14 @@ impl Server {
         let limit = self.max_result_bytes;
         let text = match tool.source {
             Source::Manual(page) => return Ok(page(&arguments)?.into()),
-            Source::Api(call) => match self.query(call(&arguments)?, http).await {
-                Err(why) if tool.name == "get-trace" && why.contains("memory") => {
-                    return Err(format!("{why}. {LARGE_TRACE}"));
-                }
-                other => other?,
-            },
+            Source::Api(call) => {
+                let hint = (tool.name == "get-trace").then_some(LARGE_TRACE);
+                self.query(call(&arguments)?, http, hint).await?
+            }
             Source::Step(step, call) => {
                 let bytes = page_bytes(limit);
                 let call = call(&arguments)?.with("maxBytes", &bytes.to_string());
-                step.result(&self.query(call, http).await?, bytes)
+                step.result(&self.query(call, http, None).await?, bytes)
             }
         };
         if limit > 0 && text.len() > limit {
@@ -168,16 +167,25 @@ impl Server {
         Ok(text)
     }
 
-    async fn query(&self, call: ApiCall, http: &RequestContext) -> Result<Bytes, String> {
+    /// `hint` follows the error of a query that has found no memory.
+    async fn query(
+        &self,
+        call: ApiCall,
+        http: &RequestContext,
+        hint: Option<&str>,
+    ) -> Result<Bytes, String> {
         let request = call.into_request(&self.prefix, &http.headers)?;
         let response = self.queries.call(http.subrequest(request)).await;
         let body = response.body().as_whole().cloned().unwrap_or_default();
         let status = response.status().as_u16();
         if status != 200 {
             let reason = String::from_utf8_lossy(&body[..body.len().min(REASON_BYTES)]);
+            let kind = response.headers().get(ERROR_KIND_HEADER);
+            let hint = hint.filter(|_| kind.is_some_and(|kind| kind == BUSY || kind == TOO_LARGE));
             return Err(format!(
-                "tool failed with http status code {status} and reason {}",
-                reason.trim_end()
+                "tool failed with http status code {status} and reason {}{}",
+                reason.trim_end(),
+                hint.map_or(String::new(), |hint| format!(". {hint}"))
             ));
         }
         Ok(body)

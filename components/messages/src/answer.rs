@@ -25,18 +25,16 @@ impl FoundMemory {
     /// So many bytes are there now.
     #[inline]
     pub fn is_now(&mut self, bytes: usize) -> Result<(), QuerierError> {
-        let resized = self.0.try_resize(bytes as u64);
-        resized.map_err(|why| QuerierError::JobOutput {
-            why: why.to_string(),
-        })
+        self.0
+            .try_resize(bytes as u64)
+            .map_err(QuerierError::of_results)
     }
 
     /// So many more than before.
     #[inline]
     pub fn grows(&mut self, bytes: usize) -> Result<(), QuerierError> {
-        let grown = self.0.try_grow(bytes as u64);
-        grown.map_err(|why| QuerierError::JobOutput {
-            why: why.to_string(),
-        })
+        self.0
+            .try_grow(bytes as u64)
+            .map_err(QuerierError::of_results)
     }
 }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::OverBudget;
 
-use crate::TraceSourceError;
+use crate::{TraceSourceError, no_memory};
 
 /// Where spans were found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,5 +34,5 @@ pub fn fragment_bytes(fragment: &Fragment) -> u64 {
 
 /// What a lookup fails with when it cannot keep what it needs.
 pub fn no_memory_for_trace(over: OverBudget) -> TraceSourceError {
-    TraceSourceError::Busy(format!("not enough memory for this trace: {over}"))
+    no_memory("this trace", over)
 }

@@ -4,6 +4,7 @@ mod answer;
 mod fragment_sink;
 mod live_store_error;
 mod mailbox;
+pub mod peer_error;
 mod push;
 mod querier_error;
 mod shortfalls;
@@ -19,5 +20,5 @@ pub use querier_error::{ObjectReadError, QuerierError};
 pub use shortfalls::{METRICS_ROUTE, SEARCH_ROUTE, Shortfalls, lagged_requests};
 pub use snapshot::{LiveRun, ReadBack, Run, RunRecord, RunSummary, Snapshot, SummaryShare};
 pub use source_error::{
-    TraceSourceError, ask_error, block_error, http_status, lookup_error, peer_status,
+    TraceSourceError, ask_error, block_error, http_status, lookup_error, no_memory,
 };

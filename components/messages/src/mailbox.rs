@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use vivace_block::Commits;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, LiveData, QueryJob, RecordPosition, Source, TracePage};
+use vivace_protocol::internal::{
+    Caller, LiveData, LiveTraces, QueryJob, RecordPosition, Source, TracePage,
+};
 use vivace_shards::mailbox::{self, Receiver, Reply, Sender};
 use vivace_shards::peer::Peers;
 
@@ -62,6 +64,8 @@ pub enum Message {
     QueryLive {
         job: Arc<QueryJob>,
         runs: Arc<[LiveRun]>,
+        /// None: each batch is evaluated on its own.
+        traces: Option<LiveTraces>,
         reply: Reply<Result<JobAnswer, QuerierError>>,
     },
 }

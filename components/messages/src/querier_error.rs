@@ -7,9 +7,12 @@ use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_engine::{PlanError, QueryError};
 use vivace_protocol::internal::{Gap, Gaps};
+use vivace_shards::memory::OverBudget;
 use vivace_traceql::ParseError;
 
-use crate::LiveStoreError;
+use crate::{LiveStoreError, no_memory};
+
+const RESULTS: &str = "the query results";
 
 /// An object that could not be read.
 #[derive(Clone, Debug, Error)]
@@ -67,6 +70,9 @@ pub enum QuerierError {
     /// There is no memory for what the query finds.
     #[error("not enough memory for the query results: {why}")]
     JobOutput { why: String },
+    /// What the query needs would not fit into memory even if nothing else ran.
+    #[error("{why}")]
+    TooLarge { why: String },
     /// Live data cannot be read back from the log.
     #[error(transparent)]
     Live(#[from] LiveStoreError),
@@ -96,6 +102,28 @@ impl From<QuerierError> for io::Error {
 }
 
 impl QuerierError {
+    /// There is no memory for what a query has found.
+    pub fn of_results(over: OverBudget) -> Self {
+        let why = over.to_string();
+        match over.is_permanent {
+            false => Self::JobOutput { why },
+            true => Self::TooLarge {
+                why: no_memory(RESULTS, over).to_string(),
+            },
+        }
+    }
+
+    /// There is no memory for the spans of the traces that are being put together.
+    pub fn of_traces(over: OverBudget) -> Self {
+        let why = over.to_string();
+        match over.is_permanent {
+            false => Self::Gather { why },
+            true => Self::TooLarge {
+                why: no_memory("the spans of a trace", over).to_string(),
+            },
+        }
+    }
+
     /// The error of a failed read of the querier's `Ranges`.
     pub fn of_read(meta: &BlockMeta, error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|other| Self::Corrupt {
@@ -141,6 +169,7 @@ impl QuerierError {
             Self::Read { source, .. } => source.is_retryable(),
             Self::Live(error) => error.is_retryable(),
             Self::Corrupt { .. }
+            | Self::TooLarge { .. }
             | Self::Query(_)
             | Self::Plan(_)
             | Self::MetricsPlan(_)

@@ -97,6 +97,14 @@ pub struct RunSummary {
 }
 
 impl RunSummary {
+    /// The values of the record at a position, and of its neighbours. None: the summary has only the traces.
+    pub fn values_of(&self, record: usize) -> Option<&BatchSummary> {
+        let at = self
+            .granules
+            .partition_point(|(records, _)| records.end <= record);
+        self.granules.get(at).map(|(_, values)| values)
+    }
+
     fn memory_bytes(&self) -> u64 {
         let values = self.granules.iter().map(|(_, own)| own.memory_bytes());
         let traces = size_of_val(&self.traces[..]) + size_of_val(&self.records[..]);

@@ -2,9 +2,10 @@
 
 use http::StatusCode;
 use thiserror::Error;
-use uuid::Uuid;
+use vivace_protocol::error_kind::{BUSY, TOO_LARGE};
 use vivace_protocol::internal::Unmasked;
-use vivace_shards::grpc::{Code, Status};
+use vivace_protocol::internal::wire::WireError;
+use vivace_shards::memory::OverBudget;
 use vivace_shards::peer::AskError;
 
 use crate::{LiveStoreError, QuerierError};
@@ -30,6 +31,12 @@ pub enum TraceSourceError {
     /// A job took longer than its timeout. It is not tried again: that would add load where there is too much.
     #[error("{0}")]
     TimedOut(String),
+    /// The request exceeds a limit, and will do so again. The text says what to change.
+    #[error("{0}")]
+    TooLarge(String),
+    /// A peer of an earlier release cannot answer this request.
+    #[error("{0}")]
+    Unsupported(String),
     /// Data could not be read.
     #[error("{0}")]
     Failed(String),
@@ -41,12 +48,37 @@ impl From<Unmasked> for TraceSourceError {
     }
 }
 
+impl From<WireError> for TraceSourceError {
+    fn from(error: WireError) -> Self {
+        match error {
+            WireError::TooLarge { .. } => Self::TooLarge(format!(
+                "{error}; narrow the time range, or request fewer traces, spans or series"
+            )),
+            _ => Self::Failed(error.to_string()),
+        }
+    }
+}
+
 impl TraceSourceError {
+    /// The value of the header that has an error's kind.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Busy(_) => BUSY,
+            Self::Unavailable(_) | Self::Outdated(_) => "unavailable",
+            Self::Damaged { .. } => "corrupt",
+            Self::Incomplete(_) => "incomplete",
+            Self::TimedOut(_) => "timeout",
+            Self::TooLarge(_) => TOO_LARGE,
+            Self::Unsupported(_) => "upgrading",
+            Self::Failed(_) => "failed",
+        }
+    }
+
     /// Whether the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         matches!(
             self,
-            Self::Busy(_) | Self::Unavailable(_) | Self::Outdated(_)
+            Self::Busy(_) | Self::Unavailable(_) | Self::Outdated(_) | Self::Unsupported(_)
         )
     }
 
@@ -54,7 +86,10 @@ impl TraceSourceError {
     pub fn status(&self) -> StatusCode {
         match self {
             Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Unavailable(_) | Self::Outdated(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Unavailable(_) | Self::Outdated(_) | Self::Unsupported(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+            Self::TooLarge(_) => StatusCode::UNPROCESSABLE_ENTITY,
             Self::TimedOut(_) => StatusCode::GATEWAY_TIMEOUT,
             Self::Damaged { .. } | Self::Incomplete(_) | Self::Failed(_) => {
                 StatusCode::INTERNAL_SERVER_ERROR
@@ -68,6 +103,17 @@ pub fn http_status<T>(outcome: &Result<T, TraceSourceError>) -> u16 {
     match outcome {
         Ok(_) => 200,
         Err(error) => error.status().as_u16(),
+    }
+}
+
+/// There is no memory for `what`.
+pub fn no_memory(what: &str, over: OverBudget) -> TraceSourceError {
+    let text = format!("not enough memory for {what}: {over}");
+    match over.is_permanent {
+        false => TraceSourceError::Busy(text),
+        true => TraceSourceError::TooLarge(format!(
+            "{text}; it does not fit even on an idle server: request less, or raise memory.limit"
+        )),
     }
 }
 
@@ -90,6 +136,7 @@ pub fn block_error(error: &QuerierError) -> TraceSourceError {
         QuerierError::Memory { .. }
         | QuerierError::Gather { .. }
         | QuerierError::JobOutput { .. } => TraceSourceError::Busy(text),
+        QuerierError::TooLarge { .. } => TraceSourceError::TooLarge(text),
         QuerierError::Live(error) => lookup_error(error),
         QuerierError::Outdated { .. } => TraceSourceError::Outdated(text),
         _ if error.is_retryable() => TraceSourceError::Unavailable(text),
@@ -108,21 +155,4 @@ pub fn lookup_error(error: &LiveStoreError) -> TraceSourceError {
         _ if error.is_retryable() => TraceSourceError::Unavailable(error.to_string()),
         _ => TraceSourceError::Incomplete(error.to_string()),
     }
-}
-
-/// The status that another process receives. Earlier releases take codes that they don't know for `Internal`.
-pub fn peer_status(error: &TraceSourceError) -> Status {
-    let code = match error {
-        TraceSourceError::Busy(_) => Code::ResourceExhausted,
-        TraceSourceError::Unavailable(_) => Code::Unavailable,
-        TraceSourceError::Outdated(_) => Code::Aborted,
-        TraceSourceError::Damaged { block, cause } => {
-            let block = Uuid::from_u128(*block);
-            return Status::new(Code::DataLoss, format!("{block}: {cause}"));
-        }
-        TraceSourceError::Incomplete(_) => Code::FailedPrecondition,
-        TraceSourceError::TimedOut(_) => Code::DeadlineExceeded,
-        TraceSourceError::Failed(_) => Code::Internal,
-    };
-    Status::new(code, error.to_string())
 }

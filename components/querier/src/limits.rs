@@ -132,6 +132,9 @@ pub const FILTER_PARTS_AT_ONCE: usize = 4;
 /// A cached overlap of blocks is extended by at most so many newer blocks; with more it is computed again.
 pub const OVERLAP_NEW_BLOCKS: usize = 8;
 
+/// A range of traces that finds no memory is tried again with fewer, if it has taken so much itself.
+pub const SHRUNK_RANGE_BYTES: usize = 256 << 10;
+
 /// What the traces of one range may take at most.
 pub const JOINED_BYTES: usize = 1 << 30;
 

@@ -12,6 +12,7 @@ use vivace_shards::mailbox::oneshot;
 
 use crate::dedup::without_rows;
 use crate::limits::LIVE_UNIT_BYTES;
+use crate::query::union;
 use crate::{Error, FoundMemory};
 
 /// Smaller batches share a summary of their values with those that follow, since most of their terms are the same.
@@ -23,6 +24,9 @@ const COPIED_SHARE: usize = 4;
 
 /// Copies are put together into batches of about this size.
 const GATHERED_BYTES: usize = 1 << 20;
+
+/// The size of fewer traces is not worth estimating.
+const ESTIMATED_TRACES: usize = 256;
 
 /// Offsets with their batches, ascending.
 type Batches = Vec<(u64, SpanBatch)>;
@@ -47,6 +51,15 @@ impl<'r> RunReader<'r> {
 
     /// Makes the summary if there is none.
     pub async fn summary(&mut self) -> Result<Arc<RunSummary>, Error> {
+        self.summarize(true).await
+    }
+
+    /// The same for a caller that needs no values. They take most of the time, so they are left out if the run cannot keep them.
+    pub async fn summary_of_traces(&mut self) -> Result<Arc<RunSummary>, Error> {
+        self.summarize(self.live.run.may_keep_summary()).await
+    }
+
+    async fn summarize(&mut self, has_values: bool) -> Result<Arc<RunSummary>, Error> {
         if let Some(known) = self.known_summary() {
             return Ok(known);
         }
@@ -58,6 +71,9 @@ impl<'r> RunReader<'r> {
             let position = run.position(*offset);
             let ids = batch.view().trace_ids().iter();
             traces.extend(ids.map(|id| (u128::from_be_bytes(id), position as u16)));
+            if !has_values {
+                continue;
+            }
             values.add(batch, breathe).await;
             bytes += batch.as_bytes().len();
             if bytes >= GRANULE_BYTES || number + 1 == batches.len() {
@@ -75,7 +91,9 @@ impl<'r> RunReader<'r> {
             traces: ids.collect(),
             records: traces.iter().map(|(_, position)| *position).collect(),
         });
-        run.keep_summary(&summary);
+        if has_values {
+            run.keep_summary(&summary);
+        }
         self.loaded = Some(batches);
         Ok(summary)
     }
@@ -90,17 +108,14 @@ impl<'r> RunReader<'r> {
         records
     }
 
-    /// The batches at some positions, these ascending.
-    pub async fn batches(self, records: &[usize]) -> Result<Vec<SpanBatch>, Error> {
-        let batches = match self.loaded {
-            Some(mut all) => {
-                let run = &self.live.run;
-                all.retain(|(offset, _)| records.binary_search(&run.position(*offset)).is_ok());
-                all
-            }
-            None => load(self.live, records).await?,
+    /// The batches at some positions, these ascending, with their offsets.
+    pub async fn batches(self, records: &[usize]) -> Result<Batches, Error> {
+        let Some(mut all) = self.loaded else {
+            return load(self.live, records).await;
         };
-        Ok(batches.into_iter().map(|(_, batch)| batch).collect())
+        let run = &self.live.run;
+        all.retain(|(offset, _)| records.binary_search(&run.position(*offset)).is_ok());
+        Ok(all)
     }
 }
 
@@ -148,24 +163,28 @@ pub async fn summarize(live: &LiveRun) -> Result<(), Error> {
     RunReader::new(live).summary().await.map(drop)
 }
 
-/// The traces of each run, ascending; twice those that are in several of its batches. The memory is that of the lists.
+/// The traces of some runs from an ID on, ascending and each once; at most `most`. The memory is that of the list.
 #[boxed]
-pub async fn trace_ids(runs: &[LiveRun]) -> Result<(Vec<Vec<TraceId>>, FoundMemory), Error> {
+pub async fn trace_ids(
+    runs: &[LiveRun],
+    from: TraceId,
+    most: usize,
+) -> Result<(Vec<TraceId>, FoundMemory), Error> {
     let (mut lists, mut memory) = (Vec::new(), FoundMemory::default());
     for live in runs {
-        let summary = RunReader::new(live).summary().await?;
-        memory.grows(size_of_val(&summary.traces[..]))?;
-        let mut ids: Vec<TraceId> = Vec::with_capacity(summary.traces.len());
-        for (id, record) in summary.traces.iter().zip(&summary.records) {
-            let is_there_twice = ids.iter().nth_back(1) == Some(id);
-            if !is_there_twice && live.records.contains(&usize::from(*record)) {
-                ids.push(*id);
-            }
-        }
+        let summary = RunReader::new(live).summary_of_traces().await?;
+        let all = summary.traces.iter().zip(&summary.records);
+        let own = all.filter(|(id, at)| **id >= from && live.records.contains(&usize::from(**at)));
+        let mut ids: Vec<TraceId> = own.map(|(id, _)| *id).collect();
+        ids.dedup();
+        ids.shrink_to_fit();
+        memory.grows(2 * size_of_val(&ids[..]))?;
         lists.push(ids);
         breathe().await;
     }
-    Ok((lists, memory))
+    let ids = union(lists.iter().map(Vec::as_slice).collect(), most).await;
+    memory.is_now(size_of_val(&ids[..]))?;
+    Ok((ids, memory))
 }
 
 /// Batches with all spans of some traces, these ascending, and maybe others. A trace is in several of them if it is in several records.
@@ -174,16 +193,37 @@ pub async fn gather(runs: &[LiveRun], ids: &[TraceId]) -> Result<Vec<SpanBatch>,
     Ok(gathered.unwrap_or_default())
 }
 
-/// The same, or None as soon as the spans of these traces take more than about `most_bytes`.
+/// The same for the first of some traces: as many as take about `most_bytes`, and their number. That is 0 if the first alone takes more.
 #[boxed]
-pub async fn gather_within(
+pub async fn gather_page(
+    runs: &[LiveRun],
+    ids: &[TraceId],
+    most_bytes: usize,
+) -> Result<(Vec<SpanBatch>, usize), Error> {
+    let estimate = estimated_bytes(runs, ids, most_bytes as u64 / 2).await;
+    let fitting = (ids.len() as u64)
+        .saturating_mul(most_bytes as u64 / 2)
+        .checked_div(estimate);
+    let mut count = fitting.map_or(ids.len(), |fitting| {
+        (fitting.max(1) as usize).min(ids.len())
+    });
+    while count > 0 {
+        match gather_within(runs, &ids[..count], most_bytes).await? {
+            Some(batches) => return Ok((batches, count)),
+            // Some of them are much larger than the others in their runs.
+            None => count /= 2,
+        }
+    }
+    Ok((Vec::new(), 0))
+}
+
+/// None as soon as the spans of these traces take more than about `most_bytes`.
+#[boxed]
+async fn gather_within(
     runs: &[LiveRun],
     ids: &[TraceId],
     most_bytes: usize,
 ) -> Result<Option<Vec<SpanBatch>>, Error> {
-    if is_likely_above(runs, ids, most_bytes as u64).await {
-        return Ok(None);
-    }
     let mut gathered = Gathered {
         ids,
         bytes: 0,
@@ -193,10 +233,10 @@ pub async fn gather_within(
     };
     for live in runs {
         let mut reader = RunReader::new(live);
-        let summary = reader.summary().await?;
+        let summary = reader.summary_of_traces().await?;
         let records = reader.records_with(&summary, ids);
         if !records.is_empty() {
-            for batch in reader.batches(&records).await? {
+            for (_, batch) in reader.batches(&records).await? {
                 gathered.add(batch)?;
                 if gathered.bytes > most_bytes {
                     return Ok(None);
@@ -210,10 +250,11 @@ pub async fn gather_within(
     Ok(Some(gathered.batches))
 }
 
-/// Judges the size of some traces without reading a record, by their share of the traces in each summary.
-async fn is_likely_above(runs: &[LiveRun], ids: &[TraceId], most_bytes: u64) -> bool {
-    if runs.iter().map(LiveRun::bytes).sum::<u64>() <= most_bytes {
-        return false;
+/// Judges the size of some traces without reading a record, by their share of the traces in each summary. 0: all runs together take no
+/// more than `small`, or there are too few traces to fill a page with.
+async fn estimated_bytes(runs: &[LiveRun], ids: &[TraceId], small: u64) -> u64 {
+    if ids.len() < ESTIMATED_TRACES || runs.iter().map(LiveRun::bytes).sum::<u64>() <= small {
+        return 0;
     }
     let mut bytes = 0;
     for live in runs {
@@ -221,12 +262,9 @@ async fn is_likely_above(runs: &[LiveRun], ids: &[TraceId], most_bytes: u64) -> 
             let own = in_both(&summary.traces, ids).count() as u64;
             bytes += live.bytes() * own / summary.traces.len().max(1) as u64;
         }
-        if bytes > most_bytes {
-            return true;
-        }
         breathe().await;
     }
-    false
+    bytes
 }
 
 /// Copies small parts of batches together: they take less memory then, and each batch has a fixed cost wherever it is sent and joined.
@@ -236,7 +274,7 @@ struct Gathered<'i> {
     bytes: usize,
     /// By trace: one of its parts has been added.
     has_part: Vec<bool>,
-    /// For first parts, and for later ones. A search completes only those of its results that are in several batches.
+    /// For first parts, and for later ones. A query frontend of 0.2 completes only the results that are in several batches.
     builders: [SpanBatchBuilder; 2],
     batches: Vec<SpanBatch>,
 }
@@ -287,17 +325,18 @@ impl Gathered<'_> {
     }
 }
 
-/// Cuts runs into the sources of jobs, each with its bytes. There are no more than `workers`, since all of them start at once.
-pub fn units(runs: &[LiveRun], workers: usize) -> Vec<(Arc<[LiveRun]>, u64)> {
-    let sizes: Vec<u64> = runs.iter().map(LiveRun::bytes).collect();
-    let share = sizes.iter().sum::<u64>().div_ceil(workers.max(1) as u64);
-    let (mut units, mut start, mut bytes) = (Vec::new(), 0, 0);
-    for (end, size) in (1..).zip(sizes) {
-        bytes += size;
-        if bytes >= share.max(LIVE_UNIT_BYTES) || end == runs.len() {
-            units.push((Arc::from(&runs[start..end]), bytes));
-            (start, bytes) = (end, 0);
-        }
-    }
-    units
+/// Divides runs among jobs, between neighbours for which `may_part` holds. There are no more than `workers`, since all start at once.
+pub fn divide(
+    runs: &[LiveRun],
+    workers: usize,
+    may_part: impl Fn(&LiveRun, &LiveRun) -> bool,
+) -> impl Iterator<Item = &[LiveRun]> {
+    let all: u64 = runs.iter().map(LiveRun::bytes).sum();
+    let (share, mut bytes) = (all.div_ceil(workers.max(1) as u64).max(LIVE_UNIT_BYTES), 0);
+    runs.chunk_by(move |one, next| {
+        bytes += one.bytes();
+        let ends = bytes >= share && may_part(one, next);
+        bytes *= u64::from(!ends);
+        !ends
+    })
 }

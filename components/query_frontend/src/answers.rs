@@ -1,5 +1,7 @@
 //! Searches, tags and metrics queries over HTTP: parameters in, an answer in the wanted form out.
 
+use std::time::Duration;
+
 use vivace_engine::FoundTags;
 use vivace_protocol::internal::{Caller, Gaps};
 use vivace_protocol::json;
@@ -9,7 +11,6 @@ use vivace_protocol::tempopb::{
 };
 use vivace_shards::breathe;
 use vivace_shards::http::Response;
-use vivace_shards::http::response;
 use vivace_shards::time::Instant;
 
 use crate::accept::{Form, form};
@@ -25,6 +26,7 @@ use crate::params::{
 use crate::query::Question;
 use crate::run::{Progress, TenantTrace};
 use crate::source::tenant_label;
+use crate::stats::QueryStats;
 use crate::{answer, partial, query};
 
 /// The lines of a query in the log.
@@ -34,33 +36,38 @@ pub(crate) struct Lines<'a> {
     tenant: &'a str,
     query: &'a str,
     started: Instant,
+    slow_after: Duration,
 }
 
 impl<'a> Lines<'a> {
     pub(crate) fn begin(
+        slow_after: Duration,
         request: &'static str,
         response: &'static str,
         tenant: &'a str,
         query: &'a str,
     ) -> Self {
-        tracing::info!(msg = request, tenant, query);
+        if slow_after.is_zero() {
+            tracing::info!(msg = request, tenant, query);
+        }
         Self {
             request,
             response,
             tenant,
             query,
             started: Instant::now(),
+            slow_after,
         }
     }
 
     pub(crate) fn end(&self, outcome: Result<(Response, Progress), QueryError>) -> Response {
         let (response, progress, error) = match outcome {
             Ok((response, progress)) => (partial::marked(response, &progress.gaps), progress, None),
-            Err(error) => {
-                let text = error.to_string();
-                let response = response::text(error.status(), text.clone());
-                (response, Progress::default(), Some(text))
-            }
+            Err(error) => (
+                error.response(),
+                Progress::default(),
+                Some(error.to_string()),
+            ),
         };
         crate::traced::finished(&progress);
         let seconds = self.started.elapsed().as_secs_f64();
@@ -74,6 +81,12 @@ impl<'a> Lines<'a> {
                 error
             );
         }
+        if self.started.elapsed() < self.slow_after {
+            return response;
+        }
+        let stats = QueryStats::current();
+        stats.is_logged.set(true);
+        let [live, blocks, joins] = stats.phases();
         tracing::info!(
             msg = self.response,
             tenant = self.tenant,
@@ -86,6 +99,13 @@ impl<'a> Lines<'a> {
             completed_requests = progress.completed_jobs,
             inspected_bytes = bytes,
             inspected_spans = progress.cost.inspected_spans,
+            strategy = stats.strategies(),
+            live_data_seconds = live.time.as_secs_f64(),
+            live_data_bytes = live.bytes,
+            blocks_seconds = blocks.time.as_secs_f64(),
+            blocks_bytes = blocks.bytes,
+            joins_seconds = joins.time.as_secs_f64(),
+            joins_bytes = joins.bytes,
             status_code = response.status().as_u16(),
             error = error.as_deref(),
             partial = (!progress.gaps.is_empty()).then(|| progress.gaps.to_string()),
@@ -96,11 +116,12 @@ impl<'a> Lines<'a> {
 
 type Answered = Result<(Response, Progress), QueryError>;
 
-/// The statistics of a response: without the reads of the bucket, unless the request asks for them.
+/// The statistics of a response: without the reads of the bucket and the phases, unless the request asks for them.
 fn reported(question: &Question, progress: &Progress) -> Progress {
     let mut progress = progress.clone();
-    if !question.wants_all_stats() {
-        (progress.cost.reads, progress.cost.read_bytes) = (0, 0);
+    match question.wants_all_stats() {
+        true => progress.details = QueryStats::current().metrics(),
+        false => (progress.cost.reads, progress.cost.read_bytes) = (0, 0),
     }
     progress
 }
@@ -110,7 +131,13 @@ impl Api {
         let Question { request, pairs } = question;
         let text = query::first(pairs, "q");
         let joined = tenant_label(callers);
-        let lines = Lines::begin("search request", "search response", &joined, text);
+        let lines = Lines::begin(
+            self.slow_after(),
+            "search request",
+            "search response",
+            &joined,
+            text,
+        );
         let form = form(request.header("accept"));
         let work = async {
             let raw = RawSearch::from_pairs(pairs)?;
@@ -215,7 +242,7 @@ impl Api {
             true => ("query instant request", "query instant results"),
             false => ("query range request", "query range response"),
         };
-        let lines = Lines::begin(lines.0, lines.1, &joined, text);
+        let lines = Lines::begin(self.slow_after(), lines.0, lines.1, &joined, text);
         let work = async {
             let raw = RawMetrics::from_pairs(pairs, instant)?;
             let call = self.plan_metrics(callers, &raw)?;
@@ -258,7 +285,7 @@ impl Api {
             TagsOf::Names { .. } => ("search tag request", "search tag response"),
             TagsOf::Values { .. } => ("search tag values request", "search tag values response"),
         };
-        let lines = Lines::begin(lines.0, lines.1, &joined, text);
+        let lines = Lines::begin(self.slow_after(), lines.0, lines.1, &joined, text);
         let form = form(request.header("accept"));
         let work = async {
             let name = request.params.get("tagName").unwrap_or_default();

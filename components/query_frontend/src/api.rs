@@ -23,6 +23,7 @@ use crate::query::{self, Question};
 use crate::run::Queue;
 use crate::skeleton::SkeletonSource;
 use crate::source::{TraceSource, tenant_label};
+use crate::stats::QueryStats;
 
 /// What the query API needs.
 pub struct ApiDeps {
@@ -108,18 +109,28 @@ impl Api {
         };
         let pairs = query::pairs(url.split_once('?').map_or("", |(_, query)| query));
         let question = Question { request, pairs };
+        let stats = Rc::<QueryStats>::default();
         let response = if self.deps.url_deny_list.iter().any(|one| one.is_match(&url)) {
             let text = format!(
                 "Invalid request {url}. This query has been identified as one that destabilizes our system. Contact your system administrator for more information"
             );
             response::text(StatusCode::BAD_REQUEST, text)
         } else {
-            answer(&question, callers).await
+            stats.collect(answer(&question, callers)).await
         };
-        if tracing::enabled!(tracing::Level::INFO) {
+        let slow_after = self.slow_after();
+        let is_due =
+            slow_after.is_zero() || (started.elapsed() >= slow_after && !stats.is_logged.get());
+        if is_due && tracing::enabled!(tracing::Level::INFO) {
             self.log(&question.request, &url, callers, &response, started);
         }
         response
+    }
+
+    /// Only queries that take so long are logged, with one line each. Zero: all are, with Tempo's lines.
+    pub(crate) fn slow_after(&self) -> Duration {
+        let queries = self.deps.queries.as_ref();
+        queries.map_or(Duration::ZERO, |queries| queries.config.slow_after)
     }
 
     fn log(

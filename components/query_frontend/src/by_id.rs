@@ -71,16 +71,22 @@ impl Api {
             Err(error) => return response::text(StatusCode::BAD_REQUEST, error.to_string()),
         };
         let joined = tenant_label(callers);
-        tracing::info!(msg = "trace id request", tenant = %joined, traceID = %params.trace_id);
+        let logs_all = self.slow_after().is_zero();
+        if logs_all {
+            tracing::info!(msg = "trace id request", tenant = %joined, traceID = %params.trace_id);
+        }
         let started = Instant::now();
         let work = self.find_and_answer(question, callers, &params, pruning, v2, &joined);
         let response = match self.in_time(work).await {
             Ok(response) => response,
             Err(error) => {
                 tracing::warn!(msg = "trace lookup failed", tenant = joined, traceID = %params.trace_id, %error);
-                response::text(error.status(), error.to_string())
+                error.response()
             }
         };
+        if !logs_all {
+            return response;
+        }
         tracing::info!(
             msg = "trace id response",
             tenant = %joined,

@@ -84,7 +84,13 @@ fn count(status: Status) {
 impl Api {
     pub(crate) async fn answer_causes(&self, question: &Question, callers: &[Caller]) -> Response {
         let (text, joined) = (query::first(&question.pairs, "q"), tenant_label(callers));
-        let lines = Lines::begin("causes request", "causes response", &joined, text);
+        let lines = Lines::begin(
+            self.slow_after(),
+            "causes request",
+            "causes response",
+            &joined,
+            text,
+        );
         traced::asked(callers, text);
         let work = async {
             let config = &self.queries()?.config;

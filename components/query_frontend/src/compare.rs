@@ -90,7 +90,7 @@ impl Api {
         let answer = self.in_time(self.compared(callers, ids, &sides, format));
         match answer.await {
             Ok(response) => response,
-            Err(error) => response::text(error.status(), error.to_string()),
+            Err(error) => error.response(),
         }
     }
 

@@ -75,6 +75,8 @@ pub struct QueryConfig {
     pub max_retries: u32,
     /// Most bytes of a streamed message.
     pub packet_bytes: usize,
+    /// `log_queries_longer_than`.
+    pub slow_after: Duration,
 }
 
 impl QueryConfig {
@@ -123,6 +125,7 @@ impl QueryConfig {
             max_outstanding_per_tenant: usize::try_from(config.max_outstanding_per_tenant)
                 .unwrap_or(usize::MAX),
             running_jobs: limits::RUNNING_JOBS,
+            slow_after: config.log_queries_longer_than.as_std(),
             max_retries: config.max_retries,
             packet_bytes: if packet == 0 {
                 limits::STREAM_PACKET_BYTES

@@ -1,8 +1,10 @@
 //! A query that failed, for both kinds of clients (http-api.md §13.1, §15).
 
-use http::StatusCode;
+use http::{HeaderMap, HeaderValue, StatusCode};
 use thiserror::Error;
+use vivace_protocol::error_kind::{BUSY, ERROR_KIND_HEADER};
 use vivace_shards::grpc::{Code, Gone, Status};
+use vivace_shards::http::{Response, response};
 
 use crate::params::{BadMetrics, BadParameter};
 use crate::run::QueueFull;
@@ -39,24 +41,10 @@ pub enum QueryError {
     Timeout,
     /// A job failed.
     #[error(transparent)]
-    Source(TraceSourceError),
+    Source(#[from] TraceSourceError),
     /// The client has gone.
     #[error("context canceled")]
     Gone,
-}
-
-impl From<TraceSourceError> for QueryError {
-    fn from(error: TraceSourceError) -> Self {
-        Self::Source(match error {
-            // Processes of earlier releases cannot parse the jobs of newer queries, and say only that.
-            TraceSourceError::Failed(text) if text.contains("malformed message") => {
-                TraceSourceError::Unavailable(format!(
-                    "{text}; this query needs queriers, live stores and samplers of this release; retry after the upgrade"
-                ))
-            }
-            error => error,
-        })
-    }
 }
 
 impl From<BadMetrics> for QueryError {
@@ -109,6 +97,26 @@ impl QueryError {
         }
     }
 
+    /// Names its kind, so that no client has to read the text.
+    pub fn add_kind(&self, headers: &mut HeaderMap) {
+        let kind = match self {
+            Self::Bad(_) | Self::Text(_) | Self::Math => "invalid",
+            Self::QueueFull => BUSY,
+            Self::NoQueue | Self::Unsupported(_) => "unsupported",
+            Self::NotFound(_) => "not_found",
+            Self::Timeout => "timeout",
+            Self::Source(error) => error.kind(),
+            Self::Gone => "canceled",
+        };
+        headers.insert(ERROR_KIND_HEADER, HeaderValue::from_static(kind));
+    }
+
+    pub fn response(&self) -> Response {
+        let mut response = response::text(self.status(), self.to_string());
+        self.add_kind(response.headers_mut());
+        response
+    }
+
     /// For streams.
     pub fn grpc(&self) -> Status {
         let code = match self {
@@ -117,15 +125,19 @@ impl QueryError {
             Self::QueueFull | Self::NoQueue | Self::Source(TraceSourceError::Busy(_)) => {
                 Code::ResourceExhausted
             }
-            Self::Source(TraceSourceError::Unavailable(_) | TraceSourceError::Outdated(_)) => {
-                Code::Unavailable
-            }
+            Self::Source(
+                TraceSourceError::Unavailable(_)
+                | TraceSourceError::Outdated(_)
+                | TraceSourceError::Unsupported(_),
+            ) => Code::Unavailable,
             Self::Source(
                 TraceSourceError::Damaged { .. }
                 | TraceSourceError::Incomplete(_)
                 | TraceSourceError::Failed(_),
             )
             | Self::Math => Code::Internal,
+            // Clients retry `ResourceExhausted`.
+            Self::Source(TraceSourceError::TooLarge(_)) => Code::FailedPrecondition,
             Self::NotFound(_) => Code::NotFound,
             Self::Unsupported(_) => Code::Unimplemented,
             Self::Source(TraceSourceError::TimedOut(_)) => Code::DeadlineExceeded,
@@ -134,21 +146,8 @@ impl QueryError {
             }
             Self::Gone => Code::Cancelled,
         };
-        Status::new(code, self.to_string())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_job_that_an_earlier_release_cannot_parse_can_be_retried() {
-        let failed = |text: String| QueryError::from(TraceSourceError::Failed(text));
-        let unknown = vivace_protocol::internal::wire::decode_job(&vec![1, 9, 0].into());
-        let error = failed(unknown.err().unwrap().to_string());
-        assert_eq!(error.status(), StatusCode::SERVICE_UNAVAILABLE);
-        assert!(error.to_string().ends_with("retry after the upgrade"));
-        assert!(!failed("division by zero".into()).is_retryable());
+        let mut status = Status::new(code, self.to_string());
+        self.add_kind(status.metadata_mut());
+        status
     }
 }

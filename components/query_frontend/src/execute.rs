@@ -11,7 +11,7 @@ use crate::api::{Api, QueryDeps};
 use crate::config::nanos;
 use crate::error::QueryError;
 use crate::jobs::FrontendJobs;
-use crate::limits::{BEGINNINGS_MAX, TAG_CONDITION_GROUPS};
+use crate::limits::{MAX_ATTEMPTS, TAG_CONDITION_GROUPS};
 use crate::metrics::Op;
 use crate::params::{
     BadParameter, Bounds, MetricsCall, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What,
@@ -42,13 +42,13 @@ impl Api {
         &self,
         query: impl AsyncFn() -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        let mut beginnings = 1;
+        let mut attempts = 1;
         loop {
             match query().await {
                 Err(QueryError::Source(TraceSourceError::Outdated(_)))
-                    if beginnings < BEGINNINGS_MAX =>
+                    if attempts < MAX_ATTEMPTS =>
                 {
-                    beginnings += 1;
+                    attempts += 1;
                 }
                 outcome => return outcome,
             }

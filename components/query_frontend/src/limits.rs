@@ -79,7 +79,7 @@ pub const PARTS_MOST: usize = 4096;
 pub const COMPLETE_AT_ONCE: usize = 1024;
 
 /// How often a query begins at most, while blocks that it reads are replaced by others.
-pub const BEGINNINGS_MAX: u32 = 4;
+pub const MAX_ATTEMPTS: u32 = 4;
 
 /// Patterns in `span_pruning_group_by`, and bytes of each.
 pub const PRUNING_PATTERNS: usize = 32;

@@ -94,7 +94,7 @@ impl<'r> Redactor<'r> {
             return Ok(None);
         };
         let charged = self.memory.try_grow(batch.as_bytes().len() as u64);
-        charged.map_err(|_| TraceSourceError::Busy("not enough memory for this trace".into()))?;
+        charged.map_err(vivace_messages::no_memory_for_trace)?;
         Ok(Some(Fragment { batch, rows }))
     }
 }

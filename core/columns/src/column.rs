@@ -55,6 +55,8 @@ pub enum Column {
     ParentRow,
     /// The IDs of a span and its parent as small numbers (`TreeIds`): Int cells. In the cache they take an eighth of the IDs' memory.
     TreeIds,
+    /// A span's place in its tree, also below a missing parent (`Relations`): Int cells. `load_picked` loads it again for other traces.
+    Relations,
     /// By span: an attribute of its parent (`Level::Span`), or of its parent's resource.
     ParentAttribute(Level, std::sync::Arc<str>),
 }
@@ -65,7 +67,9 @@ impl Column {
             Self::Intrinsic(intrinsic) => level_of(*intrinsic),
             Self::Attribute(level, _) => *level,
             Self::SpanStart | Self::TraceState => Level::Span,
-            Self::ParentRow | Self::TreeIds | Self::ParentAttribute(..) => Level::Span,
+            Self::ParentRow | Self::TreeIds | Self::Relations | Self::ParentAttribute(..) => {
+                Level::Span
+            }
             Self::TraceStart | Self::TraceEnd => Level::Trace,
         }
     }
@@ -82,7 +86,7 @@ impl Column {
     /// Whether it is computed from the tree of parent IDs, which only the whole trace has.
     pub fn is_of_tree(&self) -> bool {
         match self {
-            Self::ParentRow | Self::TreeIds | Self::ParentAttribute(..) => true,
+            Self::ParentRow | Self::TreeIds | Self::Relations | Self::ParentAttribute(..) => true,
             Self::Intrinsic(intrinsic) => intrinsic.is_of_tree(),
             _ => false,
         }

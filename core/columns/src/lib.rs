@@ -32,4 +32,4 @@ pub use selection::Selection;
 pub use shape::{Members, Shape, leading};
 pub use strings::Strings;
 pub use table::AttributeTable;
-pub use tree::{NO_PARENT, Tree, TreeIds, TreeSpan};
+pub use tree::{NO_PARENT, Relations, Tree, TreeIds, TreeSpan};

@@ -59,11 +59,39 @@ impl TreeIds {
     }
 }
 
+/// A cell of [`Column::Relations`]: nested set numbers of a trace in which each missing parent is a root that has no span. Spans in and
+/// below a cycle have zeros.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Relations {
+    pub left: u32,
+    /// The parent's left; -1 for a root.
+    pub parent: i32,
+}
+
+impl Relations {
+    fn bits(self) -> u64 {
+        let (id, parent_id) = (self.left, self.parent.wrapping_add(1).cast_unsigned());
+        TreeIds { id, parent_id }.bits()
+    }
+
+    pub fn of_bits(bits: u64) -> Self {
+        let TreeIds { id, parent_id } = TreeIds::of_bits(bits);
+        Self {
+            left: id,
+            parent: match id {
+                0 => 0,
+                _ => parent_id.cast_signed().wrapping_sub(1),
+            },
+        }
+    }
+}
+
 /// A column that is computed from the tree.
 #[derive(Clone, Copy)]
 pub(crate) enum TreeColumn {
     ParentRow,
     Ids,
+    Relations,
     SelfTime,
     CriticalTime,
 }
@@ -73,6 +101,7 @@ impl TreeColumn {
         match column {
             Column::ParentRow => Some(Self::ParentRow),
             Column::TreeIds => Some(Self::Ids),
+            Column::Relations => Some(Self::Relations),
             Column::Intrinsic(Intrinsic::SelfTime) => Some(Self::SelfTime),
             Column::Intrinsic(Intrinsic::CriticalTime) => Some(Self::CriticalTime),
             _ => None,
@@ -81,14 +110,14 @@ impl TreeColumn {
 
     pub(crate) fn kind(self) -> CellKind {
         match self {
-            Self::ParentRow | Self::Ids => CellKind::Int,
+            Self::ParentRow | Self::Ids | Self::Relations => CellKind::Int,
             Self::SelfTime | Self::CriticalTime => CellKind::Duration,
         }
     }
 
-    /// Whether it is computed for all traces, whichever are asked for: columns of the parent scope share it.
+    /// Whether it is computed for all traces, whichever are asked for: columns of the parent scope share it, or several plans do.
     pub(crate) fn is_for_all(self) -> bool {
-        matches!(self, Self::ParentRow)
+        matches!(self, Self::ParentRow | Self::Relations)
     }
 }
 
@@ -183,6 +212,60 @@ impl Tree {
         &self.times
     }
 
+    /// By place: the bits of [`Relations`].
+    fn relations(&mut self) -> &[u64] {
+        self.list_children();
+        self.times.clear();
+        self.times.resize(self.spans.len(), 0);
+        // Roots come first, and then the orphans of each missing parent.
+        let mut tops = std::mem::take(&mut self.by_id);
+        tops.clear();
+        let places = (0..).zip(&self.parents);
+        let places = places.filter(|(_, parent)| **parent == NO_PARENT);
+        tops.extend(places.map(|(place, _)| match self.is_root(place) {
+            true => (0, place),
+            false => (self.spans[place as usize].parent_id, place),
+        }));
+        tops.sort_unstable();
+        let mut counter = 0_u32;
+        for siblings in tops.chunk_by(|a, b| a.0 == b.0) {
+            counter += 1;
+            let parent = match siblings[0].0 {
+                0 => -1,
+                _ => counter.cast_signed(),
+            };
+            for &(_, top) in siblings {
+                self.number_below(top, parent, &mut counter);
+            }
+        }
+        self.by_id = tops;
+        &self.times
+    }
+
+    /// Numbers a span and its descendants depth first. Entering and leaving a span each take a number.
+    fn number_below(&mut self, top: u32, mut parent: i32, counter: &mut u32) {
+        let mut at = top as usize;
+        loop {
+            *counter += 1;
+            let left = *counter;
+            self.times[at] = Relations { left, parent }.bits();
+            if self.first_child[at] != NONE {
+                (at, parent) = (self.first_child[at] as usize, left.cast_signed());
+                continue;
+            }
+            *counter += 1;
+            while at != top as usize && self.next_sibling[at] == NONE {
+                at = self.parents[at] as usize;
+                *counter += 1;
+            }
+            if at == top as usize {
+                return;
+            }
+            parent = Relations::of_bits(self.times[at]).parent;
+            at = self.next_sibling[at] as usize;
+        }
+    }
+
     /// By place. Spans of a cycle have parents too.
     pub fn parents(&self) -> &[u32] {
         &self.parents
@@ -243,6 +326,7 @@ impl Tree {
     pub(crate) fn bits(&mut self, column: TreeColumn, row_of: impl Fn(u32) -> u32) -> &[u64] {
         match column {
             TreeColumn::Ids => self.ids(),
+            TreeColumn::Relations => self.relations(),
             TreeColumn::SelfTime => self.self_times(),
             TreeColumn::CriticalTime => self.critical_times(),
             TreeColumn::ParentRow => {

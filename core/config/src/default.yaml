@@ -32,6 +32,9 @@ block_builder:
     wal:
         path: ./data/block-builder/traces
 
+query_frontend:
+    log_queries_longer_than: 1s
+
 backend_scheduler:
     local_work_path: ./data/scheduler
 

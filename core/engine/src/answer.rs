@@ -31,6 +31,11 @@ pub struct AnswerOptions {
 }
 
 impl AnswerOptions {
+    /// Whether the first traces of an order are wanted.
+    pub fn is_top_k(&self) -> bool {
+        self.order != Order::Any && self.limit > 0
+    }
+
     /// After how many matching traces no other one needs to be looked at.
     pub fn enough(&self) -> Option<usize> {
         (self.limit > 0 && self.order == Order::Any).then_some(self.limit as usize)
@@ -113,6 +118,7 @@ pub async fn answer(
                 .into_iter()
                 .map(|set| view.set(set, options.spans_per_set))
                 .collect(),
+            sort_key_block: None,
         });
         pause().await;
     }

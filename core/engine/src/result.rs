@@ -19,6 +19,8 @@ pub struct TraceResult {
     pub services: Vec<ServiceStats>,
     /// At least one.
     pub span_sets: Vec<SpanSetResult>,
+    /// Set if only the ID and the sort key are known so far: the ID of the block that has the trace. No client gets such a result.
+    pub sort_key_block: Option<[u8; 16]>,
 }
 
 impl TraceResult {

@@ -74,12 +74,12 @@ fn expr_of(condition: &Condition) -> Expr {
 struct Chosen {
     spans: Bitmap,
     /// Of each filter.
-    events: Vec<Met>,
-    links: Vec<Met>,
+    events: Vec<MatchedFilters>,
+    links: Vec<MatchedFilters>,
 }
 
 /// Events or links that count.
-enum Met {
+enum MatchedFilters {
     /// All of these spans.
     AllOf(Bitmap),
     /// Those that met the filter.
@@ -96,8 +96,8 @@ async fn chosen(
     let Some(filters) = filters else {
         return Ok(among.map(|among| Chosen {
             spans: among.clone(),
-            events: vec![Met::AllOf(among.clone())],
-            links: vec![Met::AllOf(among.clone())],
+            events: vec![MatchedFilters::AllOf(among.clone())],
+            links: vec![MatchedFilters::AllOf(among.clone())],
         }));
     };
     let all = match among {
@@ -115,8 +115,8 @@ async fn chosen(
             Passing::Members(domain, rows) => (domain, rows),
             Passing::Spans(spans) => {
                 any.spans.or(&spans);
-                any.events.push(Met::AllOf(spans.clone()));
-                any.links.push(Met::AllOf(spans));
+                any.events.push(MatchedFilters::AllOf(spans.clone()));
+                any.links.push(MatchedFilters::AllOf(spans));
                 continue;
             }
         };
@@ -127,12 +127,12 @@ async fn chosen(
         any.spans.or(&spans);
         let (events, links) = domain.has_members();
         any.events.push(match events {
-            true => Met::Only(rows.iter().filter_map(|row| domain.event(row)).collect()),
-            false => Met::AllOf(spans.clone()),
+            true => MatchedFilters::Only(rows.iter().filter_map(|row| domain.event(row)).collect()),
+            false => MatchedFilters::AllOf(spans.clone()),
         });
         any.links.push(match links {
-            true => Met::Only(rows.iter().filter_map(|row| domain.link(row)).collect()),
-            false => Met::AllOf(spans),
+            true => MatchedFilters::Only(rows.iter().filter_map(|row| domain.link(row)).collect()),
+            false => MatchedFilters::AllOf(spans),
         });
     }
     Ok(Some(any))
@@ -150,12 +150,14 @@ fn owners(chunk: &dyn Chunk, level: Level, chosen: &Chosen) -> Bitmap {
         }
         owners
     };
-    let of_members = |members: Option<&Members>, met: &[Met]| {
+    let of_members = |members: Option<&Members>, met: &[MatchedFilters]| {
         let mut owners = Bitmap::empty(members.map_or(0, Members::count));
         for met in met {
             match (met, members) {
-                (Met::Only(met), Some(_)) => met.iter().for_each(|&one| owners.insert(one)),
-                (Met::AllOf(spans), Some(members)) => {
+                (MatchedFilters::Only(met), Some(_)) => {
+                    met.iter().for_each(|&one| owners.insert(one))
+                }
+                (MatchedFilters::AllOf(spans), Some(members)) => {
                     for span in spans.iter() {
                         owners.insert_range(members.of_span(span));
                     }

@@ -22,5 +22,5 @@ pub use question::{
     CausesQuestion, MetricsQuestion, Question, SearchQuestion, TagsQuestion, TraceSelection,
     WantedTags,
 };
-pub use request::{LiveData, LiveRange, Request};
+pub use request::{LiveData, LiveRange, LiveTraces, PROTOCOL_LEVEL, Request};
 pub use source::{IdRange, Source};

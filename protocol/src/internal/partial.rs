@@ -1,7 +1,7 @@
 //! What a job gives back.
 
 use vivace_causes::Summary;
-use vivace_engine::{FoundTags, Part, TraceResult};
+use vivace_engine::{FoundTags, Part, SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_query_metrics::Partials;
 
@@ -22,6 +22,8 @@ pub enum JobOutput {
     Causes(Box<Summary>),
     Tags(FoundTags),
     Splits(Splits),
+    /// Of a [`Source::SortKeys`](super::Source::SortKeys), in the search's order.
+    SortKeys(Vec<SortPosition>),
 }
 
 /// The traces of a range of IDs that lie in several places.

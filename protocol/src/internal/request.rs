@@ -1,5 +1,6 @@
 //! What another process is asked for a query.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_model::TraceId;
@@ -8,6 +9,9 @@ use super::caller::Caller;
 use super::job::QueryJob;
 use super::lookup::BlockLookup;
 use super::source::Source;
+
+/// What this release can answer. A peer announces its level, and gets no request of a higher one. Release 0.2 has level 0.
+pub const PROTOCOL_LEVEL: u32 = 1;
 
 /// A question to a querier, or to a live store that has the live data which it names.
 #[derive(Clone, Debug)]
@@ -31,7 +35,7 @@ pub enum Request {
         trace: TraceId,
         from: u64,
     },
-    /// List the traces of live data: their ids ascending, those of several records as often as that.
+    /// List the traces of live data: their IDs ascending, and those that may be in several records twice.
     ListLive { caller: Caller, live: LiveData },
     /// Everything that live data has of some traces.
     GatherLive {
@@ -39,6 +43,53 @@ pub enum Request {
         live: LiveData,
         traces: Vec<TraceId>,
     },
+    /// Announce the [`PROTOCOL_LEVEL`]. Releases of level 0 refuse this.
+    Level,
+    /// Run a job on whole traces of live data.
+    RunLiveTraces {
+        job: Arc<QueryJob>,
+        live: LiveData,
+        traces: LiveTraces,
+    },
+    /// List the traces of live data from an ID on, ascending and each once. A page that is not full is the last.
+    ListLivePage {
+        caller: Caller,
+        live: LiveData,
+        from: TraceId,
+    },
+    /// Everything that live data has of the first of some traces, these ascending: of as many as fit into `max_bytes`. A page comes back,
+    /// with the position of the first trace that it lacks.
+    GatherLivePage {
+        caller: Caller,
+        live: LiveData,
+        traces: Vec<TraceId>,
+        max_bytes: u64,
+    },
+}
+
+impl Request {
+    /// The [`PROTOCOL_LEVEL`] that a peer needs for it.
+    pub fn level(&self) -> u32 {
+        match self {
+            Self::Run {
+                source: Source::SortKeys { .. },
+                ..
+            }
+            | Self::RunLiveTraces { .. }
+            | Self::ListLivePage { .. }
+            | Self::GatherLivePage { .. } => 1,
+            _ => 0,
+        }
+    }
+}
+
+/// The traces that a job on live data evaluates, each with all spans that the live data has of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LiveTraces {
+    /// Those whose last record has one of these offsets.
+    EndingIn(Range<u64>),
+    /// These, ascending. Those that the live data has are also reported as parts, whether they match or not.
+    Named(Arc<[TraceId]>),
 }
 
 /// Records of the ingest log. Whichever live store has all of them gives the same answer.

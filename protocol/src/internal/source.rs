@@ -19,6 +19,12 @@ pub enum Source {
         part: u32,
         parts: u32,
     },
+    /// The same for a search with an order and a limit: the job finds only the sort keys of its best traces.
+    SortKeys {
+        meta: Arc<BlockMeta>,
+        part: u32,
+        parts: u32,
+    },
     /// Some traces with all of their spans, put together from wherever these lie.
     Traces {
         ids: Vec<TraceId>,

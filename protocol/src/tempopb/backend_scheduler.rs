@@ -87,6 +87,9 @@ pub struct UpdateJobStatusRequest {
     pub compaction: Option<CompactionDetail>,
     #[prost(message, optional, tag = "5")]
     pub redaction: Option<RedactionResult>,
+    /// Vivace's own: the name of a `FailureKind`.
+    #[prost(string, tag = "100")]
+    pub error_kind: String,
 }
 
 /// What a redaction found.

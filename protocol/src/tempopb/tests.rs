@@ -367,6 +367,7 @@ fn jobs_on_blocks_stay_readable() {
         job_id: "job".into(),
         status: JobStatus::Failed.into(),
         error: "why".into(),
+        error_kind: String::new(),
         compaction: Some(compaction),
         redaction: Some(RedactionResult { traces_found: 3 }),
     };

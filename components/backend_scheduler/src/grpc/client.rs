@@ -94,7 +94,7 @@ impl SchedulerGrpcClient {
                 Self::bad_jobs().inc();
                 let text = format!("job {id} is invalid: {why}");
                 // Otherwise this worker would get it again for ever.
-                self.update(&id, Outcome::Failed { why }).await?;
+                self.update(&id, Outcome::failed(why)).await?;
                 Err(Status::new(Code::Internal, text))
             }
         }
@@ -152,7 +152,8 @@ impl SchedulerGrpcClient {
                 let traces_found = i32::try_from(traces_found).unwrap_or(i32::MAX);
                 request.redaction = Some(RedactionResult { traces_found });
             }
-            Outcome::Failed { why } => {
+            Outcome::Failed { why, kind } => {
+                request.error_kind = kind.name();
                 request.status = JobStatus::Failed.into();
                 request.error = why;
             }

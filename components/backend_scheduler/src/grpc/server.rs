@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use prost::Message;
 use vivace_boxed::boxed;
 use vivace_protocol::access::Grant;
-use vivace_protocol::backend_work::Outcome;
+use vivace_protocol::backend_work::{FailureKind, Outcome};
 use vivace_protocol::tempopb::backend_scheduler::{
     JobStatus, JobType, NextJobRequest, RedactionMode, SubmitRedactionRequest,
     SubmitRedactionResponse, UpdateJobStatusRequest, UpdateJobStatusResponse,
@@ -186,7 +186,8 @@ fn outcome(scheduler: &Scheduler, request: &UpdateJobStatusRequest) -> Result<Ou
         Ok(JobStatus::Succeeded) => {}
         Ok(JobStatus::Failed) => {
             let why = request.error.clone();
-            return Ok(Outcome::Failed { why });
+            let kind = FailureKind::of_report(&request.error_kind, &why);
+            return Ok(Outcome::Failed { why, kind });
         }
         _ => {
             let text = format!("invalid job status {}", request.status);

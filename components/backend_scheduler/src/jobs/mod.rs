@@ -8,10 +8,8 @@ mod tests;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use vivace_block::keys::DATA;
-use vivace_block::limits::TOO_LARGE;
 use vivace_limits::Backoff;
-use vivace_protocol::backend_work::{Assigned, Redaction, Work};
+use vivace_protocol::backend_work::{Assigned, FailureKind, Redaction, Work};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 
 pub(crate) use self::table::{Jobs, SHARDS, shard_of};
@@ -36,6 +34,7 @@ pub(crate) struct Job {
     /// How often it has failed since the scheduler started, and why last.
     pub failures: u32,
     pub why: String,
+    pub failure: FailureKind,
     /// It is not done again before this time, in Unix nanoseconds.
     pub again_at: i64,
 }
@@ -102,6 +101,7 @@ impl Job {
             retries: 0,
             failures: 0,
             why: String::new(),
+            failure: FailureKind::Other,
             again_at: 0,
         }
     }
@@ -131,11 +131,9 @@ impl Job {
     }
 
     /// The input of a wide compaction whose rows could not be read. Such a job has written no output.
-    ///
-    /// The worker's report and the stored job have only the text of the error, so that text must keep naming `<block>/data.parquet`.
     pub(crate) fn unreadable_input(&self) -> Option<Uuid> {
         let inputs = self.blocks();
-        let is_named = |block: &&Uuid| self.why.contains(&format!("{block}/{DATA}"));
+        let is_named = |block: &&Uuid| self.failure == FailureKind::UnreadableInput(**block);
         let is_wide = self.stage == Stage::Failed && inputs.len() > 2;
         is_wide.then(|| inputs.iter().find(is_named).copied())?
     }
@@ -156,13 +154,13 @@ impl Job {
 
     /// It is done again after a pause that grows; a compaction at most [`MOST_FAILURES`] times, a retention never.
     /// Nor is a merge whose output would be too large: it would fail in the same way.
-    pub(crate) fn fail(&mut self, why: String, now: i64) {
+    pub(crate) fn fail(&mut self, why: String, kind: FailureKind, now: i64) {
         self.failures = self.failures.saturating_add(1);
-        if self.blocks().len() > 1 && why.contains(TOO_LARGE) {
+        if self.blocks().len() > 1 && kind == FailureKind::TooLarge {
             self.failures = self.failures.max(MOST_FAILURES);
         }
         self.ended = now;
-        self.why = why;
+        (self.why, self.failure) = (why, kind);
         let pause = Backoff::new(PAUSE_FIRST, PAUSE_MOST).delay_after(self.failures);
         self.again_at = now.saturating_add(nanos(pause));
         self.stage = match self.task {

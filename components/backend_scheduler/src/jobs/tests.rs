@@ -124,13 +124,8 @@ fn a_merge_whose_output_is_too_large_is_not_retried() {
         is_mixed: false,
     };
     let mut job = Job::new("1".to_owned(), Arc::from("t"), task, 0);
-    job.fail("the store is down".to_owned(), 1);
+    job.fail("the store is down".to_owned(), FailureKind::Other, 1);
     assert!(!job.is_dead());
-    let error = vivace_block_writer::EncodeError::TooLarge {
-        what: "bytes of a page",
-        size: 2,
-        limit: 1,
-    };
-    job.fail(error.to_string(), 2);
+    job.fail("it does not fit".to_owned(), FailureKind::TooLarge, 2);
     assert!(job.is_dead());
 }

@@ -71,7 +71,7 @@ fn retention_looks_and_redaction_are_left_to_workers() {
         let inputs = vec![block];
         assert_eq!(look.work, Work::Compaction { inputs });
         let why = "no luck".to_owned();
-        scheduler.update(&look.id, Outcome::Failed { why }).await?;
+        scheduler.update(&look.id, Outcome::failed(why)).await?;
         sleep(2 * MINUTE).await;
         assert_eq!(next().await?, look);
         let outputs = vec![block];

@@ -113,7 +113,7 @@ fn a_compaction_that_always_fails_is_left_alone_and_others_go_on() {
                 assert_eq!(*inputs, bad);
                 tries += 1;
                 let why = "no luck".to_owned();
-                scheduler.update(&job.id, Outcome::Failed { why }).await?;
+                scheduler.update(&job.id, Outcome::failed(why)).await?;
             }
             let status = scheduler.status();
             let dead = status
@@ -153,7 +153,8 @@ fn an_unreadable_input_holds_back_only_one_other_block() {
             };
             let outcome = match &job.work {
                 Work::Compaction { inputs } if inputs.contains(&bad) => Outcome::Failed {
-                    why: format!("t/{bad}/data.parquet: the footer is truncated"),
+                    why: "the footer is truncated".to_owned(),
+                    kind: vivace_protocol::backend_work::FailureKind::UnreadableInput(bad),
                 },
                 Work::Compaction { inputs } => {
                     merged.extend(inputs.iter().copied());

@@ -84,7 +84,7 @@ impl Runner {
             },
         };
         match self.worker.carry_out(&job).await? {
-            Outcome::Failed { why } => Err(why.into()),
+            Outcome::Failed { why, .. } => Err(why.into()),
             _ => Ok(()),
         }
     }

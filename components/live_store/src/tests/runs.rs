@@ -51,13 +51,21 @@ async fn check(taken: &Snapshot, expected: &[Stored]) {
         spans.map(move |(trace, span)| (*offset, trace, span))
     });
     assert_eq!(Vec::from_iter(spans), expected);
-    let (lists, _) = runs::trace_ids(&taken.runs).await.unwrap();
-    assert!(lists.iter().all(|ids| ids.is_sorted()));
+    let (ids, _) = runs::trace_ids(&taken.runs, vivace_model::TraceId([0; 16]), usize::MAX)
+        .await
+        .unwrap();
+    assert!(ids.is_sorted());
+    if let [_, second, ..] = ids[..] {
+        assert_eq!(
+            runs::trace_ids(&taken.runs, second, 1).await.unwrap().0,
+            [second]
+        );
+    }
     for trace in 0..6 {
         let own = Vec::from_iter(expected.iter().filter(|one| one.1 == trace));
         let places = BTreeSet::from_iter(own.iter().map(|one| one.0)).len();
-        let listed = lists.iter().flatten().filter(|id| **id == trace_id(trace));
-        assert_eq!(listed.count().min(2), places.min(2));
+        let listed = ids.iter().filter(|id| **id == trace_id(trace));
+        assert_eq!(listed.count(), places.min(1));
         let gathered = runs::gather(&taken.runs, &[trace_id(trace)]).await.unwrap();
         assert_eq!(gathered.len().min(2), places.min(2));
         let spans = gathered.iter().flat_map(spans_of);

@@ -1,22 +1,23 @@
 //! What other processes ask this one for a query: jobs on blocks, and on the live data that it has.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use vivace_messages::peer_error::peer_status;
 use vivace_messages::{
     FragmentSink, LiveRun, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE,
     Shortfalls, TraceSourceError, ask_error, block_error, http_status, lagged_requests,
-    lookup_error, peer_status,
+    lookup_error,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
-use vivace_protocol::internal::limits::MESSAGE_BYTES;
+use vivace_protocol::internal::limits::{LISTED_PAGE_TRACES, MESSAGE_BYTES};
 use vivace_protocol::internal::{
-    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, QueryJob, Question, Request, wire,
+    BlockLookup, Caller, Gap, Gaps, Gathered, LiveData, LiveTraces, PROTOCOL_LEVEL, QueryJob,
+    Question, Request, wire,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
@@ -61,29 +62,31 @@ impl QueryService {
             let Some(inner) = inner else {
                 return Err(Status::new(Code::Unavailable, "this process is starting"));
             };
-            let invalid = |error: wire::WireError| {
+            let request = wire::decode_request(&message).map_err(|error| {
                 let code = match error {
                     wire::WireError::UnknownVersion { .. } => Code::Unimplemented,
                     _ => Code::InvalidArgument,
                 };
                 Status::new(code, error.to_string())
-            };
-            let request = wire::decode_request(&message).map_err(invalid)?;
+            })?;
             let timer = match &request {
+                Request::Level => {
+                    return wire::encode_level(PROTOCOL_LEVEL)
+                        .map_err(|error| peer_status(&error.into()));
+                }
                 Request::Run { job, .. } => metrics.begin(QueryOperation::of(job)),
                 Request::Find { .. } => metrics.begin(QueryOperation::TraceById),
-                Request::RunLive { job, .. } => metrics.begin_live(QueryOperation::of(job)),
+                Request::RunLive { job, .. } | Request::RunLiveTraces { job, .. } => {
+                    metrics.begin_live(QueryOperation::of(job))
+                }
                 Request::FindLive { .. } | Request::FindLivePage { .. } => {
                     metrics.begin_live(QueryOperation::TraceById)
                 }
-                Request::ListLive { .. } | Request::GatherLive { .. } => {
-                    metrics.begin_live(QueryOperation::Search)
-                }
+                _ => metrics.begin_live(QueryOperation::Search),
             };
             let answer = inner.marked_answer(request, &timer).await;
             timer.end(http_status(&answer));
-            let answer = answer.map_err(|error| peer_status(&error))?;
-            answer.map_err(|error| Status::new(Code::ResourceExhausted, error.to_string()))
+            answer.map_err(|error| peer_status(&error))
         }
         .boxed_local()
     }
@@ -95,10 +98,14 @@ impl Inner {
         &self,
         request: Request,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
+    ) -> Result<Bytes, TraceSourceError> {
         let (caller, live, trace) = match &request {
-            Request::Run { .. } | Request::Find { .. } => return self.answer(request, timer).await,
-            Request::RunLive { job, live } => (&job.caller, live, None),
+            Request::Level | Request::Run { .. } | Request::Find { .. } => {
+                return self.answer(request, timer).await;
+            }
+            Request::RunLive { job, live } | Request::RunLiveTraces { job, live, .. } => {
+                (&job.caller, live, None)
+            }
             Request::FindLive {
                 caller,
                 live,
@@ -110,9 +117,10 @@ impl Inner {
                 trace,
                 ..
             } => (caller, live, Some(*trace)),
-            Request::ListLive { caller, live } | Request::GatherLive { caller, live, .. } => {
-                (caller, live, None)
-            }
+            Request::ListLive { caller, live }
+            | Request::ListLivePage { caller, live, .. }
+            | Request::GatherLive { caller, live, .. }
+            | Request::GatherLivePage { caller, live, .. } => (caller, live, None),
         };
         let (tenant, ranges) = (Arc::clone(&caller.tenant), live.ranges.clone());
         let lags = self.shortfalls.lags();
@@ -126,40 +134,28 @@ impl Inner {
                 gaps.add(gap, Gaps::LIMITED);
             }
         }
-        Ok(answer.and_then(|answer| wire::with_gaps(answer, &gaps)))
+        Ok(wire::with_gaps(answer, &gaps)?)
     }
 
     async fn answer(
         &self,
         request: Request,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
-        match request {
+    ) -> Result<Bytes, TraceSourceError> {
+        Ok(match request {
+            Request::Level => wire::encode_level(PROTOCOL_LEVEL)?,
             Request::Run { job, source } => {
                 let message = |job, reply| Message::Query { job, source, reply };
-                self.run(job, message, timer).await
+                self.run(job, message, timer).await?
             }
-            Request::RunLive { job, live } => {
-                let route = match job.question {
-                    Question::Metrics(_) | Question::Causes(_) => METRICS_ROUTE,
-                    Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
-                };
-                let runs = self.live(&job.caller, live, route).await?.into();
-                let message = |job, reply| Message::QueryLive { job, runs, reply };
-                self.run(job, message, timer).await
+            Request::RunLive { job, live } => self.run_live(job, live, None, timer).await?,
+            Request::RunLiveTraces { job, live, traces } => {
+                self.run_live(job, live, Some(traces), timer).await?
             }
             Request::Find { caller, lookup } => {
                 let (found, gaps) = self.find(&caller, &lookup).await?;
                 timer.has_read(&caller.tenant, found.reads);
-                Ok(wire::encode_gathered(&found).and_then(|found| wire::with_gaps(found, &gaps)))
-            }
-            Request::FindLive {
-                caller,
-                live,
-                trace,
-            } => {
-                let found = self.find_live(&caller, live, trace).await?;
-                Ok(wire::encode_gathered(&found))
+                wire::with_gaps(wire::encode_gathered(&found)?, &gaps)?
             }
             Request::FindLivePage {
                 caller,
@@ -168,48 +164,114 @@ impl Inner {
                 from,
             } => {
                 let (batches, next) = self.find_live_page(&caller, live, trace, from).await?;
-                Ok(wire::encode_page(&batches, next))
+                wire::encode_page(&batches, next)?
             }
+            Request::ListLivePage { caller, live, from } => {
+                let (ids, _memory) = self.list(&caller, live, from, LISTED_PAGE_TRACES).await?;
+                wire::encode_ids(&ids)?
+            }
+            Request::GatherLivePage {
+                caller,
+                live,
+                traces,
+                max_bytes,
+            } => {
+                let most = max_bytes.min(MESSAGE_BYTES as u64) as usize;
+                let (batches, count, _memory) = self.gather(&caller, live, &traces, most).await?;
+                wire::encode_page(&batches, (count < traces.len()).then_some(count as u64))?
+            }
+            // The others come from query frontends of 0.2, which ask for less after a message that is too large.
+            Request::FindLive {
+                caller,
+                live,
+                trace,
+            } => wire::encode_gathered(&self.find_live(&caller, live, trace).await?)?,
             Request::ListLive { caller, live } => {
-                caller.whole_tenant()?;
-                let live = self.live(&caller, live, SEARCH_ROUTE).await?;
-                let lists = runs::trace_ids(&live).await;
-                let (lists, _memory) = lists.map_err(|error| block_error(&error))?;
-                Ok(wire::encode_ids(&merged(lists).await))
+                let (ids, _memory) = self
+                    .list(&caller, live, TraceId([0; 16]), MESSAGE_BYTES / 32 + 1)
+                    .await?;
+                wire::encode_ids(&Vec::from_iter(ids.iter().flat_map(|id| [*id; 2])))?
             }
             Request::GatherLive {
                 caller,
                 live,
                 traces,
             } => {
-                caller.whole_tenant()?;
-                let live = self.live(&caller, live, SEARCH_ROUTE).await?;
-                // The caller asks for fewer traces then. A single one is judged by its exact size.
-                let most = match traces.len() {
-                    1 => usize::MAX,
-                    _ => MESSAGE_BYTES,
-                };
-                let gathered = runs::gather_within(&live, &traces, most).await;
-                let Some(gathered) = gathered.map_err(|error| block_error(&error))? else {
-                    return Ok(Err(wire::WireError::TooLarge { bytes: most + 1 }));
-                };
-                let (mut batches, mut memory) = (Vec::new(), FoundMemory::default());
-                for batch in gathered {
-                    if let Some(own) = only(&batch, &traces)? {
-                        // Its place in the answer, and its own if it is a copy.
-                        let times = 1 + usize::from(own.span_count() < batch.span_count());
-                        let charged = memory.grows(times * own.as_bytes().len());
-                        charged.map_err(|error| block_error(&error))?;
-                        batches.push(own);
+                let (batches, count, _memory) =
+                    self.gather(&caller, live, &traces, MESSAGE_BYTES).await?;
+                if count < traces.len() {
+                    return Err(wire::WireError::TooLarge {
+                        bytes: MESSAGE_BYTES + 1,
                     }
-                    vivace_shards::breathe().await;
+                    .into());
                 }
-                Ok(wire::encode_gathered(&Gathered {
+                wire::encode_gathered(&Gathered {
                     batches,
                     ..Gathered::default()
-                }))
+                })?
             }
+        })
+    }
+
+    async fn run_live(
+        &self,
+        job: Arc<QueryJob>,
+        live: LiveData,
+        traces: Option<LiveTraces>,
+        timer: &RequestTimer<'_>,
+    ) -> Result<Bytes, TraceSourceError> {
+        let route = match job.question {
+            Question::Metrics(_) | Question::Causes(_) => METRICS_ROUTE,
+            Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
+        };
+        let runs = self.live(&job.caller, live, route).await?.into();
+        let message = |job, reply| Message::QueryLive {
+            job,
+            runs,
+            traces,
+            reply,
+        };
+        self.run(job, message, timer).await
+    }
+
+    async fn list(
+        &self,
+        caller: &Caller,
+        live: LiveData,
+        from: TraceId,
+        most: usize,
+    ) -> Result<(Vec<TraceId>, FoundMemory), TraceSourceError> {
+        caller.whole_tenant()?;
+        let live = self.live(caller, live, SEARCH_ROUTE).await?;
+        runs::trace_ids(&live, from, most)
+            .await
+            .map_err(|error| block_error(&error))
+    }
+
+    /// The spans of the first of some traces and no others, and the number of those traces.
+    async fn gather(
+        &self,
+        caller: &Caller,
+        live: LiveData,
+        traces: &[TraceId],
+        most_bytes: usize,
+    ) -> Result<(Vec<SpanBatch>, usize, FoundMemory), TraceSourceError> {
+        caller.whole_tenant()?;
+        let live = self.live(caller, live, SEARCH_ROUTE).await?;
+        let page = runs::gather_page(&live, traces, most_bytes).await;
+        let (gathered, count) = page.map_err(|error| block_error(&error))?;
+        let (mut batches, mut memory) = (Vec::new(), FoundMemory::default());
+        for batch in gathered {
+            if let Some(own) = only(&batch, &traces[..count])? {
+                // It takes memory in the answer, and more if it is a copy.
+                let times = 1 + usize::from(own.span_count() < batch.span_count());
+                let charged = memory.grows(times * own.as_bytes().len());
+                charged.map_err(|error| block_error(&error))?;
+                batches.push(own);
+            }
+            vivace_shards::breathe().await;
         }
+        Ok((batches, count, memory))
     }
 
     /// Runs a job on the next shard. It ends when whoever asked does not wait any more.
@@ -218,7 +280,7 @@ impl Inner {
         job: Arc<QueryJob>,
         message: impl FnOnce(Arc<QueryJob>, Reply<Result<JobAnswer, Error>>) -> Message,
         timer: &RequestTimer<'_>,
-    ) -> Result<Result<Bytes, wire::WireError>, TraceSourceError> {
+    ) -> Result<Bytes, TraceSourceError> {
         let shard = self.next_shard.get() % self.shards.count();
         self.next_shard.set(shard + 1);
         let tenant = Arc::clone(&job.caller.tenant);
@@ -226,7 +288,7 @@ impl Inner {
         let answer = answer.await.map_err(ask_error)?;
         let answer = answer.map_err(|error| block_error(&error))?;
         timer.has_read(&tenant, answer.partial.cost.reads);
-        Ok(wire::encode_partial(&answer.partial))
+        Ok(wire::encode_partial(&answer.partial)?)
     }
 
     async fn find(
@@ -354,8 +416,7 @@ impl FragmentSink for OneMessage {
                     self.batches.push(batch);
                 }
                 if self.bytes > MESSAGE_BYTES {
-                    let too_large = wire::WireError::TooLarge { bytes: self.bytes };
-                    return Err(TraceSourceError::Busy(too_large.to_string()));
+                    return Err(wire::WireError::TooLarge { bytes: self.bytes }.into());
                 }
                 vivace_shards::breathe().await;
             }
@@ -376,25 +437,6 @@ fn only(batch: &SpanBatch, traces: &[TraceId]) -> Result<Option<SpanBatch>, Trac
     }
     let mut builder = SpanBatchBuilder::new();
     let appended = builder.append_row_ranges(&view, rows);
-    appended.map_err(|full| TraceSourceError::Busy(full.to_string()))?;
+    appended.map_err(|full| TraceSourceError::Failed(full.to_string()))?;
     Ok(builder.finish())
-}
-
-/// Ascending lists of traces as one. A trace that they have several times is there twice.
-async fn merged(lists: Vec<Vec<TraceId>>) -> Vec<TraceId> {
-    let mut lists = VecDeque::from(lists);
-    loop {
-        let mut ids = lists.pop_front().unwrap_or_default();
-        let Some(other) = lists.pop_front() else {
-            return ids;
-        };
-        ids.extend(other);
-        // It merges the two.
-        ids.sort_by_key(|id| u128::from_be_bytes(id.0));
-        let at_most_twice = ids
-            .chunk_by(|a, b| a == b)
-            .flat_map(|same| same.iter().take(2));
-        lists.push_back(at_most_twice.copied().collect());
-        vivace_shards::breathe().await;
-    }
 }

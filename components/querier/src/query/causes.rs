@@ -25,7 +25,7 @@ const SPANS_PER_BREATH: usize = 2048;
 pub(super) struct CausesPlan {
     /// Selects the traces.
     pub plan: Plan,
-    window: RangeInclusive<u64>,
+    pub window: RangeInclusive<u64>,
     except: Option<(Plan, RangeInclusive<u64>)>,
     settled: u64,
     sample_rate: f64,
@@ -60,6 +60,10 @@ impl CausesPlan {
             columns,
             shared,
         })
+    }
+
+    pub fn samples(&self, trace: TraceId) -> bool {
+        self.sample_rate >= 1.0 || is_in_sample(trace, self.sample_rate)
     }
 
     pub fn looked(&self) -> Looked {
@@ -139,7 +143,7 @@ impl<'j> Summarizing<'j> {
         extents: &[Extent],
     ) -> Result<Bitmap, VisitError> {
         let (plan, apart, count) = (self.plan, self.apart, chunk.shape().traces());
-        let is_sampled = |id| plan.sample_rate >= 1.0 || is_in_sample(id, plan.sample_rate);
+        let is_sampled = |id| plan.samples(id);
         let within = |window: &RangeInclusive<u64>| {
             Bitmap::from_fn(count, |trace| {
                 let extent = extents.get(trace as usize);

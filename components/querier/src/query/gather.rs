@@ -9,10 +9,12 @@ use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Column, Joining, Looked, in_both};
 use vivace_engine::{Dedicated, Scope, find};
+use vivace_messages::LiveStoreError;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{Cost, Mask};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::breathe;
+use vivace_shards::memory::{Charge, Kind as MemoryKind, charge};
 use vivace_traceql::{Intrinsic, Query};
 
 use super::plan::{Kind, QueryPlan};
@@ -22,10 +24,9 @@ use super::search::pipeline_plan;
 use super::view::TenantView;
 use super::walk::{PARTIAL_GAP_BYTES, VisitError, Visitor, live_error};
 use crate::Error;
-use crate::FoundMemory;
 use crate::limits::{
     BLOCKS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN, JOINED_GROWTH,
-    LISTED_TRACES, ROW_RANGES_AT_ONCE,
+    LISTED_TRACES, ROW_RANGES_AT_ONCE, SHRUNK_RANGE_BYTES,
 };
 use crate::lookup::Querier;
 
@@ -48,13 +49,18 @@ impl Querier {
         // Causes scan every chunk. Their many columns, cached once more page by page, would evict those of the scan.
         let has_scanned = matches!(plan.kind, Kind::Causes(_));
         let (mut rest, mut count) = (&ids[..], FIRST_JOINED_TRACES);
-        while let Some(ids) = rest
-            .split_off(..count.min(rest.len()))
-            .filter(|ids| !ids.is_empty())
-        {
+        while !rest.is_empty() {
+            let (ids, later) = rest.split_at(count.min(rest.len()));
             let gathering = Gathering::new(ids, &looked, for_all, plan.mask.as_ref());
-            gathering.add_live(view.live.iter()).await?;
-            self.add_blocks(view, &gathering, has_scanned, cost).await?;
+            let added = async {
+                gathering.add_live(view.live.iter()).await?;
+                self.add_blocks(view, &gathering, has_scanned, cost).await
+            };
+            if let Err(error) = added.await {
+                count = gathering.fewer_traces(error)?;
+                continue;
+            }
+            rest = later;
             match gathering.show(visitor, cost).await? {
                 ControlFlow::Continue(next) => count = next,
                 ControlFlow::Break(()) => break,
@@ -143,37 +149,26 @@ impl Querier {
         Ok(holders)
     }
 
-    /// Those of some traces, these ascending, that may have spans in more than one place of the view; and the view without the blocks
-    /// that have none of the traces.
+    /// For each of some traces, these ascending, the number of blocks that may have it; and the view without the blocks that have none.
     #[boxed]
-    pub async fn in_several_places(
+    pub async fn count_blocks(
         &self,
         view: &TenantView,
         ids: &[TraceId],
-    ) -> Result<(Vec<TraceId>, TenantView), Error> {
-        let mut places = vec![0_u32; ids.len()];
-        for batch in view.live.iter() {
-            let batch = batch.view();
-            for (&id, places) in ids.iter().zip(&mut places) {
-                *places += u32::from(batch.find_trace(id).is_some());
-            }
-            breathe().await;
-        }
+    ) -> Result<(Vec<u32>, TenantView), Error> {
         let holders = async || {
             let mut cost = Cost::default();
             (self.blocks_with(&view.tenant, &view.blocks, ids, &mut cost)).await
         };
-        let mut blocks = Vec::new();
+        let (mut counts, mut blocks) = (vec![0_u32; ids.len()], Vec::new());
         for (at, own) in self.gate().with_room(holders).await? {
             for (number, _) in in_both(ids, &own) {
-                places[number as usize] += 1;
+                counts[number as usize] += 1;
             }
             blocks.push(Arc::clone(&view.blocks[at]));
             breathe().await;
         }
-        let several = ids.iter().zip(places).filter(|(_, places)| *places > 1);
-        let several = several.map(|(id, _)| *id).collect();
-        Ok((several, view.with_blocks(blocks.into())))
+        Ok((counts, view.with_blocks(blocks.into())))
     }
 }
 
@@ -184,7 +179,7 @@ pub(super) struct Gathering<'i> {
     for_all: bool,
     /// Only spans that pass it are taken.
     mask: Option<&'i Mask>,
-    memory: RefCell<FoundMemory>,
+    memory: RefCell<Charge>,
 }
 
 impl<'i> Gathering<'i> {
@@ -194,11 +189,11 @@ impl<'i> Gathering<'i> {
             joining: Joining::new(ids, looked),
             for_all,
             mask,
-            memory: RefCell::default(),
+            memory: RefCell::new(charge(0, MemoryKind::Query)),
         }
     }
 
-    async fn add_live(&self, batches: impl Iterator<Item = &SpanBatch>) -> Result<(), Error> {
+    pub async fn add_live(&self, batches: impl Iterator<Item = &SpanBatch>) -> Result<(), Error> {
         let mut own = Vec::new();
         for batch in batches {
             own.clear();
@@ -237,15 +232,35 @@ impl<'i> Gathering<'i> {
         let bytes = self.joining.memory_bytes();
         if bytes > JOINED_BYTES {
             let why = format!(
-                "{} traces exceed the limit of {JOINED_BYTES} bytes",
-                self.ids.len()
+                "the values that the query reads exceed the limit of {JOINED_BYTES} bytes; read fewer attributes"
             );
-            return Err(VisitError::Other(Error::Gather { why }));
+            return Err(VisitError::Other(Error::TooLarge { why }));
         }
-        self.memory
-            .borrow_mut()
-            .is_now(2 * bytes)
-            .map_err(VisitError::Other)
+        let charged = self.memory.borrow_mut().try_resize(2 * bytes as u64);
+        charged.map_err(|over| VisitError::Other(Error::of_traces(over)))
+    }
+
+    pub fn spans(&self) -> usize {
+        self.joining.spans()
+    }
+
+    /// After an error while spans were added: how many traces to try instead, if these have taken too much memory. Otherwise the error.
+    pub fn fewer_traces(&self, error: Error) -> Result<usize, Error> {
+        let lacks_memory = matches!(
+            error,
+            Error::Gather { .. } | Error::TooLarge { .. } | Error::Live(LiveStoreError::Memory(_))
+        );
+        match (self.ids, error) {
+            ([trace], Error::TooLarge { why }) => Err(Error::TooLarge {
+                why: format!("trace {trace} is too large to evaluate: {why}"),
+            }),
+            ([_, _, ..], _)
+                if lacks_memory && self.joining.memory_bytes() >= SHRUNK_RANGE_BYTES =>
+            {
+                Ok(self.ids.len() / 2)
+            }
+            (_, error) => Err(error),
+        }
     }
 
     /// Shows a visitor the joined traces. Unless it has enough: how many traces the next range should have.
@@ -257,10 +272,14 @@ impl<'i> Gathering<'i> {
         let of_trace = self.joining.memory_bytes() / self.ids.len().max(1) + 1;
         let mut chunk = self.joining.finish(breathe).await;
         cost.inspected_bytes += chunk.bytes_read();
-        let flow = visitor.visit(&mut chunk).await.map_err(live_error)?;
+        // A restricted reader's visitor must not learn that there were hidden spans.
+        let flow = match chunk.shape().spans() {
+            0 => ControlFlow::Continue(()),
+            _ => visitor.visit(&mut chunk).await.map_err(live_error)?,
+        };
         let fitting = chunk_spans() as usize * JOINED_BYTES_PER_SPAN / of_trace;
         let next = fitting.min(self.ids.len() * JOINED_GROWTH);
-        Ok(flow.map_continue(|()| next.max(FIRST_JOINED_TRACES)))
+        Ok(flow.map_continue(|()| next.max(FIRST_JOINED_TRACES.min(self.ids.len()))))
     }
 }
 

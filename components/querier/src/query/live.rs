@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_boxed::boxed;
 use vivace_columns::Chunk;
 use vivace_messages::LiveRun;
-use vivace_protocol::internal::{Cost, QueryJob, Source};
+use vivace_protocol::internal::{Cost, LiveTraces, QueryJob, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, breathe, spawn};
 
@@ -21,11 +21,14 @@ use crate::{Error, JobAnswer};
 pub fn run_live_job(
     querier: Querier,
     job: Arc<QueryJob>,
-    runs: Arc<[LiveRun]>,
+    (runs, traces): (Arc<[LiveRun]>, Option<LiveTraces>),
     mut reply: Reply<Result<JobAnswer, Error>>,
 ) {
     spawn(Class::Query, async move {
-        if let Some(answer) = reply.work(querier.run_live(&job, &runs)).await {
+        if let Some(answer) = reply
+            .work(querier.run_live(&job, &runs, traces.as_ref()))
+            .await
+        {
             // Whoever waited may have gone this very moment.
             let _ = reply.send(answer);
         }
@@ -34,14 +37,18 @@ pub fn run_live_job(
 }
 
 impl Querier {
-    /// [`Querier::run`] for runs.
+    /// [`Querier::run`] for runs. Without `traces`, each batch is evaluated on its own.
     #[boxed]
     pub async fn run_live(
         &self,
         job: &Arc<QueryJob>,
         runs: &[LiveRun],
+        traces: Option<&LiveTraces>,
     ) -> Result<JobAnswer, Error> {
-        let once = async || self.run_once(job, Source::Live(Vec::new()), runs).await;
+        let once = async || {
+            self.run_once(job, Source::Live(Vec::new()), (runs, traces))
+                .await
+        };
         self.gate().with_room(once).await
     }
 
@@ -74,7 +81,8 @@ impl Querier {
             let mut reader = RunReader::new(live);
             let records = candidates(live, &mut reader, plan.pruning.of(job), times).await?;
             if !records.is_empty() {
-                let mut batches = reader.batches(&records).await?;
+                let batches = reader.batches(&records).await?.into_iter();
+                let mut batches: Vec<_> = batches.map(|(_, batch)| batch).collect();
                 if is_search {
                     batches.reverse();
                 }
@@ -90,7 +98,7 @@ impl Querier {
 }
 
 /// The positions of the records that may match, ascending. `times`: they must overlap both.
-async fn candidates(
+pub(super) async fn candidates(
     live: &LiveRun,
     reader: &mut RunReader<'_>,
     lookups: &Lookups,

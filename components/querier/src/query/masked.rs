@@ -40,7 +40,9 @@ pub(super) fn reads_own_values(looked: &Looked) -> bool {
     let is_own = |column: &Column| match column {
         Column::Attribute(..) | Column::SpanStart | Column::TraceState => true,
         Column::TraceStart | Column::TraceEnd => false,
-        Column::ParentRow | Column::TreeIds | Column::ParentAttribute(..) => false,
+        Column::ParentRow | Column::TreeIds | Column::Relations | Column::ParentAttribute(..) => {
+            false
+        }
         Column::Intrinsic(intrinsic) => match intrinsic {
             I::Duration | I::Name | I::Status | I::StatusMessage | I::Kind => true,
             I::SpanId | I::ParentId | I::TraceId | I::LinkTraceId | I::LinkSpanId => true,

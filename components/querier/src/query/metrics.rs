@@ -3,7 +3,9 @@
 use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column, Level, LoadError, Selection};
-use vivace_engine::{Compiler, Dedicated, Filter, Keep, Met, Part, Plan, Scope, find, select};
+use vivace_engine::{
+    Compiler, Dedicated, Filter, Keep, MatchedFilters, Part, Plan, Scope, find, select,
+};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, JobOutput, MetricsQuestion, Partial, TraceSet};
 use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
@@ -78,7 +80,7 @@ impl CountPlan {
     }
 
     /// Whether a trace whose parts have met these filters can have a span that counts.
-    pub fn may_match(&self, met: Met) -> bool {
+    pub fn may_match(&self, met: MatchedFilters) -> bool {
         self.plans.iter().any(|plan| plan.may_match(met))
     }
 }
@@ -213,7 +215,7 @@ impl Counting<'_> {
             if plans.len() > 1 {
                 // What each plan has met is not kept apart.
                 let parts = matches.elsewhere.iter_mut();
-                parts.for_each(|part| part.met = Met::ANY);
+                parts.for_each(|part| part.met = MatchedFilters::ANY);
             }
             self.parts.append(&mut matches.elsewhere);
             all_matched.or(&matches.selection.spans);

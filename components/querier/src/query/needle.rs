@@ -16,80 +16,83 @@ impl QueryPlan {
     /// Plain searches, each of which finds every trace that can match the plan's question. A restricted reader has none: whether a value is
     /// rare must not show.
     pub fn needles(&self, question: &Question) -> Vec<String> {
-        match (question, self.metrics()) {
-            _ if self.mask.is_some() => Vec::new(),
-            (Question::Search(search), _) => {
-                let query = parse(&search.query).ok();
-                let pipeline = query.as_ref().and_then(|query| query.search_pipeline());
-                pipeline.map(needles).unwrap_or_default()
-            }
-            (_, Some(metrics)) => of_metrics(metrics),
-            _ => Vec::new(),
-        }
-    }
-
-    /// The needles of a search with those that name no value, the last filter first: it tends to be the most selective.
-    pub fn common_needles(&self, question: &Question) -> Vec<String> {
-        let (Question::Search(search), None) = (question, &self.mask) else {
+        let is_sampled = self
+            .metrics()
+            .is_some_and(|metrics| metrics.sampling() != Sampling::None);
+        if is_sampled || matches!(question, Question::Causes(_)) {
             return Vec::new();
+        }
+        searches(self.conditions(question).into_iter().filter(names_a_value))
+    }
+
+    /// The same with those that name no value, the last filter first: it tends to be the most selective.
+    pub(super) fn common_needles(&self, question: &Question) -> Vec<String> {
+        searches(self.conditions(question).into_iter().rev())
+    }
+
+    fn conditions(&self, question: &Question) -> Vec<Expr> {
+        let text = match (question, self.metrics().map(MetricsPlan::leaves)) {
+            _ if self.mask.is_some() => return Vec::new(),
+            (_, Some([leaf])) => return conditions(leaf.pipeline()),
+            (Question::Search(search), _) => &search.query,
+            (Question::Causes(causes), _) => &causes.traces.query,
+            _ => return Vec::new(),
         };
-        let query = parse(&search.query).ok();
+        let query = parse(text).ok();
         let pipeline = query.as_ref().and_then(|query| query.search_pipeline());
-        let filters = pipeline.map(required_filters).unwrap_or_default();
-        let needles = filters
-            .into_iter()
-            .rev()
-            .map(own_terms)
-            .filter_map(search_for);
-        needles.take(NEEDLE_FILTERS).collect()
+        pipeline.map(conditions).unwrap_or_default()
     }
 }
 
-fn of_metrics(metrics: &MetricsPlan) -> Vec<String> {
-    match metrics.leaves() {
-        [leaf] if metrics.sampling() == Sampling::None => needles(leaf.pipeline()),
-        _ => Vec::new(),
-    }
-}
-
-fn needles(pipeline: &Pipeline) -> Vec<String> {
-    let is_value =
-        |op, field: &Field| matches!(op, Compare::Equal | Compare::Regex) && is_open(field);
-    let filters = required_filters(pipeline).into_iter().map(own_terms);
-    let filters = filters.filter(|terms| terms.iter().any(|term| compares(term, &is_value)));
-    filters
-        .filter_map(search_for)
-        .take(NEEDLE_FILTERS)
+fn searches(conditions: impl Iterator<Item = Expr>) -> Vec<String> {
+    let first = conditions.take(NEEDLE_FILTERS);
+    first
+        .map(|condition| SpansetExpr::Filter(condition).to_string())
         .collect()
 }
 
-fn required_filters(pipeline: &Pipeline) -> Vec<&Expr> {
+fn names_a_value(condition: &Expr) -> bool {
+    let is_value =
+        |op, field: &Field| matches!(op, Compare::Equal | Compare::Regex) && is_open(field);
+    terms(condition)
+        .iter()
+        .any(|term| compares(term, &is_value))
+}
+
+/// The conditions that some span of each matching trace meets.
+fn conditions(pipeline: &Pipeline) -> Vec<Expr> {
     // Any other trace could make the query fail.
     let cannot_fail = pipeline.elements.iter().all(|element| match element {
         Element::Spanset(expr) => is_infallible(expr),
         _ => true,
     });
-    let (Some(Element::Spanset(first)), true) = (pipeline.elements.first(), cannot_fail) else {
-        return Vec::new();
-    };
-    required(first)
+    match pipeline.elements.first() {
+        Some(Element::Spanset(first)) if cannot_fail => required(first),
+        _ => Vec::new(),
+    }
 }
 
 fn is_infallible(expr: &SpansetExpr) -> bool {
     match expr {
         SpansetExpr::Filter(filter) => never_fails(filter),
         SpansetExpr::Binary { left, right, .. } => is_infallible(left) && is_infallible(right),
-        SpansetExpr::Pipeline(_) => false,
+        SpansetExpr::Pipeline(pipeline) => pipeline.elements.iter().all(|element| match element {
+            Element::Spanset(expr) => is_infallible(expr),
+            // Several spansets beside a structural operator are an error.
+            element => !matches!(element, Element::By(_)),
+        }),
     }
 }
 
-/// The filters that must each pass a span of a trace.
-fn required(expr: &SpansetExpr) -> Vec<&Expr> {
+fn required(expr: &SpansetExpr) -> Vec<Expr> {
     match expr {
-        SpansetExpr::Filter(filter) => vec![filter],
-        SpansetExpr::Pipeline(_) => Vec::new(),
+        SpansetExpr::Filter(filter) => Vec::from_iter(own_terms(filter)),
+        SpansetExpr::Pipeline(pipeline) => conditions(pipeline),
         SpansetExpr::Binary { op, left, right } => match op {
-            SpansetOp::Or => Vec::new(),
+            SpansetOp::Or => {
+                let sides = required(left).pop().zip(required(right).pop());
+                Vec::from_iter(sides.map(|(left, right)| binary(BinaryOp::Or, left, right)))
+            }
             SpansetOp::Structural {
                 form: Form::Negated,
                 ..
@@ -101,21 +104,16 @@ fn required(expr: &SpansetExpr) -> Vec<&Expr> {
     }
 }
 
-/// The terms of a filter that a part of a trace can judge.
-fn own_terms(filter: &Expr) -> Vec<&Expr> {
-    let mut own = terms(filter);
-    own.retain(|term| compares(term, &|_, field| is_open(field) || is_bounded(field)));
-    own
+/// The terms of a filter that a part of a trace can judge. None: it has none.
+fn own_terms(filter: &Expr) -> Option<Expr> {
+    let is_own = |term: &&Expr| compares(term, &|_, field| is_open(field) || is_bounded(field));
+    let own = terms(filter).into_iter().filter(is_own).cloned();
+    own.reduce(|left, right| binary(BinaryOp::And, left, right))
 }
 
-/// The search for spans that meet some terms. None: there are none.
-fn search_for(own: Vec<&Expr>) -> Option<String> {
-    let all = own.into_iter().cloned().reduce(|left, right| Expr::Binary {
-        op: BinaryOp::And,
-        left: Box::new(left),
-        right: Box::new(right),
-    });
-    all.map(|all| SpansetExpr::Filter(all).to_string())
+fn binary(op: BinaryOp, left: Expr, right: Expr) -> Expr {
+    let (left, right) = (Box::new(left), Box::new(right));
+    Expr::Binary { op, left, right }
 }
 
 fn terms(filter: &Expr) -> Vec<&Expr> {
@@ -132,7 +130,7 @@ fn terms(filter: &Expr) -> Vec<&Expr> {
 /// Whether it consists of comparisons of fields with literals, all of them `allowed`.
 fn compares(expr: &Expr, allowed: &dyn Fn(Compare, &Field) -> bool) -> bool {
     let Expr::Binary { op, left, right } = expr else {
-        return false;
+        return matches!(expr, Expr::Exists(inner) if matches!(&**inner, Expr::Field(field) if allowed(Compare::NotEqual, field)));
     };
     match (op, &**left, &**right) {
         (BinaryOp::And | BinaryOp::Or, ..) => compares(left, allowed) && compares(right, allowed),
@@ -172,14 +170,23 @@ mod tests {
 
     #[test]
     fn needles_are_conditions_on_spans_that_every_match_has() {
-        let cases: [(&str, &[&str]); 9] = [
+        let cases: [(&str, &[&str]); 12] = [
             ("{ span.a = 1 } >> {}", &["{ span.a = 1 }"]),
             (
                 "{ name = `a` && rootName = `b` && kind = server } && { .c =~ `d` } | count() > 1",
                 &["{ name = `a` && kind = server }", "{ .c =~ `d` }"],
             ),
             ("{ span.a = 1 } !>> { span.b = 2 }", &["{ span.b = 2 }"]),
-            ("{ span.a = 1 } || { span.b = 2 }", &[]),
+            (
+                "{ span.a = 1 } || { span.b = 2 }",
+                &["{ span.a = 1 || span.b = 2 }"],
+            ),
+            ("{ span.a = 1 } || {}", &[]),
+            (
+                "({ span.a = 1 } | count() > 1) && ({} | count() > 2)",
+                &["{ span.a = 1 }"],
+            ),
+            ("({ span.a = 1 } | by(name)) > ({} | count() > 2)", &[]),
             ("{ span.a = 1 || rootName = `b` } > {}", &[]),
             ("{ kind = server } >> { status = error }", &[]),
             ("{ span.a != 1 && span:childCount = 2 } > {}", &[]),
@@ -188,7 +195,8 @@ mod tests {
         ];
         let printed = |text: &&str| parse(text).unwrap().to_string();
         for (query, expected) in cases {
-            let found = needles(parse(query).unwrap().search_pipeline().unwrap());
+            let all = conditions(parse(query).unwrap().search_pipeline().unwrap());
+            let found = searches(all.into_iter().filter(names_a_value));
             assert_eq!(
                 found,
                 Vec::from_iter(expected.iter().map(printed)),

@@ -143,22 +143,31 @@ impl TenantView {
     ) -> Result<(Vec<TraceId>, Overlap), Error> {
         let (mut overlap, mut of_lists) = (Overlap::default(), FoundMemory::default());
         let live = self.live_lists(&mut of_lists).await?;
-        let mut lists: Vec<&[TraceId]> = live.iter().chain(more).map(|ids| &ids[..]).collect();
+        let lists: Vec<&[TraceId]> = live.iter().chain(more).map(|ids| &ids[..]).collect();
         overlap.add_repeated(lists.clone(), &[]).await?;
         let count: usize = lists.iter().map(|ids| ids.len()).sum();
         overlap.memory.grows(count * size_of::<TraceId>())?;
-        let (mut all, mut range) = (Vec::with_capacity(count), Vec::new());
-        for border in borders(&lists) {
-            for list in &mut lists {
-                range.extend_from_slice(take_before(list, border));
-            }
-            range.sort_unstable();
-            range.dedup();
-            all.append(&mut range);
-            vivace_shards::breathe().await;
-        }
-        Ok((all, overlap))
+        Ok((union(lists, usize::MAX).await, overlap))
     }
+}
+
+/// The first IDs of some ascending lists, ascending and each once.
+pub(crate) async fn union(mut lists: Vec<&[TraceId]>, most: usize) -> Vec<TraceId> {
+    let (mut all, mut range) = (Vec::new(), Vec::new());
+    for border in borders(&lists) {
+        for list in &mut lists {
+            range.extend_from_slice(take_before(list, border));
+        }
+        range.sort_unstable();
+        range.dedup();
+        all.append(&mut range);
+        if all.len() >= most {
+            break;
+        }
+        vivace_shards::breathe().await;
+    }
+    all.truncate(most);
+    all
 }
 
 /// Cuts the ids of some ascending lists into ranges that fit into the CPU's cache: the first id behind each. The last has none.

@@ -1,7 +1,10 @@
 //! A query made ready to run.
 
+use std::ops::RangeInclusive;
+
 use vivace_columns::Looked;
-use vivace_engine::Met;
+use vivace_engine::MatchedFilters;
+use vivace_model::TraceId;
 use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
@@ -70,13 +73,27 @@ impl QueryPlan {
     }
 
     /// Whether a trace whose parts have met these filters can match.
-    pub fn may_match(&self, met: Met) -> bool {
+    pub fn may_match(&self, met: MatchedFilters) -> bool {
         match &self.kind {
             Kind::Search(plan) => plan.plan.may_match(met),
             Kind::Metrics(plan) => plan.may_match(met),
             Kind::Tags(_) => true,
             Kind::Causes(plan) => plan.plan.may_match(met),
         }
+    }
+
+    /// Unix nanoseconds: no trace counts that does not overlap this.
+    pub(super) fn window(&self) -> RangeInclusive<u64> {
+        match &self.kind {
+            Kind::Search(plan) => plan.window.clone(),
+            Kind::Causes(plan) => plan.window.clone(),
+            Kind::Metrics(_) | Kind::Tags(_) => 0..=u64::MAX,
+        }
+    }
+
+    /// Whether a trace is in the sample that the query looks at.
+    pub(super) fn samples(&self, trace: TraceId) -> bool {
+        !matches!(&self.kind, Kind::Causes(plan) if !plan.samples(trace))
     }
 
     /// What it looks at, so that whole traces need no more.

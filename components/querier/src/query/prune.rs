@@ -43,22 +43,25 @@ pub(super) struct Lookups {
     pub trace_ids: Option<Vec<TraceId>>,
 }
 
+impl Lookups {
+    pub fn new(required: &Required) -> Self {
+        let mut trace_ids = required.trace_ids();
+        trace_ids.iter_mut().for_each(|ids| ids.sort_unstable());
+        Self {
+            values: Lookup::new(required),
+            summary: SummaryLookup::new(required),
+            trace_ids,
+        }
+    }
+}
+
 impl Pruning {
     /// Nothing is pruned for a restricted reader: what a query reads would show which values hidden spans have.
     pub fn new(kind: &Kind, is_masked: bool) -> Self {
         if is_masked {
             return Self::default();
         }
-        let lookups = [false, true].map(|has_parts| {
-            let required = required(kind, has_parts);
-            let mut trace_ids = required.trace_ids();
-            trace_ids.iter_mut().for_each(|ids| ids.sort_unstable());
-            Lookups {
-                values: Lookup::new(&required),
-                summary: SummaryLookup::new(&required),
-                trace_ids,
-            }
-        });
+        let lookups = [false, true].map(|has_parts| Lookups::new(&required(kind, has_parts)));
         Self { lookups }
     }
 

@@ -97,7 +97,10 @@ impl Gate {
         loop {
             let (open, crowded) = (self.open.get(), self.crowded.get());
             let outcome = job().await;
-            let lacks_room = matches!(outcome, Err(Error::Memory { .. } | Error::JobOutput { .. }));
+            let lacks_room = matches!(
+                outcome,
+                Err(Error::Memory { .. } | Error::Gather { .. } | Error::JobOutput { .. })
+            );
             let was_crowded = open > 0 || self.open.get() > 0 || self.crowded.get() > crowded;
             match self.reruns.get(reruns.len()) {
                 Some(count) if lacks_room && was_crowded => reruns.push(Rerun::new(self, count)),

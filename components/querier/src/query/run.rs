@@ -3,24 +3,29 @@
 use std::sync::Arc;
 
 use vivace_boxed::boxed;
+use vivace_engine::{MatchedFilters, Part};
 use vivace_messages::LiveRun;
-use vivace_protocol::internal::{Cost, QueryJob, Question, Source};
+use vivace_model::TraceId;
+use vivace_protocol::internal::{Cost, LiveTraces, QueryJob, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, spawn};
 
 use super::causes::Summarizing;
+use super::live_traces::LiveJoin;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
 use super::rollup::RollupQuery;
 use super::search::Search;
-use super::sort_keys::wants_sort_keys;
 use super::tags::Tags;
 use super::view::TenantView;
 use super::walk::Visitor;
 use crate::Error;
 use crate::JobAnswer;
 use crate::lookup::Querier;
+
+/// Runs, and the traces of them that are evaluated whole.
+type LiveInput<'r> = (&'r [LiveRun], Option<&'r LiveTraces>);
 
 /// Runs a job in a task of its own, which ends when the caller stops waiting.
 pub fn run_job(
@@ -42,18 +47,18 @@ impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
-        let once = async || self.run_once(job, source.clone(), &[]).await;
+        let once = async || self.run_once(job, source.clone(), (&[], None)).await;
         let answer = self.gate().with_room(once).await;
         self.count_cache_bytes();
         answer
     }
 
-    /// `runs` take the place of the batches of a `Source::Live`.
+    /// `live` takes the place of the batches of a `Source::Live`.
     pub(super) async fn run_once(
         &self,
         job: &Arc<QueryJob>,
         source: Source,
-        runs: &[LiveRun],
+        live: LiveInput<'_>,
     ) -> Result<JobAnswer, Error> {
         if let Source::Ids {
             range,
@@ -72,20 +77,17 @@ impl Querier {
         // Of whole traces nothing is elsewhere.
         let is_part = !matches!(source, Source::Traces { .. });
         let apart = (is_part && !job.apart.is_empty()).then_some(&job.apart);
-        let mut cost = Cost::default();
+        let (mut cost, present) = (Cost::default(), &mut Vec::new());
         let mut answer = match &plan.kind {
             Kind::Search(search) => {
                 let tenant = &job.caller.tenant;
-                match (&job.question, &source) {
+                match &source {
                     _ if plan.mask.is_some() => {}
-                    (Question::Search(question), Source::Block { meta, part, parts })
-                        if wants_sort_keys(question) =>
-                    {
-                        let (plan, part) = ((&*plan, search), (*part, *parts));
-                        let keys = self.sort_keys((job, question), plan, meta, part);
+                    Source::SortKeys { meta, part, parts } if search.options.is_top_k() => {
+                        let keys = self.sort_keys(job, (&*plan, search), meta, (*part, *parts));
                         return Box::pin(keys).await;
                     }
-                    (_, Source::Traces { ids, live, blocks }) if live.is_empty() => {
+                    Source::Traces { ids, live, blocks } if live.is_empty() => {
                         if let [meta] = &blocks[..] {
                             let results = self.search_rows(tenant, meta, ids.clone(), search);
                             return Box::pin(results).await;
@@ -94,7 +96,7 @@ impl Querier {
                     _ => {}
                 }
                 let mut search = Search::new(search, apart);
-                self.look(job, (source, runs), &plan, &mut search, &mut cost)
+                self.look(job, (source, live, present), &plan, &mut search, &mut cost)
                     .await?;
                 search.answer()
             }
@@ -106,41 +108,63 @@ impl Querier {
                 {
                     return Ok(answer);
                 }
-                let mut counting = Counting::new(metrics, apart, is_part);
-                self.look(job, (source, runs), &plan, &mut counting, &mut cost)
-                    .await?;
+                let mut counting = Counting::new(metrics, apart, is_part && live.1.is_none());
+                self.look(
+                    job,
+                    (source, live, present),
+                    &plan,
+                    &mut counting,
+                    &mut cost,
+                )
+                .await?;
                 counting.answer()
             }
             Kind::Causes(causes) => {
                 let mut summarizing = Box::new(Summarizing::new(causes, apart));
-                Box::pin(self.look(job, (source, runs), &plan, &mut *summarizing, &mut cost))
-                    .await?;
+                Box::pin(self.look(
+                    job,
+                    (source, live, present),
+                    &plan,
+                    &mut *summarizing,
+                    &mut cost,
+                ))
+                .await?;
                 summarizing.answer()
             }
             Kind::Tags(tags) => {
                 let mut tags = Tags::new(tags, apart);
                 if !Box::pin(tags.consult(self, job, &source, &mut cost)).await? {
-                    self.look(job, (source, runs), &plan, &mut tags, &mut cost)
+                    self.look(job, (source, live, present), &plan, &mut tags, &mut cost)
                         .await?;
                 }
                 tags.answer()
             }
         };
         answer.partial.cost = cost;
+        let parts = present.iter().map(|&trace| Part {
+            trace,
+            met: MatchedFilters::ANY,
+        });
+        answer.partial.apart.extend(parts);
         Ok(answer)
     }
 
-    /// The one place where the chunks of a job meet its visitor.
+    /// The one place where the chunks of a job meet its visitor. `present` gets those of [`LiveTraces::Named`] that the runs have.
     async fn look<V: Shortcut>(
         &self,
         job: &QueryJob,
-        (source, runs): (Source, &[LiveRun]),
+        (source, (runs, traces), present): (Source, LiveInput<'_>, &mut Vec<TraceId>),
         plan: &QueryPlan,
         visitor: &mut V,
         cost: &mut Cost,
     ) -> Result<(), Error> {
+        // Whole traces are masked as they are gathered.
+        if let Some(traces) = traces {
+            let join = LiveJoin::new((job, plan), runs, visitor, cost);
+            *present = Box::pin(join.walk(traces)).await?;
+            return Ok(());
+        }
         match &plan.mask {
-            // Whole traces are masked as they are gathered.
             Some(mask) if !matches!(source, Source::Traces { .. }) => {
                 let looked = &plan.looked();
                 let has_shortcut =
@@ -176,6 +200,7 @@ impl Querier {
             }
             Source::Live(batches) => self.walk_live(&batches, visitor, cost).await,
             Source::Block { meta, part, parts }
+            | Source::SortKeys { meta, part, parts }
             | Source::Slice {
                 meta, part, parts, ..
             } => {

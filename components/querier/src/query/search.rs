@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
 
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{
@@ -22,6 +23,7 @@ use crate::JobAnswer;
 static WINDOW_COLUMNS: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 
 pub(super) struct SearchPlan {
+    pub query: Arc<str>,
     pub plan: Plan,
     /// Unix nanoseconds: traces that overlap.
     pub window: RangeInclusive<u64>,
@@ -50,6 +52,7 @@ impl SearchPlan {
             })
         };
         Ok(Self {
+            query: Arc::clone(&question.query),
             never_fails: has_only(never_fails),
             passes_all: has_only(|expr| matches!(expr, Expr::Static(Static::Bool(true)))),
             plan: pipeline_plan(&query, dedicated)?,

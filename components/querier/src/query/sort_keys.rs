@@ -4,14 +4,11 @@
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 
-use uuid::Uuid;
 use vivace_block::BlockMeta;
-use vivace_columns::{Bitmap, Chunk, Column, ServiceStats};
-use vivace_engine::{
-    AnswerOptions, Dedicated, Order, Part, Scope, SortPosition, TraceResult, find, traces_of,
-};
+use vivace_columns::{Bitmap, Chunk, Column};
+use vivace_engine::{AnswerOptions, Dedicated, Order, Part, Scope, SortPosition, find, traces_of};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, JobOutput, Partial, QueryJob, SearchQuestion, TraceSet};
+use vivace_protocol::internal::{Cost, JobOutput, Partial, QueryJob, TraceSet};
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
@@ -24,34 +21,6 @@ use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
 use crate::lookup::Querier;
-
-/// Begins a query that asks for sort keys. To queriers of earlier releases it is a comment: they return full results.
-const SORT_KEYS: &str = "/* sort keys */";
-/// A sort key names its block as a service, after this prefix: services survive when the results of a trace are merged.
-const BLOCK: &str = "\0block ";
-
-/// The same search, but jobs on blocks may return sort keys if it has an order and a limit.
-pub fn with_sort_keys(question: &SearchQuestion) -> SearchQuestion {
-    let mut question = question.clone();
-    if is_top_k(question.options) {
-        question.query = format!("{SORT_KEYS}{}", question.query).into();
-    }
-    question
-}
-
-pub(super) fn wants_sort_keys(question: &SearchQuestion) -> bool {
-    is_top_k(question.options) && question.query.starts_with(SORT_KEYS)
-}
-
-fn is_top_k(options: AnswerOptions) -> bool {
-    options.order != Order::Any && options.limit > 0
-}
-
-/// The block of a result that is a sort key, or was merged with one. Such a result must not reach a client.
-pub fn block_of_sort_key(result: &TraceResult) -> Option<Uuid> {
-    let mut services = result.services.iter();
-    services.find_map(|stats| stats.service.strip_prefix(BLOCK)?.parse().ok())
-}
 
 /// The first places of an order.
 struct Top {
@@ -76,35 +45,13 @@ impl Top {
         }
         self.places.sort_unstable();
     }
-
-    fn results(self, block: Uuid) -> Vec<TraceResult> {
-        let service = ServiceStats {
-            service: format!("{BLOCK}{block}").into(),
-            spans: 0,
-            errors: 0,
-        };
-        let key = |order, place: &SortPosition| match self.options.order == order {
-            true => place.nanos,
-            false => 0,
-        };
-        let result = |place: &SortPosition| TraceResult {
-            trace_id: place.trace,
-            root_service: Box::default(),
-            root_name: Box::default(),
-            start_unix_nano: key(Order::Newest, place),
-            duration_nano: key(Order::Slowest, place),
-            services: vec![service.clone()],
-            span_sets: Vec::new(),
-        };
-        self.places.iter().map(result).collect()
-    }
 }
 
 impl Querier {
     /// Runs an ordered search on a part of a block. Not for restricted readers: stored times include hidden spans.
     pub(super) async fn sort_keys(
         &self,
-        (job, question): (&QueryJob, &SearchQuestion),
+        job: &QueryJob,
         (query, plan): (&QueryPlan, &SearchPlan),
         meta: &Arc<BlockMeta>,
         part: (u32, u32),
@@ -130,7 +77,7 @@ impl Querier {
                 let chunks = self.chunks_of(job, meta, (part, candidates), &mut cost);
                 for (group, rows) in chunks.await? {
                     let chunk = (meta, group, rows);
-                    let index = self.time_index((job, question), plan, chunk, &mut cost);
+                    let index = self.time_index(job, plan, chunk, &mut cost);
                     index.await?.newest(&plan.window, &mut scan.top, &mut cost);
                     breathe().await;
                 }
@@ -140,12 +87,10 @@ impl Querier {
                     .await?;
             }
         }
-        let traces = scan.top.results(meta.block_id);
-        let bytes = traces.iter().map(TraceResult::memory_bytes);
-        scan.memory.grows(bytes.sum())?;
+        scan.memory.grows(size_of_val(&scan.top.places[..]))?;
         Ok(JobAnswer {
             partial: Partial {
-                found: JobOutput::Traces(traces),
+                found: JobOutput::SortKeys(scan.top.places),
                 apart: scan.parts,
                 cost,
             },
@@ -173,7 +118,7 @@ impl Querier {
     /// From the cache; what is missing there is read.
     async fn time_index<'p>(
         &self,
-        (job, question): (&QueryJob, &SearchQuestion),
+        job: &QueryJob,
         plan: &'p SearchPlan,
         (meta, group, rows): (&Arc<BlockMeta>, usize, Range<u32>),
         cost: &mut Cost,
@@ -181,7 +126,7 @@ impl Querier {
         let (caches, tenant) = (self.caches(), &job.caller.tenant);
         let key = |derived: Derived| derived.of(tenant, meta.block_id);
         let by_start = key(Derived::ByStart(group, rows.clone()));
-        let query = Arc::clone(&question.query);
+        let query = Arc::clone(&plan.query);
         let matching = key(Derived::Matching(group, rows.clone(), query));
         let known = caches.derived::<Matching>(&matching);
         let mut index = TimeIndex {
@@ -204,7 +149,7 @@ impl Querier {
         }
         cost.add(read);
         if let Some(new) = index.matching.as_ref().filter(|_| !had_matching) {
-            let bytes = new.traces.len() as usize / 8 + question.query.len();
+            let bytes = new.traces.len() as usize / 8 + plan.query.len();
             caches.put_derived(matching, Arc::clone(new), bytes);
         }
         if let Some(new) = index.by_start.as_ref().filter(|_| !had_rows) {

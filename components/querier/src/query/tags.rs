@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
-use vivace_engine::{Filter, FoundTags, Met, Part, tag_filters, tag_names, tag_values};
+use vivace_engine::{Filter, FoundTags, MatchedFilters, Part, tag_filters, tag_names, tag_values};
 use vivace_protocol::internal::{
     Cost, JobOutput, Partial, QueryJob, Source, TagsQuestion, TraceSet, WantedTags,
 };
@@ -221,7 +221,7 @@ impl Tags<'_> {
         let ids = chunk.trace_ids().unwrap_or_default();
         let part = |trace: u32| {
             let trace = *ids.get(trace as usize)?;
-            let met = Met::ANY;
+            let met = MatchedFilters::ANY;
             Some(Part { trace, met })
         };
         let bytes = traces.count() as usize * size_of::<Part>();

@@ -47,8 +47,8 @@ pub struct BuiltSkeleton {
     pub places: Vec<(usize, Place)>,
     /// A hash of the blocks that were read, and of the spans that were in no block and in no live store.
     pub fingerprint: u64,
-    /// By caller: the logs that live stores were asked for, up to their ends. None: their spans are part of the fingerprint.
-    pub logs: Option<Vec<Vec<LiveData>>>,
+    /// By caller: the logs that live stores were asked for, up to their ends. In a single process live spans are part of the fingerprint.
+    pub logs: Vec<Vec<LiveData>>,
 }
 
 struct Entry {

@@ -51,10 +51,7 @@ impl Room for RowMemory {
 }
 
 pub(super) fn resize(memory: &mut Charge, bytes: usize) -> Result<(), Error> {
-    let resized = memory.try_resize(bytes as u64);
-    resized.map_err(|why| Error::Gather {
-        why: why.to_string(),
-    })
+    memory.try_resize(bytes as u64).map_err(Error::of_traces)
 }
 
 impl Default for Collector {

@@ -15,7 +15,7 @@ use vivace_block::Format;
 use vivace_block::dedicated::{DedicatedColumn, Kind, Scope};
 use vivace_block::keys::{self};
 use vivace_block_writer::Options;
-use vivace_engine::{AnswerOptions, FoundTags, Met};
+use vivace_engine::{AnswerOptions, FoundTags, MatchedFilters};
 use vivace_model::TraceId;
 use vivace_protocol::internal::*;
 use vivace_querier::{Querier, QuerierCaches, TenantView};
@@ -226,7 +226,7 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
     let target = store.metas.iter().map(|meta| meta.size / 3).min();
     let units = querier.units(&job, &view, target.unwrap_or(1), 1).await?;
     let (jobs, mut inspected_spans) = (units.len(), 0);
-    let (mut found, mut apart) = (Vec::new(), BTreeMap::<TraceId, Met>::new());
+    let (mut found, mut apart) = (Vec::new(), BTreeMap::<TraceId, MatchedFilters>::new());
     for unit in units {
         let partial = querier.run(&job, unit.source).await?.partial;
         for part in partial.apart {

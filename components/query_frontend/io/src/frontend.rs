@@ -15,7 +15,7 @@ use vivace_tenants::ShardLimits;
 use vivace_truncation::TruncatedTraces;
 
 use crate::deferred::{DeferredSources, Sources};
-use crate::queries::{ShardQueries, Workers};
+use crate::queries::{BlockReaders, ShardQueries, Workers};
 use crate::samplers::Samplers;
 use crate::timeout::JobTimeout;
 use crate::traces::Traces;
@@ -36,7 +36,7 @@ pub struct FrontendDeps {
 /// From now on `sources` answers queries.
 pub fn connect(sources: &DeferredSources, deps: FrontendDeps) -> ShardQueries {
     // In a cluster the queriers count their requests.
-    let requests = matches!(deps.workers.of_blocks(), Workers::Shards { .. })
+    let requests = matches!(deps.workers.blocks, BlockReaders::Shards(_))
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
     let (querier, redactions) = (deps.querier.clone(), Arc::clone(&deps.redactions));
     let truncated = Arc::clone(&deps.truncated);

@@ -3,6 +3,7 @@
 mod cluster;
 mod deferred;
 mod frontend;
+mod live;
 mod queries;
 mod samplers;
 mod skeleton;
@@ -14,5 +15,5 @@ mod traces;
 pub use cluster::{Connections, Joined, LiveStores};
 pub use deferred::DeferredSources;
 pub use frontend::{FrontendDeps, connect, frontend};
-pub use queries::{Others, ShardQueries, WholeTraceLimits, Workers};
+pub use queries::{ShardQueries, WholeTraceLimits, Workers};
 pub use samplers::{FromSamplers, RecentRange, Samplers};

@@ -8,11 +8,11 @@ use vivace_messages::{
     FragmentSink, Origin, block_error, fragment_bytes, http_status, no_memory_for_trace,
 };
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, LiveData, Request, wire};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Querier, QueryOperation, RequestMetrics};
 use vivace_querier_io::LiveTrace;
-use vivace_query_frontend::limits::BEGINNINGS_MAX;
+use vivace_query_frontend::limits::MAX_ATTEMPTS;
 use vivace_query_frontend::{
     Coverage, LivePolicy, Recent, RecordExtent, RequiredCoverage, TraceSource, TraceSourceError,
 };
@@ -20,7 +20,9 @@ use vivace_redaction::{Redactions, RunningRedaction};
 use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_truncation::TruncatedTraces;
 
-use crate::queries::{Others, ShardQueries, Workers};
+use crate::cluster::LiveStores;
+use crate::live::LiveSource;
+use crate::queries::{BlockReaders, ShardQueries};
 use crate::timeout::JobTimeout;
 
 /// Finds traces in all live data. All of it is asked: the number of partitions may have been another when a trace was written.
@@ -41,7 +43,7 @@ impl Traces {
     /// here; what is in blocks as well comes twice.
     async fn of_live_stores(
         &self,
-        others: &Others,
+        stores: &LiveStores,
         caller: &Caller,
         trace: TraceId,
         sink: &mut dyn FragmentSink,
@@ -50,31 +52,19 @@ impl Traces {
         let commits = blocks.map_err(|error| block_error(&error))?.commits;
         // Whether an outage fails the lookup depends on what blocks have.
         let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
-        let stores = &others.live_stores;
         let mut live = stores.live_data(&coverage, RecordExtent::All).await?;
         for range in live.iter_mut().flat_map(|part| &mut part.ranges) {
             range.from = self.redactions.floor(&coverage.commits, range.partition);
         }
-        // None: it has more than a message takes.
-        let asked = live.iter().map(async |part| {
-            let request = Request::FindLive {
-                caller: caller.clone(),
-                live: part.clone(),
-                trace,
-            };
-            match stores.ask(&coverage, part, &request).await {
-                Ok(Some(answer)) => Ok(Some(
-                    wire::decode_gathered(&answer).map_err(unreadable)?.batches,
-                )),
-                Ok(None) => Ok(Some(Vec::new())),
-                Err(error) if is_too_large(&error) => Ok(None),
-                Err(error) => Err(error),
-            }
+        let first = live.iter().map(|part| {
+            let from = part.ranges.first().map_or(0, |range| range.from);
+            stores.trace_page(&coverage, part, trace, from)
         });
-        for (part, batches) in live.iter().zip(try_join_all(asked).await?) {
-            match batches {
-                Some(batches) => sink.take(Origin::Stored, fragments(batches)).await?,
-                None => Self::in_pages(others, &coverage, part, trace, sink).await?,
+        for (part, mut page) in live.iter().zip(try_join_all(first).await?) {
+            loop {
+                sink.take(Origin::Stored, page.0).await?;
+                let Some(from) = page.1 else { break };
+                page = stores.trace_page(&coverage, part, trace, from).await?;
             }
         }
         Ok(Recent {
@@ -82,38 +72,6 @@ impl Traces {
             outage: coverage.take_outage(),
             ..Recent::default()
         })
-    }
-
-    /// What a partition has of a large trace.
-    async fn in_pages(
-        others: &Others,
-        coverage: &Coverage,
-        live: &LiveData,
-        trace: TraceId,
-        sink: &mut dyn FragmentSink,
-    ) -> Result<(), TraceSourceError> {
-        let mut next = live.ranges.first().map(|range| range.from);
-        while let Some(from) = next {
-            let request = Request::FindLivePage {
-                caller: coverage.caller.clone(),
-                live: live.clone(),
-                trace,
-                from,
-            };
-            let answer = match others.live_stores.ask(coverage, live, &request).await {
-                Err(TraceSourceError::Failed(why)) if why.contains(UNKNOWN_REQUEST) => {
-                    return Err(TraceSourceError::Unavailable(format!(
-                        "the trace is too large for a live store of an earlier release: {why}"
-                    )));
-                }
-                answer => answer?,
-            };
-            let Some(answer) = answer else { break };
-            let (batches, then) = wire::decode_page(&answer).map_err(unreadable)?;
-            sink.take(Origin::Stored, fragments(batches)).await?;
-            next = then.filter(|then| *then > from);
-        }
-        Ok(())
     }
 
     /// Reads the blocks in this process.
@@ -136,18 +94,6 @@ impl Traces {
         }
         found
     }
-}
-
-/// What earlier releases say of a request that they do not know.
-const UNKNOWN_REQUEST: &str = "unknown request type";
-
-/// Whether another process has found more than a message takes.
-pub(crate) fn is_too_large(error: &TraceSourceError) -> bool {
-    matches!(error, TraceSourceError::Busy(text) if wire::says_too_large(text))
-}
-
-fn unreadable(error: wire::WireError) -> TraceSourceError {
-    TraceSourceError::Failed(error.to_string())
 }
 
 /// Keeps all pieces, for those who want a trace at once.
@@ -207,13 +153,13 @@ impl FragmentSink for Unredacted<'_> {
     }
 }
 
-/// Batches that have one trace only.
-fn fragments(batches: Vec<SpanBatch>) -> Vec<Fragment> {
-    let whole = |batch: SpanBatch| Fragment {
-        rows: 0..batch.view().span_count(),
-        batch,
+/// What some batches have of a trace.
+pub(crate) fn fragments(batches: Vec<SpanBatch>, trace: TraceId) -> Vec<Fragment> {
+    let own = |batch: SpanBatch| {
+        let rows = batch.view().find_trace(trace)?;
+        Some(Fragment { batch, rows })
     };
-    batches.into_iter().map(whole).collect()
+    batches.into_iter().filter_map(own).collect()
 }
 
 impl TraceSource for Traces {
@@ -267,10 +213,10 @@ impl TraceSource for Traces {
                 Some(samplers) => samplers.find(caller, trace_id, &mut *sink).await?,
                 None => Default::default(),
             };
-            let mut recent = match self.queries.workers() {
-                Workers::Shards { shards, .. } => {
+            let mut recent = match &self.queries.workers().live {
+                LiveSource::Shards(shards) => {
                     let trace = LiveTrace {
-                        shards,
+                        shards: shards.peers(),
                         caller,
                         trace_id,
                         known: None,
@@ -278,11 +224,11 @@ impl TraceSource for Traces {
                     trace.scan(sink).await?;
                     Recent::default()
                 }
-                Workers::Others(others) => {
+                LiveSource::Stores(stores) => {
                     let mut lists = 1;
                     loop {
-                        match self.of_live_stores(others, caller, trace_id, sink).await {
-                            Err(TraceSourceError::Outdated(_)) if lists < BEGINNINGS_MAX => {
+                        match self.of_live_stores(stores, caller, trace_id, sink).await {
+                            Err(TraceSourceError::Outdated(_)) if lists < MAX_ATTEMPTS => {
                                 lists += 1
                             }
                             found => break found?,
@@ -309,16 +255,17 @@ impl TraceSource for Traces {
                 trace: lookup.trace_id,
                 sink,
             };
-            let found = match self.queries.workers().of_blocks() {
-                Workers::Shards { .. } => self.of_own_querier(caller, lookup, &mut sink).await?,
-                Workers::Others(others) => {
-                    let request = Request::Find {
+            let found = match &self.queries.workers().blocks {
+                BlockReaders::Queriers(queriers) => {
+                    let request = wire::encode_request(&Request::Find {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
-                    };
-                    match self.timeout.bound(others.find(&request)).await {
-                        Ok((found, gaps)) => {
-                            sink.take(Origin::Stored, fragments(found.batches)).await?;
+                    })?;
+                    match self.timeout.bound(queriers.ask((request, 0))).await {
+                        Ok((answer, gaps)) => {
+                            let found = wire::decode_gathered(&answer)?;
+                            sink.take(Origin::Stored, fragments(found.batches, lookup.trace_id))
+                                .await?;
                             FromBlocks {
                                 fragments: Vec::new(),
                                 reads: found.reads,
@@ -327,12 +274,13 @@ impl TraceSource for Traces {
                             }
                         }
                         // The query frontend reads the bucket too, and needs no message for it.
-                        Err(error) if is_too_large(&error) => {
+                        Err(TraceSourceError::TooLarge(_)) => {
                             self.of_own_querier(caller, lookup, &mut sink).await?
                         }
                         Err(error) => return Err(error),
                     }
                 }
+                _ => self.of_own_querier(caller, lookup, &mut sink).await?,
             };
             match is_hidden(&self.redactions, &caller.tenant, lookup.trace_id)? {
                 true => Ok(FromBlocks::default()),

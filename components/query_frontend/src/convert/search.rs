@@ -88,6 +88,6 @@ pub fn search_metrics(progress: &Progress) -> SearchMetrics {
         inspected_spans: progress.cost.inspected_spans,
         backend_reads: progress.cost.reads,
         backend_bytes: progress.cost.read_bytes,
-        additional_metrics: Default::default(),
+        additional_metrics: progress.details.clone(),
     }
 }

@@ -97,6 +97,6 @@ pub fn metadata_metrics(progress: &Progress) -> MetadataMetrics {
         total_block_bytes: progress.block_bytes,
         backend_reads: progress.cost.reads,
         backend_bytes: progress.cost.read_bytes,
-        additional_metrics: Default::default(),
+        additional_metrics: progress.details.clone(),
     }
 }

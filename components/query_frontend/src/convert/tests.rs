@@ -48,6 +48,7 @@ fn result() -> TraceResult {
                 ],
             }],
         }],
+        sort_key_block: None,
     }
 }
 

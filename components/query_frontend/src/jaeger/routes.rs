@@ -203,7 +203,9 @@ impl Family {
             let tenant = tenant_label(callers);
             tracing::warn!(msg = "query failed", of = "jaeger request", tenant, %error);
         }
-        self.refusal(error.status(), &error.to_string())
+        let mut response = self.refusal(error.status(), &error.to_string());
+        error.add_kind(response.headers_mut());
+        response
     }
 
     fn unreadable(&self, error: &BodyError) -> Response {

@@ -35,7 +35,7 @@ impl Entry {
 }
 
 /// The traces found so far. The answer is made of the first `limit` in their order: that of finding, or the newest first.
-pub struct Held {
+pub struct SearchResults {
     limit: usize,
     newest_first: bool,
     found: u64,
@@ -44,7 +44,7 @@ pub struct Held {
     bytes: usize,
 }
 
-impl Held {
+impl SearchResults {
     pub fn new(limit: u32, newest_first: bool) -> Self {
         Self {
             limit: usize::try_from(limit).unwrap_or(usize::MAX),
@@ -248,6 +248,7 @@ impl Held {
 
 /// Two views of one trace (traceql.md §6.4).
 pub(super) fn merge(into: &mut TraceResult, other: TraceResult) {
+    into.sort_key_block = into.sort_key_block.or(other.sort_key_block);
     if into.root_service.is_empty() {
         into.root_service = other.root_service;
     }

@@ -69,7 +69,10 @@ impl MetricsRun {
             let text = format!(
                 "not enough memory for a response of about {samples} samples: {over}; request fewer series, a longer step or a shorter range"
             );
-            QueryError::Source(TraceSourceError::Busy(text))
+            match over.is_permanent {
+                true => TraceSourceError::TooLarge(text),
+                false => TraceSourceError::Busy(text),
+            }
         })?;
         if samples <= SAMPLES_ON_THE_SHARD {
             return Ok((self.plan.finish(&self.merged), charge));
@@ -90,6 +93,5 @@ impl MetricsRun {
 
 /// What a query finds does not fit into the shard's memory.
 pub fn no_memory(over: OverBudget) -> QueryError {
-    let text = format!("not enough memory for the query results: {over}");
-    QueryError::Source(TraceSourceError::Busy(text))
+    vivace_messages::no_memory("the query results", over).into()
 }

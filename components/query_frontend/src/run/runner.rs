@@ -1,7 +1,7 @@
 //! The jobs of one query on their way: begun when there is a permit, tried again when that may help, dropped with the runner.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -42,6 +42,8 @@ pub struct Progress {
     pub is_restricted: bool,
     /// More of the answer follows.
     pub is_interim: bool,
+    /// The `additionalMetrics` of the response.
+    pub details: BTreeMap<String, i64>,
 }
 
 impl Progress {

@@ -9,7 +9,7 @@ use vivace_protocol::internal::Caller;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
 use vivace_shards::time::{Instant, timeout};
 
-use super::held::Held;
+use super::held::SearchResults;
 use super::metrics::no_memory;
 use super::runner::{Progress, Runner};
 use crate::error::QueryError;
@@ -22,7 +22,7 @@ pub struct SearchRun {
     callers: Vec<Caller>,
     spec: Rc<SearchSpec>,
     runner: Runner<Vec<TraceResult>>,
-    held: Held,
+    held: SearchResults,
     /// Of `held`.
     charge: Charge,
     /// Traces given out already, with the tenants that had a part then.
@@ -40,7 +40,7 @@ impl SearchRun {
         runner: Runner<Vec<TraceResult>>,
     ) -> Self {
         let options = spec.question.options;
-        let held = Held::new(options.limit, options.order == Order::Newest);
+        let held = SearchResults::new(options.limit, options.order == Order::Newest);
         Self {
             source,
             callers,

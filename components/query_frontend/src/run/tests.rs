@@ -7,7 +7,7 @@ use vivace_protocol::internal::Cost;
 use vivace_shards::sim::Sim;
 use vivace_traceql::Static;
 
-use super::held::Held;
+use super::held::SearchResults;
 use super::queue::{Permit, Queue, QueueTicket};
 use super::runner::{Rules, Runner};
 use crate::jobs::{FrontendJob, FrontendJobs};
@@ -109,6 +109,7 @@ fn trace(number: u128, start: u64) -> TraceResult {
         duration_nano: 1,
         services: Vec::new(),
         span_sets: Vec::new(),
+        sort_key_block: None,
     }
 }
 
@@ -120,7 +121,7 @@ fn id(number: u128) -> TraceId {
 fn the_first_or_the_newest_are_the_answer() {
     let found = [vec![trace(1, 5), trace(2, 9)], vec![trace(3, 20)]];
     let held = |newest_first| {
-        let mut held = Held::new(2, newest_first);
+        let mut held = SearchResults::new(2, newest_first);
         for found in found.clone() {
             held.add(0, found);
         }
@@ -133,12 +134,12 @@ fn the_first_or_the_newest_are_the_answer() {
     assert!(!held(true).is_enough(Some(9)));
     assert!(held(true).is_enough(None));
     assert_eq!(held(true).certain(Some(10)), [id(3)]);
-    assert!(!Held::new(4, false).is_enough(Some(0)));
+    assert!(!SearchResults::new(4, false).is_enough(Some(0)));
 }
 
 #[test]
 fn spare_traces_are_bounded() {
-    let mut held = Held::new(2, true);
+    let mut held = SearchResults::new(2, true);
     let many: Vec<_> = (1..5000)
         .map(|number| trace(number, number as u64))
         .collect();
@@ -154,7 +155,7 @@ fn spare_traces_are_bounded() {
     );
 }
 
-fn held_ids(held: &Held) -> Vec<TraceId> {
+fn held_ids(held: &SearchResults) -> Vec<TraceId> {
     held.answer()
 }
 
@@ -182,12 +183,12 @@ fn two_tenants_parts_of_a_trace_are_one() {
         span_sets: vec![set("x", 2), set("y", 4), set("z", 1)],
         ..trace(1, 7)
     };
-    let mut held = Held::new(5, false);
+    let mut held = SearchResults::new(5, false);
     held.add(1, vec![other.clone()]);
     held.add(0, vec![one.clone()]);
     let (tenant, merged) = held.get(&id(1)).unwrap();
     // Whoever answers first.
-    let mut in_order = Held::new(5, false);
+    let mut in_order = SearchResults::new(5, false);
     in_order.add(0, vec![one]);
     in_order.add(1, vec![other]);
     assert_eq!(in_order.get(&id(1)), Some((tenant, merged.clone())));
@@ -328,7 +329,7 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                 };
                 let queue = Queue::new(50, MANY, metrics);
                 let mut runner = Runner::new(&queue, "t", vec![jobs], rules)?;
-                let mut held = Held::new(wanted, false);
+                let mut held = SearchResults::new(wanted, false);
                 while !held.is_enough(runner.newest_left()) {
                     let Some(found) = runner.next().await else {
                         break;

@@ -19,7 +19,7 @@ pub use self::source::{OpenTrace, Picked, SkeletonSource, TraceSpans};
 use crate::api::Api;
 use crate::by_id::CUT;
 use crate::error::QueryError;
-use crate::limits::BEGINNINGS_MAX;
+use crate::limits::MAX_ATTEMPTS;
 use crate::metrics::Op;
 use crate::params::skeleton::{
     ChildrenParams, RangeParams, SpansParams, parse_children, parse_range, parse_spans,
@@ -86,7 +86,7 @@ impl From<TraceSourceError> for Refusal {
 
 impl From<OverBudget> for Refusal {
     fn from(over: OverBudget) -> Self {
-        TraceSourceError::Busy(format!("not enough memory for this page: {over}")).into()
+        vivace_messages::no_memory("this page", over).into()
     }
 }
 
@@ -113,13 +113,13 @@ impl Api {
             traced::asked(callers, "");
             self.queue.admit(&tenant)?;
             let running = self.metrics.begin(&tenant, Op::Traces);
-            let mut beginnings = 1;
+            let mut attempts = 1;
             let response = loop {
                 match self.part_of_trace(callers, &params, &asked).await {
                     Err(Refusal::Failed(QueryError::Source(TraceSourceError::Outdated(_))))
-                        if beginnings < BEGINNINGS_MAX =>
+                        if attempts < MAX_ATTEMPTS =>
                     {
-                        beginnings += 1;
+                        attempts += 1;
                     }
                     Err(Refusal::Failed(error)) => return Err(error),
                     Err(Refusal::NotFound(text)) => {
@@ -133,7 +133,7 @@ impl Api {
         };
         // On the heap: it is much larger than the futures of other routes.
         let answer = self.in_time(Box::pin(work)).await;
-        answer.unwrap_or_else(|error| response::text(error.status(), error.to_string()))
+        answer.unwrap_or_else(|error| error.response())
     }
 
     async fn part_of_trace(

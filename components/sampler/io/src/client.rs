@@ -9,9 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, join_all, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use vivace_messages::peer_error::says_too_large;
 use vivace_messages::{FragmentSink, Origin};
 use vivace_model::{Partitions, SpanBatch, TraceId};
-use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion, wire};
+use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
 use vivace_protocol::trace::Fragment;
 use vivace_querier_io::addresses_of;
 use vivace_query_frontend::TraceSourceError;
@@ -299,7 +300,7 @@ impl Samplers for SamplerClient {
             for (partition, response) in responses {
                 match response.and_then(fragments) {
                     Ok(fragments) => sink.take(Origin::Unsampled, fragments).await?,
-                    Err(error) if wire::says_too_large(&error.to_string()) => {
+                    Err(error) if says_too_large(&error.to_string()) => {
                         let sampler = (partition, &*caller.tenant);
                         self.find_pages(sampler, trace, sink, &mut gaps).await?;
                     }

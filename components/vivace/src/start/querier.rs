@@ -57,7 +57,7 @@ pub fn start(
             let mut listeners = shard.listeners.iter();
             let grpc = listeners.find(|one| matches!(one.surface, Surface::Grpc));
             let listening = grpc.map(|grpc| grpc.address.ip());
-            vivace_querier_io::join(&shard.config, listening, tls, stop).await;
+            vivace_querier_io::register(&shard.config, listening, tls, stop).await;
         })
     });
     shard.set(Module::Querier, State::Running);

@@ -221,9 +221,18 @@ pub fn found_is_right(
 
 /// [`found_is_right`] for every trace of a ledger.
 pub fn check(server: &Server, ledger: &Ledger) -> Result {
-    for (trace, sent) in &ledger.sent {
-        let found = server.span_ids(trace)?;
-        found_is_right(trace, sent, ledger.acknowledged.get(trace), &found)?;
-    }
-    Ok(())
+    // A lookup in a cluster mostly waits for other processes.
+    const CLIENTS: usize = 8;
+    let client = |number| -> Result {
+        for (trace, sent) in ledger.sent.iter().skip(number).step_by(CLIENTS) {
+            let found = server.span_ids(trace)?;
+            found_is_right(trace, sent, ledger.acknowledged.get(trace), &found)?;
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        let start = |number| scope.spawn(move || client(number).map_err(|error| error.to_string()));
+        let mut clients = Vec::from_iter((0..CLIENTS).map(start)).into_iter();
+        clients.try_for_each(|client| Ok(client.join().map_err(|_| "a client has panicked")??))
+    })
 }

@@ -83,7 +83,9 @@ pub(super) async fn plain(
         }
         Column::Intrinsic(intrinsic) => *intrinsic,
         Column::Attribute(..) | Column::TraceStart | Column::TraceEnd => return None,
-        Column::ParentRow | Column::TreeIds | Column::ParentAttribute(..) => return None,
+        Column::ParentRow | Column::TreeIds | Column::Relations | Column::ParentAttribute(..) => {
+            return None;
+        }
     };
     let (kind, bits) = match intrinsic {
         Intrinsic::TraceId => {

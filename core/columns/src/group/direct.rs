@@ -35,6 +35,7 @@ pub(super) fn leaf_of(column: &Column) -> Option<(Leaf, Make)> {
         Column::Attribute(..)
         | Column::ParentRow
         | Column::TreeIds
+        | Column::Relations
         | Column::ParentAttribute(..) => return None,
         Column::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::Duration => (Leaf::SpanDurationNano, number(CellKind::Duration)),

@@ -314,6 +314,11 @@ impl<'i> Joining<'i> {
         }
     }
 
+    /// The spans that were taken so far, with their duplicates.
+    pub fn spans(&self) -> usize {
+        self.taken.borrow().spans.len()
+    }
+
     /// What was taken so far. The chunk takes at most about twice as much.
     pub fn memory_bytes(&self) -> usize {
         self.taken.borrow().memory_bytes()

@@ -150,6 +150,9 @@ block! {
         max_batch_size: u32 = 7;
         /// Comma-separated request headers to include in the query log.
         log_query_request_headers: String;
+        /// Log only queries that take at least this long, with one line each. 0 logs every query with Tempo's lines.
+        #[effect(own())]
+        log_queries_longer_than: Duration;
         /// Maximum number of retries of a failed job.
         max_retries: u32 = 2;
         search: FrontendSearch;

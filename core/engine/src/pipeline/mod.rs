@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod bounds;
+mod orphans;
 mod parts;
 mod plan;
 mod required;
@@ -10,7 +11,7 @@ mod spansets;
 mod structural;
 mod visible;
 
-pub use parts::{Met, Part};
+pub use parts::{MatchedFilters, Part};
 pub use plan::Plan;
 pub use run::{Matches, Scope, Spanset, find};
 pub use visible::{Visible, VisibleField};

@@ -16,9 +16,9 @@ const MANY: u64 = 255;
 ///
 /// The highest byte says how many of these spans one spanset can have. `MANY` stands for any number, and so does 0, which releases send that don't count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Met(u64);
+pub struct MatchedFilters(u64);
 
-impl Met {
+impl MatchedFilters {
     /// Nothing is known: any may have.
     pub const ANY: Self = Self(u64::MAX);
 
@@ -57,16 +57,22 @@ impl Met {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
     pub trace: TraceId,
-    pub met: Met,
+    pub met: MatchedFilters,
 }
 
 impl First {
     /// What a place says of a trace: of the filters that were looked at, those with a span in it.
     #[inline]
-    pub(super) fn met(&self, plan: &Plan, shape: &Shape, bound: &SpanBound, trace: u32) -> Met {
+    pub(super) fn met(
+        &self,
+        plan: &Plan,
+        shape: &Shape,
+        bound: &SpanBound,
+        trace: u32,
+    ) -> MatchedFilters {
         if plan.matches_by_traces {
             // A part can't judge what depends on the whole.
-            return Met::ANY;
+            return MatchedFilters::ANY;
         }
         let mut met = 0;
         for (number, selection) in self.selections.iter().enumerate().take(FILTERS) {
@@ -77,15 +83,15 @@ impl First {
             met |= u64::from(passes) << number;
         }
         match plan.counts_parts() {
-            true => Met::new(met, bound.of(shape, &self.candidates, trace, 2) as u64),
-            false => Met::new(met, MANY),
+            true => MatchedFilters::new(met, bound.of(shape, &self.candidates, trace, 2) as u64),
+            false => MatchedFilters::new(met, MANY),
         }
     }
 }
 
 impl Plan {
     /// Whether a trace of which these filters let spans pass can match. False only if it can't.
-    pub fn may_match(&self, met: Met) -> bool {
+    pub fn may_match(&self, met: MatchedFilters) -> bool {
         let has_too_few = self.counts_parts() && met.spans() < MANY.min(self.least_spans as u64);
         !has_too_few && (self.first.is_empty() || self.begins(&self.steps, met))
     }
@@ -94,7 +100,7 @@ impl Plan {
     pub(super) fn needs_a_first_filter(&self) -> bool {
         let first = self.first.iter().filter(|&&filter| filter < FILTERS);
         let others = first.fold(u64::MAX, |met, filter| met & !(1 << filter));
-        !self.may_match(Met::new(others, MANY))
+        !self.may_match(MatchedFilters::new(others, MANY))
     }
 
     /// Whether it helps to count the candidates of parts. Beside a structural operator the whole may have more than its parts; with more
@@ -103,7 +109,7 @@ impl Plan {
         self.least_spans > 1 && !self.is_structural && self.filters.len() <= FILTERS
     }
 
-    fn begins(&self, steps: &[Step], met: Met) -> bool {
+    fn begins(&self, steps: &[Step], met: MatchedFilters) -> bool {
         match steps.first() {
             Some(Step::Set(expr)) => self.has_any(expr, met),
             _ => true,
@@ -111,7 +117,7 @@ impl Plan {
     }
 
     /// Whether a spanset expression can have a span.
-    fn has_any(&self, expr: &SetExpr, met: Met) -> bool {
+    fn has_any(&self, expr: &SetExpr, met: MatchedFilters) -> bool {
         match expr {
             // `{}` beside a structural operator means spans that only the whole trace tells.
             SetExpr::Filter(filter) => {
@@ -146,12 +152,15 @@ mod tests {
                 .unwrap()
                 .may_match(met)
         };
-        let (two, many) = (Met::new(1, 2), Met::new(1, 200));
+        let (two, many) = (MatchedFilters::new(1, 2), MatchedFilters::new(1, 200));
         assert!(may_match("{} | by(name) | count() > 3", two.or(two)));
         assert!(!may_match("{} | by(name) | count() > 4", two.or(two)));
         assert!(may_match("{} | count() < 9", two));
         assert!(may_match("{} | count() > 300", many.or(many)));
         // Of a release that does not count.
-        assert!(may_match("{} | count() > 4", two.or(Met::of_bits(1))));
+        assert!(may_match(
+            "{} | count() > 4",
+            two.or(MatchedFilters::of_bits(1))
+        ));
     }
 }

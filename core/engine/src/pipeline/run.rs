@@ -10,13 +10,14 @@ use vivace_pause::Pause;
 use vivace_traceql::{Intrinsic, Static};
 
 use super::bounds::SpanBound;
-use super::parts::{Met, Part};
+use super::orphans::{load_relations, relations_of, renumbered, traces_with_orphans};
+use super::parts::{MatchedFilters, Part};
 use super::plan::{NESTED_SETS, Plan};
 use super::spansets::Evaluation;
 use super::structural::Numbers;
 use crate::error::EngineError;
 use crate::filter::{General, Rows, select};
-use crate::keep::Keep;
+use crate::keep::{Keep, traces_of};
 
 /// Spans between two pauses where every trace is looked at on its own.
 const SPANS_PER_PAUSE: usize = 2048;
@@ -84,7 +85,7 @@ pub async fn find(
         }
     }
     if !plan.is_simple {
-        let first = first_candidates(plan, chunk, among, pause).await?;
+        let first = first_candidates(plan, chunk, among, scope, pause).await?;
         let mut candidates = first.candidates.clone();
         let bound = SpanBound::load(plan, chunk, &candidates).await?;
         let met = |trace| first.met(plan, chunk.shape(), &bound, trace);
@@ -104,7 +105,9 @@ pub async fn find(
         selection.spans = next.spans;
     }
     Ok(Matches {
-        elsewhere: set_apart(plan, chunk, scope, &mut selection.spans, |_| Met::ANY),
+        elsewhere: set_apart(plan, chunk, scope, &mut selection.spans, |_| {
+            MatchedFilters::ANY
+        }),
         selection,
         sets: None,
     })
@@ -129,7 +132,7 @@ fn set_apart(
     chunk: &dyn Chunk,
     scope: &Scope<'_>,
     candidates: &mut Bitmap,
-    met: impl Fn(u32) -> Met,
+    met: impl Fn(u32) -> MatchedFilters,
 ) -> Vec<Part> {
     let Some(is_elsewhere) = scope.elsewhere else {
         return Vec::new();
@@ -200,6 +203,7 @@ async fn first_candidates(
     plan: &Plan,
     chunk: &mut dyn Chunk,
     among: Bitmap,
+    scope: &Scope<'_>,
     pause: Pause,
 ) -> Result<First, EngineError> {
     let mut keep = Keep::all();
@@ -218,8 +222,9 @@ async fn first_candidates(
         selections[number] = Some(selection);
     }
     if !everything.is_empty() {
-        let selection =
-            Selection::of(numbered(plan, chunk, &among, &candidates, &mut keep, pause).await?);
+        let selection = Selection::of(
+            numbered(plan, chunk, (&among, scope), &candidates, &mut keep, pause).await?,
+        );
         candidates.or(&selection.spans);
         for number in everything {
             selections[number] = Some(selection.clone());
@@ -234,12 +239,12 @@ async fn first_candidates(
     })
 }
 
-/// What `{}` means beside a structural operator: spans with nested set numbers, and those that another condition of the query
+/// What `{}` means beside a structural operator: spans that are not in or below a cycle, and those that another condition of the query
 /// meets (traceql.md §5.3 R6, accident 6).
 async fn numbered(
     plan: &Plan,
     chunk: &mut dyn Chunk,
-    among: &Bitmap,
+    (among, scope): (&Bitmap, &Scope<'_>),
     met: &Bitmap,
     keep: &mut Keep,
     pause: Pause,
@@ -256,6 +261,23 @@ async fn numbered(
     orphans.subtract(&spans);
     orphans.subtract(met);
     spans.or(met);
+    if let Some(is_elsewhere) = scope.elsewhere {
+        // Their parents may be in another part.
+        let parts: Vec<_> = apart(chunk, &orphans, is_elsewhere).collect();
+        for (trace, _) in parts {
+            spans.insert_range(chunk.shape().spans_of(trace));
+        }
+        spans.and(among);
+        orphans.subtract(&spans);
+    }
+    if !orphans.is_empty() {
+        let traces = traces_of(chunk.shape(), &orphans);
+        load_relations(chunk, &traces).await?;
+        let relations = relations_of(chunk);
+        let related = orphans.iter().filter(|span| relations(*span).left != 0);
+        related.for_each(|span| spans.insert(span));
+        orphans.subtract(&spans);
+    }
     if !orphans.is_empty() {
         for condition in &plan.conditions {
             let hit = select(condition, chunk, &orphans, keep, pause).await?;
@@ -314,8 +336,19 @@ async fn complex(
     if links {
         chunk.load_links().await.map_err(EngineError::Load)?;
     }
+    let mut own_numbers = None;
+    if plan.is_structural {
+        let traces = traces_with_orphans(chunk, &leads);
+        if !traces.is_empty() {
+            load_relations(chunk, &traces).await?;
+            own_numbers = Some(renumbered(chunk, &traces, pause).await);
+        }
+    }
     let chunk = &*chunk;
-    let column = |number: usize| chunk.cells(&numbers[number]).map(|cells| &cells.bits[..]);
+    let column = |number: usize| match &own_numbers {
+        Some(own) => Some(&own[number][..]),
+        None => chunk.cells(&numbers[number]).map(|cells| &cells.bits[..]),
+    };
     let evaluation = Evaluation {
         plan,
         passing,

@@ -276,20 +276,42 @@ pub fn worked_tree() -> Data {
 }
 
 #[test]
+fn relations_hold_below_a_missing_parent() {
+    // 01 and 04 lack the same parent, 05 another one. 06 and 07 are each other's parent.
+    let parents = [98, 1, 2, 98, 99, 7, 6];
+    let spans = (1..)
+        .zip(parents)
+        .map(|(id, parent)| span(&format!("{id:02}"), id, Some(parent)));
+    let data = data([Vec::new()], spans.collect());
+    for (query, expected) in [
+        ("{} > {}", "02 03"),
+        ("{ name = \"01\" } >> {}", "02 03"),
+        ("{ name = \"03\" } << {}", "01 02"),
+        ("{} ~ {}", "01 04"),
+        ("{} !< {}", "03 04 05"),
+        ("{ name = \"06\" } !> {}", "01 02 03 04 05 06"),
+        ("{ nestedSetParent < 0 } >> {}", ""),
+        ("{ nestedSetLeft = 0 } > { nestedSetParent = 0 }", "02 03"),
+    ] {
+        matches(&data, query, expected);
+    }
+}
+
+#[test]
 fn the_worked_tree() {
     let data = worked_tree();
     for (query, expected) in [
         ("{ name = \"01\" } > {}", "02 03"),
         ("{ name = \"01\" } >> {}", "02 03 04 05"),
-        ("{ name = \"01\" } !> {}", "01 04 05"),
+        ("{ name = \"01\" } !> {}", "01 04 05 06"),
         ("{ name = \"06\" } !> {}", "01 02 03 04 05 06"),
         ("{} < {}", "01 02 04"),
         ("{} << {}", "01 02 04"),
         ("{} ~ {}", "02 03"),
         ("{ name = \"01\" } &> {}", "01 02 03"),
-        ("{} !> {}", "01"),
-        ("{} !< {}", "03 05"),
-        ("{} !~ {}", "01 04 05"),
+        ("{} !> {}", "01 06"),
+        ("{} !< {}", "03 05 06"),
+        ("{} !~ {}", "01 04 05 06"),
         ("{} &>> {}", "01 02 03 04 05"),
         // Only the right side of plain forms is given.
         (
@@ -301,7 +323,6 @@ fn the_worked_tree() {
         ("{ name = \"01\" } >> { name = \"zz\" }", ""),
         ("{ name = \"01\" } && { name = \"zz\" }", ""),
         ("{ name = \"01\" } || { name = \"zz\" }", "01"),
-        // A condition of a later stage selects the span without numbers (R6).
         ("{ name = \"01\" } !> {} | { name != \"04\" }", "01 05 06"),
     ] {
         matches(&data, query, expected);

@@ -352,7 +352,7 @@ fn told(plan: &Plan, data: &Data, asked: &Asked) -> Vec<vivace_engine::Part> {
         Err(_) => (data.traces.iter())
             .map(|trace| vivace_engine::Part {
                 trace: vivace_model::TraceId(trace.id),
-                met: vivace_engine::Met::ANY,
+                met: vivace_engine::MatchedFilters::ANY,
             })
             .collect(),
     }
@@ -399,7 +399,7 @@ fn traces_in_pieces_are_told_if_they_match_as_a_whole() {
                 let met = parts
                     .filter(|part| part.trace == answer.trace_id)
                     .map(|part| part.met)
-                    .reduce(vivace_engine::Met::or);
+                    .reduce(vivace_engine::MatchedFilters::or);
                 let is_told = met.is_some_and(|met| plan.may_match(met));
                 prop_assert!(is_told, "{:?} of {}", answer.trace_id, Text(pipeline));
             }

@@ -14,8 +14,9 @@ pub struct Tree {
     /// By span: its parent.
     parent: Vec<Option<usize>>,
     is_root: Vec<bool>,
-    /// It is a root, or a descendant of one.
+    /// It is a root or an orphan, or a descendant of one.
     is_numbered: Vec<bool>,
+    parent_id: Vec<Option<u64>>,
     pub child_count: Vec<i64>,
     /// Left, right and parent.
     pub numbers: Vec<(i64, i64, i64)>,
@@ -114,34 +115,18 @@ impl Tree {
         let tops: Vec<usize> = (0..count).filter(is_top).collect();
         let mut critical_time = vec![0; count];
         divide(spans, &parent, &tops, 0..u64::MAX, &mut critical_time);
-        if !is_root.contains(&true) {
-            return Self {
-                parent: vec![None; count],
-                is_root: vec![false; count],
-                is_numbered: vec![false; count],
-                child_count: vec![0; count],
-                numbers: vec![(0, 0, 0); count],
-                named_parent: parent,
-                self_time,
-                critical_time,
-            };
-        }
-        let reaches_root = |span: usize| {
-            let mut at = Some(span);
-            for _ in 0..=count {
-                match at {
-                    Some(one) if is_root[one] => return true,
-                    Some(one) => at = parent[one],
-                    None => return false,
-                }
-            }
-            false
+        let reaches_top = |span: usize| {
+            let mut ancestors = std::iter::successors(Some(span), |at| parent[*at]);
+            ancestors.nth(count).is_none()
         };
+        let children = |of| parent.iter().filter(|one| **one == Some(of)).count() as i64;
         let mut tree = Self {
-            is_numbered: (0..count).map(reaches_root).collect(),
-            child_count: (0..count)
-                .map(|of| parent.iter().filter(|one| **one == Some(of)).count() as i64)
-                .collect(),
+            is_numbered: (0..count).map(reaches_top).collect(),
+            parent_id: spans.iter().map(|span| span.parent).collect(),
+            child_count: match is_root.contains(&true) {
+                true => (0..count).map(children).collect(),
+                false => vec![0; count],
+            },
             numbers: vec![(0, 0, 0); count],
             named_parent: parent.clone(),
             self_time,
@@ -198,7 +183,10 @@ impl Tree {
         let both = self.is_numbered[one] && self.is_numbered[other] && one != other;
         both && match (self.parent[one], self.parent[other]) {
             (Some(a), Some(b)) => a == b,
-            (None, None) => true,
+            (None, None) if self.is_root[one] || self.is_root[other] => {
+                self.is_root[one] && self.is_root[other]
+            }
+            (None, None) => self.parent_id[one] == self.parent_id[other],
             _ => false,
         }
     }

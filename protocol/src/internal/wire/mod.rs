@@ -25,8 +25,8 @@ pub use self::gaps::{split_gaps, with_gaps};
 use self::job::{ArchivedJobForm, JobForm};
 use self::partial::{ArchivedPartialForm, PartialForm};
 pub use self::request::{
-    decode_gathered, decode_ids, decode_page, decode_request, encode_gathered, encode_ids,
-    encode_page, encode_request,
+    decode_gathered, decode_ids, decode_level, decode_page, decode_request, encode_gathered,
+    encode_ids, encode_level, encode_page, encode_request,
 };
 use self::source::{ArchivedSourceForm, SourceForm};
 use super::limits::MESSAGE_BYTES;
@@ -48,11 +48,6 @@ pub enum WireError {
     /// Only jobs carry a policy.
     #[error(transparent)]
     Unmasked(#[from] Unmasked),
-}
-
-/// Whether the text of another process's error is that of [`WireError::TooLarge`], which is the same in all releases.
-pub fn says_too_large(text: &str) -> bool {
-    text.contains("message of ") && text.contains(" bytes exceeds the limit of ")
 }
 
 impl WireError {

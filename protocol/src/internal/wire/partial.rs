@@ -7,7 +7,9 @@ use rkyv::vec::ArchivedVec;
 use rkyv::{Archive, Serialize};
 use vivace_causes::Summary;
 use vivace_columns::{Level, ServiceStats};
-use vivace_engine::{FoundTags, Met, Part, SpanResult, SpanSetResult, TraceResult};
+use vivace_engine::{
+    FoundTags, MatchedFilters, Part, SortPosition, SpanResult, SpanSetResult, TraceResult,
+};
 use vivace_model::{SpanId, TraceId};
 use vivace_query_metrics::MetricsPlan;
 use vivace_query_metrics::wire::PartialsForm;
@@ -45,6 +47,7 @@ enum FoundForm {
     },
     /// An encoded summary.
     Causes(Vec<u8>),
+    SortKeys(Vec<(u64, [u8; 16])>),
 }
 
 #[derive(Archive, Serialize)]
@@ -84,6 +87,9 @@ impl From<&Partial> for PartialForm {
                     FoundForm::Traces(traces.iter().map(TraceForm::from).collect())
                 }
                 JobOutput::Causes(summary) => FoundForm::Causes(summary.encode()),
+                JobOutput::SortKeys(keys) => {
+                    FoundForm::SortKeys(keys.iter().map(|key| (key.nanos, key.trace.0)).collect())
+                }
                 JobOutput::Metrics(partials) => FoundForm::Metrics(partials.into()),
                 JobOutput::Splits(splits) => FoundForm::Splits {
                     by_block: (splits.by_block.iter())
@@ -163,7 +169,7 @@ impl ArchivedPartialForm {
     pub(super) fn read(&self, plan: Option<&MetricsPlan>) -> Result<Partial, Damage> {
         let apart = self.apart.iter().map(|part| Part {
             trace: TraceId(part.0),
-            met: Met::of_bits(part.1.to_native()),
+            met: MatchedFilters::of_bits(part.1.to_native()),
         });
         Ok(Partial {
             found: self.found.read(plan)?,
@@ -182,6 +188,13 @@ impl ArchivedFoundForm {
     fn read(&self, plan: Option<&MetricsPlan>) -> Result<JobOutput, Damage> {
         Ok(match (self, plan) {
             (Self::Metrics(partials), Some(plan)) => JobOutput::Metrics(plan.read(partials)?),
+            (Self::SortKeys(keys), None) => {
+                let keys = keys.iter().map(|key| SortPosition {
+                    nanos: key.0.to_native(),
+                    trace: TraceId(key.1),
+                });
+                JobOutput::SortKeys(keys.collect())
+            }
             (Self::Causes(bytes), None) => JobOutput::Causes(Box::new(Summary::decode(bytes)?)),
             (Self::Traces(traces), None) => {
                 let mut names = Names::default();
@@ -275,6 +288,7 @@ impl ArchivedTraceForm {
             duration_nano: self.duration_nano.to_native(),
             services,
             span_sets: span_sets.collect::<Result<_, _>>()?,
+            sort_key_block: None,
         })
     }
 }

@@ -11,7 +11,7 @@ use vivace_traceql::wire::Damage;
 use super::job::{ArchivedJobForm, JobForm};
 use super::source::{SourceForm, read_batches};
 use super::{WireError, check_version, decode_job, encode, encode_with, form_of};
-use crate::internal::{BlockLookup, Caller, Gathered, LiveData, LiveRange, Request};
+use crate::internal::{BlockLookup, Caller, Gathered, LiveData, LiveRange, LiveTraces, Request};
 
 const RUN: u8 = 0;
 const RUN_LIVE: u8 = 1;
@@ -20,6 +20,10 @@ const LIST_LIVE: u8 = 3;
 const GATHER_LIVE: u8 = 4;
 const FIND_LIVE: u8 = 5;
 const FIND_LIVE_PAGE: u8 = 6;
+const LEVEL: u8 = 7;
+const RUN_LIVE_TRACES: u8 = 8;
+const LIST_LIVE_PAGE: u8 = 9;
+const GATHER_LIVE_PAGE: u8 = 10;
 
 #[derive(Archive, Serialize)]
 struct LiveForm {
@@ -32,6 +36,12 @@ struct LiveForm {
 struct RunLiveForm {
     job: JobForm,
     live: LiveForm,
+}
+
+#[derive(Archive, Serialize)]
+enum LiveTracesForm {
+    EndingIn(u64, u64),
+    Named(Vec<[u8; 16]>),
 }
 
 #[derive(Archive, Serialize)]
@@ -125,6 +135,32 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             live,
             traces,
         } => encode_with(&TracesForm::new(caller, live, traces)?, &[GATHER_LIVE]),
+        Request::Level => encode_with(&(), &[LEVEL]),
+        Request::RunLiveTraces { job, live, traces } => {
+            let traces = match traces {
+                LiveTraces::EndingIn(offsets) => {
+                    LiveTracesForm::EndingIn(offsets.start, offsets.end)
+                }
+                LiveTraces::Named(ids) => {
+                    LiveTracesForm::Named(ids.iter().map(|id| id.0).collect())
+                }
+            };
+            let form = (JobForm::new(job)?, LiveForm::from(live), traces);
+            encode_with(&form, &[RUN_LIVE_TRACES])
+        }
+        Request::ListLivePage { caller, live, from } => encode_with(
+            &(TracesForm::new(caller, live, &[])?, from.0),
+            &[LIST_LIVE_PAGE],
+        ),
+        Request::GatherLivePage {
+            caller,
+            live,
+            traces,
+            max_bytes,
+        } => {
+            let form = (TracesForm::new(caller, live, traces)?, *max_bytes);
+            encode_with(&form, &[GATHER_LIVE_PAGE])
+        }
     }
 }
 
@@ -193,8 +229,47 @@ pub fn decode_request(message: &Bytes) -> Result<Request, WireError> {
                 },
             }
         }
+        LEVEL => Request::Level,
+        RUN_LIVE_TRACES => {
+            let form: &rkyv::Archived<(JobForm, LiveForm, LiveTracesForm)> = form_of(&form)?;
+            let traces = match &form.2 {
+                ArchivedLiveTracesForm::EndingIn(from, to) => {
+                    LiveTraces::EndingIn(from.to_native()..to.to_native())
+                }
+                ArchivedLiveTracesForm::Named(ids) => {
+                    LiveTraces::Named(ids.iter().map(|id| TraceId(*id)).collect())
+                }
+            };
+            let (job, live) = (Arc::new(form.0.read()?), form.1.read());
+            Request::RunLiveTraces { job, live, traces }
+        }
+        LIST_LIVE_PAGE => {
+            let form: &rkyv::Archived<(TracesForm, [u8; 16])> = form_of(&form)?;
+            Request::ListLivePage {
+                caller: Caller::unrestricted(form.0.tenant.as_str()),
+                live: form.0.live.read(),
+                from: TraceId(form.1),
+            }
+        }
+        GATHER_LIVE_PAGE => {
+            let form: &rkyv::Archived<(TracesForm, u64)> = form_of(&form)?;
+            Request::GatherLivePage {
+                caller: Caller::unrestricted(form.0.tenant.as_str()),
+                live: form.0.live.read(),
+                traces: form.0.traces.iter().map(|id| TraceId(*id)).collect(),
+                max_bytes: form.1.to_native(),
+            }
+        }
         _ => return Err(Damage("unknown request type").into()),
     })
+}
+
+pub fn encode_level(level: u32) -> Result<Bytes, WireError> {
+    encode(&level)
+}
+
+pub fn decode_level(message: &Bytes) -> Result<u32, WireError> {
+    form_of::<rkyv::Archived<u32>>(message).map(|level| level.to_native())
 }
 
 /// Trace ids in their order.
@@ -228,7 +303,7 @@ pub fn decode_gathered(message: &Bytes) -> Result<Gathered, WireError> {
     })
 }
 
-/// Batches of one trace, and the offset at which its next page begins.
+/// Batches, and the cursor of the next page.
 pub fn encode_page(batches: &[SpanBatch], next: Option<u64>) -> Result<Bytes, WireError> {
     let batches = batches.iter().map(|batch| batch.as_bytes().clone());
     encode(&PageForm {
@@ -282,7 +357,7 @@ impl TracesForm {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{VERSION, says_too_large};
+    use super::super::VERSION;
     use super::*;
     use crate::expect::stored;
 
@@ -320,15 +395,5 @@ mod tests {
                 encode_page(&batches, next).unwrap();
             }
         }
-    }
-
-    #[test]
-    fn a_message_that_is_too_large_is_told_by_its_text() {
-        assert!(says_too_large(
-            &WireError::TooLarge { bytes: 1 }.to_string()
-        ));
-        assert!(!says_too_large(
-            "request of 9 bytes exceeds the limit of 8 bytes"
-        ));
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum SourceForm {
         /// Each as JSON.
         blocks: Vec<Bytes>,
     },
-    /// Releases that don't know this variant or the next refuse it. Neither may be larger than the others.
+    /// Releases that don't know this variant or a later one refuse it. None may be larger than the others.
     Slice {
         meta: Bytes,
         part: u32,
@@ -35,6 +35,11 @@ pub(super) enum SourceForm {
         ranges: Vec<([u8; 16], [u8; 16])>,
     },
     Ids(Box<IdsForm>),
+    SortKeys {
+        meta: Bytes,
+        part: u32,
+        parts: u32,
+    },
 }
 
 #[derive(Archive, Serialize)]
@@ -53,6 +58,11 @@ impl From<&Source> for SourceForm {
         match source {
             Source::Live(batches) => Self::Live(batches.iter().map(bytes).collect()),
             Source::Block { meta, part, parts } => Self::Block {
+                meta: meta.to_json(),
+                part: *part,
+                parts: *parts,
+            },
+            Source::SortKeys { meta, part, parts } => Self::SortKeys {
                 meta: meta.to_json(),
                 part: *part,
                 parts: *parts,
@@ -101,6 +111,11 @@ impl ArchivedSourceForm {
                 let (part, parts) = read_part(part.to_native(), parts.to_native())?;
                 let meta = Arc::new(read_meta(meta)?);
                 Source::Block { meta, part, parts }
+            }
+            Self::SortKeys { meta, part, parts } => {
+                let (part, parts) = read_part(part.to_native(), parts.to_native())?;
+                let meta = Arc::new(read_meta(meta)?);
+                Source::SortKeys { meta, part, parts }
             }
             Self::Traces { ids, live, blocks } => Source::Traces {
                 ids: ids.iter().map(|id| TraceId(*id)).collect(),

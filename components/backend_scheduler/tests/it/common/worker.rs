@@ -77,9 +77,7 @@ async fn perform(world: &World, place: &str, job: &Assigned, habits: Habits) -> 
 }
 
 fn failed() -> Outcome {
-    Outcome::Failed {
-        why: "bad luck".to_owned(),
-    }
+    Outcome::failed("bad luck".to_owned())
 }
 
 fn done(world: &World, job: &Assigned) -> Outcome {
@@ -126,9 +124,7 @@ fn compact(world: &World, tenant: &str, inputs: &[Uuid]) -> Outcome {
         .filter_map(|id| world.find(tenant, *id))
         .collect();
     if metas.len() < inputs.len() {
-        return Outcome::Failed {
-            why: "an input is gone".to_owned(),
-        };
+        return Outcome::failed("an input is gone".to_owned());
     }
     let end = metas.iter().map(|meta| meta.end_time).max().unwrap();
     let size = metas.iter().map(|meta| meta.size).sum();

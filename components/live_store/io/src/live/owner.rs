@@ -347,8 +347,13 @@ impl Owner {
             Message::Query { job, source, reply } => {
                 run_job(owner.querier, job, source, reply);
             }
-            Message::QueryLive { job, runs, reply } => {
-                run_live_job(owner.querier, job, runs, reply);
+            Message::QueryLive {
+                job,
+                runs,
+                traces,
+                reply,
+            } => {
+                run_live_job(owner.querier, job, (runs, traces), reply);
             }
             Message::FindTrace {
                 caller,

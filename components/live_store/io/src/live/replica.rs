@@ -315,9 +315,12 @@ impl Served {
             Message::Query { job, source, reply } => {
                 run_job(self.querier.clone(), job, source, reply)
             }
-            Message::QueryLive { job, runs, reply } => {
-                run_live_job(self.querier.clone(), job, runs, reply)
-            }
+            Message::QueryLive {
+                job,
+                runs,
+                traces,
+                reply,
+            } => run_live_job(self.querier.clone(), job, (runs, traces), reply),
             Message::LiveData { reply, .. } => {
                 drop(reply.send(nothing.map(|()| Snapshot::default())))
             }

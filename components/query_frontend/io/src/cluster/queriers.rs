@@ -7,10 +7,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
+use vivace_messages::peer_error::{is_unknown_request, understood};
+use vivace_protocol::internal::{Gaps, Request, wire};
 use vivace_querier_io::JoinMessage;
 use vivace_shards::Class;
 use vivace_shards::grpc::{Code, Status};
-use vivace_shards::peer::{Connection, ConnectionOptions};
+use vivace_shards::peer::{Connection, ConnectionOptions, RemoteError};
 use vivace_shards::time::Instant;
 use vivace_shards::tls::Client;
 
@@ -76,6 +79,8 @@ pub struct Connections {
     /// None: clear text.
     tls: Option<Client>,
     open: RefCell<HashMap<SocketAddr, (Connection, Instant)>>,
+    /// The protocol level that each peer has announced, and when.
+    levels: RefCell<HashMap<SocketAddr, (u32, Instant)>>,
     next: Cell<usize>,
 }
 
@@ -83,6 +88,8 @@ pub struct Connections {
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
 /// A connection that nobody has used for so long is given up.
 const UNUSED: Duration = Duration::from_secs(300);
+/// A peer of an earlier release is asked for its level again after this time.
+const LEVEL_TTL: Duration = Duration::from_secs(10);
 
 impl Connections {
     pub fn new(class: Class, tls: Option<Client>) -> Self {
@@ -93,6 +100,7 @@ impl Connections {
                 ..ConnectionOptions::new(class)
             },
             open: RefCell::default(),
+            levels: RefCell::default(),
             next: Cell::new(vivace_shards::shard_id()),
         }
     }
@@ -106,6 +114,9 @@ impl Connections {
             return connection.clone();
         }
         open.retain(|_, (_, used)| now - *used < UNUSED);
+        self.levels
+            .borrow_mut()
+            .retain(|peer, _| open.contains_key(peer));
         let tls = self.tls.as_ref().map(|tls| {
             let name = host.and_then(|host| tls.name_of(host).ok());
             let name = name.unwrap_or_else(|| tls.name_at(peer.ip()));
@@ -118,6 +129,45 @@ impl Connections {
         let connection = Connection::new(peer, options);
         open.insert(peer, (connection.clone(), now));
         connection
+    }
+
+    /// Sends an encoded [`Request`] of some level, unless the peer has announced a lower one. Returns the answer and what it lacks.
+    pub(crate) async fn ask(
+        &self,
+        peer: SocketAddr,
+        host: Option<&str>,
+        (message, level): (Bytes, u32),
+    ) -> Result<(Bytes, Gaps), RemoteError> {
+        let connection = self.to(peer, host);
+        if level > 0 && self.level_of(&connection, level).await? < level {
+            let status = Status::new(Code::InvalidArgument, "it runs an earlier release");
+            return Err(RemoteError::Failed { peer, status });
+        }
+        let answer = connection.ask(message).await;
+        if answer.as_ref().is_err_and(is_unknown_request) {
+            // It has been rolled back.
+            self.levels.borrow_mut().remove(&peer);
+        }
+        understood(peer, &answer?)
+    }
+
+    async fn level_of(&self, connection: &Connection, needed: u32) -> Result<u32, RemoteError> {
+        let known = self.levels.borrow().get(&connection.peer()).copied();
+        if let Some((level, _)) =
+            known.filter(|(level, at)| *level >= needed || at.elapsed() < LEVEL_TTL)
+        {
+            return Ok(level);
+        }
+        let request = wire::encode_request(&Request::Level).unwrap_or_default();
+        let level = match connection.ask(request).await {
+            Ok(answer) => wire::decode_level(&answer).unwrap_or(0),
+            Err(error) if is_unknown_request(&error) => 0,
+            Err(error) => return Err(error),
+        };
+        self.levels
+            .borrow_mut()
+            .insert(connection.peer(), (level, Instant::now()));
+        Ok(level)
     }
 
     /// The place in a list of so many whose turn it is. None: the list is empty.
@@ -133,7 +183,7 @@ mod tests {
     use std::rc::Rc;
 
     use vivace_config::Config;
-    use vivace_querier_io::{JOIN, join};
+    use vivace_querier_io::{JOIN, register};
     use vivace_shards::grpc::{Call, Server};
     use vivace_shards::http::{Router, ServerOptions, serve};
     use vivace_shards::net::{ListenOptions, TcpListener};
@@ -188,7 +238,7 @@ mod tests {
                 async move {
                     let mut config = Config::default();
                     config.querier.frontend_worker.frontend_address = names.join(",");
-                    join(&config, None, None, stop).await;
+                    register(&config, None, None, stop).await;
                 }
             });
             // Five rounds of calls, in each of which the silent ones time out.
@@ -218,7 +268,7 @@ mod tests {
                 let _joining = spawn(Class::Background, async move {
                     let mut config = Config::default();
                     config.querier.frontend_worker.frontend_address = "127.0.0.1:1".into();
-                    join(&config, Some(listening.into()), None, Signal::new()).await;
+                    register(&config, Some(listening.into()), None, Signal::new()).await;
                 });
                 sleep(PERIOD).await;
                 let source = [127, 0, 0, 1];

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Question, SearchQuestion};
-use vivace_querier::with_sort_keys;
+
 use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 
 use super::search::traces;
@@ -64,8 +64,8 @@ impl Inner {
         caller: &Caller,
         window: RangeInclusive<u64>,
     ) -> Result<Vec<TraceId>, TraceSourceError> {
-        let held = self.view(caller, &window, |_| true, RequiredCoverage::LiveData);
-        let held = held.await?;
+        let query_view = self.view(caller, &window, |_| true, RequiredCoverage::LiveData);
+        let query_view = query_view.await?;
         let question = SearchQuestion {
             query: "{}".into(),
             window,
@@ -76,9 +76,9 @@ impl Inner {
                 from: None,
             },
         };
-        let job = self.job(caller, Question::Search(with_sort_keys(&question)));
+        let job = self.job(caller, Question::Search(question));
         let mut stage = self
-            .jobs(job, held, self.search.target_bytes, traces)
+            .jobs(job, query_view, self.search.target_bytes, traces)
             .await?
             .stage;
         let mut newest: Vec<(Reverse<u64>, TraceId)> = Vec::new();

@@ -37,9 +37,9 @@ impl Inner {
             return Ok(no_jobs());
         }
         let read = start.saturating_sub(TRACE_REACH)..=end.saturating_add(TRACE_REACH);
-        let held = self.view(caller, &read, is_written_once, self.metrics.need(end));
-        let held = held.await?;
-        self.jobs(job, held, self.metrics.target_bytes, summary)
+        let query_view = self.view(caller, &read, is_written_once, self.metrics.need(end));
+        let query_view = query_view.await?;
+        self.jobs(job, query_view, self.metrics.target_bytes, summary)
             .await
     }
 

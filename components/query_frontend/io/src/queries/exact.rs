@@ -4,18 +4,19 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use futures_util::future::try_join_all;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, Gaps, JobOutput};
-use vivace_querier::{TenantView, runs};
-use vivace_query_frontend::TraceSourceError;
+use vivace_protocol::internal::Gaps;
+use vivace_querier::TenantView;
+use vivace_query_frontend::{Phase, PhaseTimer, TraceSourceError};
 use vivace_shards::trace::Span;
 
-use super::apart::Apart;
-use super::jobs::{Cut, failed};
+use super::deferred::DeferredTraces;
+use super::jobs::{Planner, failed};
 use super::limits::ITEMS_PER_BREATH;
-use super::oversized::needs_split;
-use super::stages::{ANY_TIME, Job, Outcome, job};
+use super::stages::{ANY_TIME, Job, job};
 use super::whole::{Finished, count};
+use crate::live::LivePart;
 
 /// Jobs that join traces at once, for each worker. They hold much, and no gate makes them wait for memory.
 const JOINS_PER_WORKER: usize = 2;
@@ -28,7 +29,7 @@ pub(super) struct Join {
     pub has_live: bool,
 }
 
-impl Cut {
+impl Planner {
     /// `view`: the query's, or that with fewer blocks. `later`: what follows this, as for `Stages::run`.
     pub async fn exact(
         self: &Rc<Self>,
@@ -36,21 +37,30 @@ impl Cut {
         finished: &Finished,
         later: Option<u64>,
     ) -> Result<(), TraceSourceError> {
-        let (workers, held) = (&self.inner.workers, &self.held);
-        let (mut live, of_lists) = runs::trace_ids(&held.here).await.map_err(failed)?;
-        live.extend(workers.list(&held.coverage, &held.elsewhere).await?);
-        if view.block_traces() > self.limits.listed_view && held.has_several_places(view) {
+        let query_view = &self.view;
+        let listed = query_view
+            .live
+            .iter()
+            .filter(|_| query_view.has_several_places(view));
+        let timer = PhaseTimer::start(Phase::LiveData);
+        let lists = try_join_all(listed.map(|part| part.list(&query_view.coverage))).await?;
+        let (live, of_lists): (Vec<_>, Vec<_>) = lists.into_iter().unzip();
+        drop(timer);
+        if view.block_traces() > self.limits.listed_view && query_view.has_several_places(view) {
             return self.in_rounds(view, live, finished, later).await;
         }
         count("cached_overlap");
-        let mut gaps = Gaps::default();
+        let (mut gaps, timer) = (Gaps::default(), PhaseTimer::start(Phase::Blocks));
         let overlap = (self.inner.querier).overlap_of_readable(view, &live, &mut gaps);
         let overlap = overlap.await;
-        held.coverage.lacks(&gaps)?;
+        query_view.coverage.lacks(&gaps)?;
         let overlap = overlap.map_err(failed)?;
-        drop((live, of_lists));
+        drop((live, of_lists, timer));
         let has_splits = !overlap.traces.is_empty();
-        let (asked, apart) = (self.leaving(overlap).await?, Rc::new(Apart::default()));
+        let (asked, apart) = (
+            self.leaving(overlap).await?,
+            Rc::new(DeferredTraces::default()),
+        );
         let mut units = self.units(&asked.job, view).await?;
         units.retain(|unit| {
             has_splits
@@ -63,11 +73,19 @@ impl Cut {
             .map(|unit| self.unit_job(&asked, unit, &apart))
             .collect();
         self.stages
-            .run(jobs, if has_splits { ANY_TIME } else { later })
+            .run(jobs, self.after_units(has_splits, later))
             .await;
         self.join_all(view, &self.matching(&apart).await, later)
             .await;
         Ok(())
+    }
+
+    /// What may follow the jobs on units. A live store of release 0.2 defers traces that are not known to be split.
+    pub fn after_units(&self, has_splits: bool, later: Option<u64>) -> Option<u64> {
+        match has_splits || self.view.live.iter().any(LivePart::is_remote) {
+            true => ANY_TIME,
+            false => later,
+        }
     }
 
     pub fn is_hidden(&self, trace: &TraceId) -> bool {
@@ -76,7 +94,7 @@ impl Cut {
     }
 
     /// Takes the traces that can match and may be seen, ascending.
-    pub async fn matching(&self, apart: &Apart) -> Vec<TraceId> {
+    pub async fn matching(&self, apart: &DeferredTraces) -> Vec<TraceId> {
         let mut traces = Vec::new();
         for (number, (trace, met)) in apart.take().into_iter().enumerate() {
             if self.plan.may_match(met) && !self.is_hidden(&trace) {
@@ -108,7 +126,7 @@ impl Cut {
 
     pub async fn join(self: &Rc<Self>, mut joins: Vec<Join>, later: Option<u64>) {
         let at_once = JOINS_PER_WORKER * self.inner.workers.count().max(1);
-        let may_split = !self.held.elsewhere.is_empty();
+        let has_pages = !self.view.live.is_empty();
         joins.reverse();
         let waiting = Rc::new(RefCell::new(joins));
         loop {
@@ -117,45 +135,47 @@ impl Cut {
             if jobs.is_empty() {
                 return;
             }
-            let is_last = !may_split && waiting.borrow().is_empty();
+            let is_last = !has_pages && waiting.borrow().is_empty();
             self.stages
                 .run(jobs, if is_last { later } else { ANY_TIME })
                 .await;
         }
     }
 
-    /// If its live spans do not fit into a message or into memory, the job finds nothing, and pushes its halves onto `waiting`.
+    /// The job takes the traces whose live spans fit into it, and pushes the others onto `waiting`.
     fn join_job(self: &Rc<Self>, join: Join, waiting: &Rc<RefCell<Vec<Join>>>) -> Job {
-        let (cut, waiting) = (Rc::clone(self), Rc::clone(waiting));
+        let (planner, waiting) = (Rc::clone(self), Rc::clone(waiting));
         job(0, u64::MAX, async move || {
             Span::current().text("query.source", "traces");
-            let may_split = !cut.held.elsewhere.is_empty();
-            match cut.run_join(&join).await {
-                Err(error) if may_split && needs_split(&error, join.ids.len()) => {
-                    let halves = join.ids.chunks(join.ids.len().div_ceil(2));
-                    waiting.borrow_mut().extend(halves.rev().map(|ids| Join {
-                        ids: ids.to_vec(),
-                        view: join.view.clone(),
-                        has_live: join.has_live,
-                    }));
-                    Ok((None, Cost::default()))
+            let (
+                inner,
+                Join {
+                    ids,
+                    view,
+                    has_live,
+                },
+            ) = (&planner.inner, &join);
+            let (answer, count) = match has_live {
+                true => {
+                    inner
+                        .join_page(&planner.job, &planner.view, view, ids)
+                        .await?
                 }
-                outcome => outcome,
-            }
+                false => (
+                    inner
+                        .run_whole(&planner.job, &planner.view, view.clone(), ids)
+                        .await?,
+                    ids.len(),
+                ),
+            };
+            waiting
+                .borrow_mut()
+                .extend((count < ids.len()).then(|| Join {
+                    ids: ids[count..].to_vec(),
+                    view: view.clone(),
+                    has_live: true,
+                }));
+            Ok((Some(answer.partial.found), answer.partial.cost))
         })
-    }
-
-    async fn run_join(&self, join: &Join) -> Outcome {
-        let (inner, held) = (&self.inner, &self.held);
-        let view = match join.has_live {
-            true => inner.whole(held, &join.view, &join.ids).await?,
-            false => join.view.clone(),
-        };
-        let answer = inner.run_whole(&self.job, held, view, &join.ids);
-        let partial = answer.await?.partial;
-        if let JobOutput::Traces(found) = &partial.found {
-            self.joined_results.update(|count| count + found.len());
-        }
-        Ok((Some(partial.found), partial.cost))
     }
 }

@@ -1,34 +1,37 @@
 //! The jobs of a query: one for each unit of its view. `whole.rs` plans those of queries that must see whole traces.
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use uuid::Uuid;
 use vivace_engine::{AnswerOptions, Order};
-use vivace_messages::{LiveRun, block_error};
-use vivace_protocol::internal::{JobOutput, LiveData, Partial, QueryJob, Question, Source};
-use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView, runs};
-use vivace_query_frontend::{FrontendJobs, SharedGaps, Stage, TraceSourceError};
+use vivace_messages::block_error;
+use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source};
+use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView};
+use vivace_query_frontend::{
+    FrontendJobs, Phase, PhaseTimer, QueryStats, SharedGaps, Stage, TraceSourceError,
+};
 use vivace_redaction::RunningRedaction;
 use vivace_shards::trace::Span;
 
-use super::apart::Apart;
+use super::deferred::DeferredTraces;
 use super::limits::{ITEMS_PER_BREATH, SET_BYTES, WholeTraceLimits};
+use super::search::{of_sort_key, with_sort_keys};
 use super::source::Inner;
 use super::stages::{Job, Stages, job};
-use super::view::Held;
+use super::view::QueryView;
+use crate::live::LiveUnit;
 use crate::traces::hidden;
 
 /// Takes what a query asked for out of a partial result.
 pub(super) type Take<T> = fn(JobOutput) -> Option<T>;
 
-/// A query over a view.
-pub(super) struct Cut {
+/// Plans the jobs of a query over a view.
+pub(super) struct Planner {
     pub inner: Rc<Inner>,
     /// Until the last job has ended, what the view has must stay.
-    pub held: Rc<Held>,
+    pub view: Rc<QueryView>,
     /// It leaves no trace out.
     pub job: Arc<QueryJob>,
     pub plan: Rc<QueryPlan>,
@@ -38,17 +41,15 @@ pub(super) struct Cut {
     pub hidden: Option<Arc<RunningRedaction>>,
     pub limits: WholeTraceLimits,
     pub stages: Stages,
-    /// The traces that a search has found by joining them.
-    pub joined_results: Cell<usize>,
 }
 
 /// A query as some of its jobs get it, and the memory of the traces that they leave out.
-pub(super) struct Asked {
+pub(super) struct DeferringJob {
     pub job: Arc<QueryJob>,
     _memory: FoundMemory,
 }
 
-impl Asked {
+impl DeferringJob {
     pub fn new(job: &Arc<QueryJob>, apart: Overlap) -> Rc<Self> {
         let job = match apart.traces.is_empty() {
             true => Arc::clone(job),
@@ -70,11 +71,9 @@ pub(super) struct Unit {
 }
 
 pub(super) enum Place {
-    Here(Source),
-    /// Live data of this process.
-    Live(Arc<[LiveRun]>),
-    /// Live data of another process.
-    Elsewhere(LiveData),
+    Stored(Source),
+    /// With the position of its part in the view.
+    Live(usize, LiveUnit),
 }
 
 /// A block, a part, and the number of parts.
@@ -83,7 +82,7 @@ pub(super) type BlockPart = (Uuid, u32, u32);
 impl Unit {
     pub fn block_part(&self) -> Option<BlockPart> {
         match &self.place {
-            Place::Here(Source::Block { meta, part, parts }) => {
+            Place::Stored(Source::Block { meta, part, parts }) => {
                 Some((meta.block_id, *part, *parts))
             }
             _ => None,
@@ -92,11 +91,11 @@ impl Unit {
 }
 
 /// For `map_err`.
-pub(super) fn failed(error: Error) -> TraceSourceError {
+pub fn failed(error: Error) -> TraceSourceError {
     block_error(&error)
 }
 
-impl Cut {
+impl Planner {
     /// The units of a view, newest first.
     pub async fn units(
         &self,
@@ -106,27 +105,32 @@ impl Cut {
         let Inner {
             workers, querier, ..
         } = &*self.inner;
-        let here = querier.units(job, view, self.target, workers.count());
-        let mut here = here.await.map_err(failed)?;
-        let until = starts_until(job, &*self.inner.plan(job)?);
-        here.retain(|unit| unit.oldest <= until);
-        let elsewhere = self.held.elsewhere.iter().map(|live| Unit {
-            place: Place::Elsewhere(live.clone()),
-            bytes: 0,
-            newest: u64::MAX,
-        });
-        let live = runs::units(&self.held.here, workers.count()).into_iter();
-        let live = live.map(|(runs, bytes)| Unit {
-            place: Place::Live(runs),
-            bytes,
-            newest: u64::MAX,
-        });
-        let here = here.into_iter().map(|unit| Unit {
-            place: Place::Here(unit.source),
+        let (plan, timer) = (self.inner.plan(job)?, PhaseTimer::start(Phase::Blocks));
+        let stored = querier.units(job, view, self.target, workers.count());
+        let mut stored = stored.await.map_err(failed)?;
+        drop(timer);
+        let until = starts_until(job, &plan);
+        stored.retain(|unit| unit.oldest <= until);
+        let share = workers.count() / self.view.live.len().max(1);
+        let live = self
+            .view
+            .live
+            .iter()
+            .enumerate()
+            .flat_map(|(number, part)| {
+                let units = part.units(share, plan.needs_whole_traces()).into_iter();
+                units.map(move |unit| Unit {
+                    bytes: unit.bytes,
+                    newest: u64::MAX,
+                    place: Place::Live(number, unit),
+                })
+            });
+        let stored = stored.into_iter().map(|unit| Unit {
+            place: Place::Stored(unit.source),
             bytes: unit.bytes,
             newest: unit.newest,
         });
-        Ok(elsewhere.chain(live).chain(here).collect())
+        Ok(live.chain(stored).collect())
     }
 
     /// Runs a job on a unit. From here on the front end charges what it has found.
@@ -134,29 +138,35 @@ impl Cut {
         let span = Span::current();
         match &unit.place {
             _ if !span.is_recording() => {}
-            Place::Here(Source::Block { meta, .. } | Source::Slice { meta, .. }) => {
+            Place::Stored(Source::Block { meta, .. } | Source::Slice { meta, .. }) => {
                 span.text("query.source", &meta.block_id.to_string());
             }
             _ => span.text("query.source", "live"),
         }
-        let Inner {
-            workers, querier, ..
-        } = &*self.inner;
-        let answer: Option<JobAnswer> = match &unit.place {
-            Place::Here(source) => match self.inner.run_unit(job, source.clone()).await {
-                Ok(answer) => Some(answer),
-                Err(error) => self.held.skip_damaged(error).map(|()| None)?,
-            },
-            Place::Live(runs) => Some(self.inner.run_live(job, runs).await?),
-            Place::Elsewhere(live) => {
-                let answer = workers.run_live(querier, job, &self.held.coverage, live);
-                answer.await?
+        let answer = match &unit.place {
+            Place::Stored(source) => {
+                match self.inner.run_unit(job, with_sort_keys(job, source)).await {
+                    Ok(answer) => Some(answer),
+                    Err(error) => self.view.skip_damaged(error).map(|()| None)?,
+                }
+            }
+            Place::Live(_, live) => {
+                let place = (&live.part, &self.view.coverage);
+                self.inner.run_live(job, place, live.traces.clone()).await?
             }
         };
-        match answer {
-            Some(answer) => Ok(answer.partial),
-            None => self.nothing(job).await,
+        let Some(JobAnswer { mut partial, .. }) = answer else {
+            return self.nothing(job).await;
+        };
+        if let (JobOutput::SortKeys(keys), Some((block, ..))) = (&partial.found, unit.block_part())
+        {
+            partial.found = JobOutput::Traces(
+                keys.iter()
+                    .map(|key| of_sort_key(job, key, block))
+                    .collect(),
+            );
         }
+        Ok(partial)
     }
 
     /// The result of a job whose data the query goes on without. It is made here, so no cache ever has it.
@@ -166,17 +176,22 @@ impl Cut {
     }
 
     /// The job of a unit. `apart` gets the parts of the traces that it leaves out.
-    pub fn unit_job(self: &Rc<Self>, asked: &Rc<Asked>, unit: Unit, apart: &Rc<Apart>) -> Job {
-        let (cut, asked, apart) = (Rc::clone(self), Rc::clone(asked), Rc::clone(apart));
+    pub fn unit_job(
+        self: &Rc<Self>,
+        asked: &Rc<DeferringJob>,
+        unit: Unit,
+        apart: &Rc<DeferredTraces>,
+    ) -> Job {
+        let (planner, asked, apart) = (Rc::clone(self), Rc::clone(asked), Rc::clone(apart));
         job(unit.bytes, unit.newest, async move || {
-            let partial = cut.run(&asked.job, &unit).await?;
+            let partial = planner.run(&asked.job, &unit).await?;
             apart.add(partial.apart).map_err(failed)?;
             Ok((Some(partial.found), partial.cost))
         })
     }
 
     /// The query for jobs that leave out these traces, and those that are being redacted.
-    pub async fn leaving(&self, mut apart: Overlap) -> Result<Rc<Asked>, TraceSourceError> {
+    pub async fn leaving(&self, mut apart: Overlap) -> Result<Rc<DeferringJob>, TraceSourceError> {
         if let Some(hidden) = &self.hidden {
             let grown = apart.memory.grows(hidden.traces.len() * SET_BYTES);
             grown.map_err(failed)?;
@@ -188,13 +203,14 @@ impl Cut {
                 }
             }
         }
-        Ok(Asked::new(&self.job, apart))
+        Ok(DeferringJob::new(&self.job, apart))
     }
 
     /// Plans a query for which each span counts on its own.
     async fn by_spans(self: Rc<Self>) -> Result<(), TraceSourceError> {
+        QueryStats::current().add_strategy("spans");
         let (asked, apart) = (self.leaving(Overlap::default()).await?, Rc::default());
-        let units = self.units(&asked.job, &self.held.view).await?.into_iter();
+        let units = self.units(&asked.job, &self.view.stored).await?.into_iter();
         let jobs = units.map(|unit| self.unit_job(&asked, unit, &apart));
         self.stages.run(jobs.collect(), None).await;
         Ok(())
@@ -225,28 +241,31 @@ impl Inner {
     pub(super) async fn jobs<T: 'static>(
         self: &Rc<Self>,
         job: Arc<QueryJob>,
-        held: Rc<Held>,
+        query_view: Rc<QueryView>,
         target: u64,
         take: Take<T>,
     ) -> Result<FrontendJobs<T>, TraceSourceError> {
-        let (blocks, block_bytes) = (held.view.blocks.len() as u32, held.view.block_bytes());
-        let (gaps, stages) = (held.coverage.gaps().clone(), Stages::default());
+        let (blocks, block_bytes) = (
+            query_view.stored.blocks.len() as u32,
+            query_view.stored.block_bytes(),
+        );
+        let (gaps, stages) = (query_view.coverage.gaps().clone(), Stages::default());
         let by_memory = || WholeTraceLimits::new(&self.querier, self.workers.count());
-        let hidden = hidden(&self.redactions, &job.caller.tenant)?.or_else(|| held.hidden.clone());
-        let cut = Rc::new(Cut {
+        let hidden =
+            hidden(&self.redactions, &job.caller.tenant)?.or_else(|| query_view.hidden.clone());
+        let planner = Rc::new(Planner {
             inner: Rc::clone(self),
-            held,
+            view: query_view,
             plan: self.plan(&job)?,
             hidden,
             job,
             target,
             limits: self.whole_trace_limits.get().unwrap_or_else(by_memory),
             stages: stages.clone(),
-            joined_results: Cell::new(0),
         });
-        let plan = match cut.plan.needs_whole_traces() {
-            true => cut.by_traces().boxed_local(),
-            false => cut.by_spans().boxed_local(),
+        let plan = match planner.plan.needs_whole_traces() {
+            true => planner.by_traces().boxed_local(),
+            false => planner.by_spans().boxed_local(),
         };
         Ok(FrontendJobs {
             stage: stages.next(plan, take).await?,

@@ -1,13 +1,11 @@
 //! The query frontend's way to all spans of a tenant: live data of every shard and blocks, as jobs over the shards.
 
-mod apart;
 mod bypassed;
 mod causes;
+mod deferred;
 mod exact;
 mod jobs;
 mod limits;
-mod oversized;
-mod recent;
 mod redact;
 mod results;
 mod rounds;
@@ -19,6 +17,8 @@ mod view;
 mod whole;
 mod workers;
 
+pub(crate) use jobs::failed;
 pub use limits::WholeTraceLimits;
 pub use source::ShardQueries;
-pub use workers::{Others, Workers};
+pub use workers::Workers;
+pub(crate) use workers::{BlockReaders, Shards, partial};

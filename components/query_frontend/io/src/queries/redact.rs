@@ -13,12 +13,9 @@ use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::internal::{Caller, Question, SearchQuestion, TraceSet};
 use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 
-use super::jobs::taken;
-use super::oversized::in_parts;
 use super::search::traces;
 use super::source::ShardQueries;
-use super::view::Live;
-use super::workers::Workers;
+use crate::cluster::LiveStores;
 
 /// Traces that one redaction removes: every query has to know them until it is done.
 const TRACES_MOST: usize = 1_000_000;
@@ -68,19 +65,15 @@ impl ShardQueries {
         ids.dedup();
         let question = search_question("{}", window.clone());
         let job = inner.job(caller, Question::Search(question));
-        let held = inner
+        let query_view = inner
             .view(caller, &window, |_| true, RequiredCoverage::Everything)
             .await?;
         let mut all = TraceSet::default();
         for some in ids.chunks(IDS_AT_ONCE) {
-            let find = async |ids: &[TraceId]| {
-                let view = inner.whole(&held, &held.view, ids).await?;
-                let answer = inner.run_whole(&job, &held, view, ids).await?;
-                let stored = taken(answer.partial.found, traces)?;
-                all.extend(stored.into_iter().map(|trace| trace.trace_id));
-                Ok(())
-            };
-            in_parts(some, find).await?;
+            let stored = inner
+                .join_results(&job, &query_view, &query_view.stored, some)
+                .await?;
+            all.extend(stored.into_iter().map(|trace| trace.trace_id));
             let missing = some.iter().filter(|id| !all.contains(*id));
             let missing: Vec<String> = missing
                 .map(|id| format!("trace:id = \"{:032x}\"", u128::from_be_bytes(id.0)))
@@ -127,22 +120,24 @@ impl ShardQueries {
         let caller = &Caller::unrestricted(tenant);
         let places = self.inner.places(caller, RequiredCoverage::Everything);
         match places.await {
-            Ok((_, Live::Here(_), _)) => {
+            Ok((_, live, _)) if self.inner.workers.live.stores().is_some() => !live.is_empty(),
+            Ok(_) => {
                 let ids: Vec<[u8; 16]> = traces.iter().map(|id| id.0).collect();
                 let found = self.existing(caller, &ids).await;
                 !found.is_ok_and(|found| found.is_empty())
             }
-            Ok((_, Live::Elsewhere(live), _)) => !live.is_empty(),
             Err(_) => true,
         }
     }
 
     /// Whether a live store may have records of a Kafka partition.
     pub fn has_live_store(&self, partition: u32) -> bool {
-        let Workers::Others(others) = &self.inner.workers else {
-            return true;
-        };
-        let in_use = others.live_stores.partitions_in_use();
+        let in_use = self
+            .inner
+            .workers
+            .live
+            .stores()
+            .and_then(LiveStores::partitions_in_use);
         in_use.is_none_or(|all| all.contains(&partition))
     }
 
@@ -172,11 +167,11 @@ impl ShardQueries {
         // Spans move from samplers to live data, so samplers are asked first.
         all.extend(self.in_samplers(caller, &question).await?);
         let job = inner.job(caller, Question::Search(question));
-        let held = inner
+        let query_view = inner
             .view(caller, &window, |_| true, RequiredCoverage::Everything)
             .await?;
         let target = inner.search.target_bytes;
-        let mut stage = inner.jobs(job, held, target, traces).await?.stage;
+        let mut stage = inner.jobs(job, query_view, target, traces).await?.stage;
         loop {
             let found = stream::iter(stage.jobs).map(|job| (job.run)());
             let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());

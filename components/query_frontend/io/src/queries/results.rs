@@ -14,8 +14,7 @@ use vivace_query_frontend::TraceSourceError;
 use super::source::Inner;
 use super::workers::partial;
 
-/// In a second.
-const NANOS: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 impl Inner {
     /// Runs a job on a unit of a view, or finds what it has found before.
@@ -48,7 +47,7 @@ impl Inner {
         source: &Source,
     ) -> Option<(&Caches, Arc<QueryJob>, String)> {
         let caches = self.caches.as_ref()?;
-        let Source::Block { meta, .. } = source else {
+        let (Source::Block { meta, .. } | Source::SortKeys { meta, .. }) = source else {
             return None;
         };
         // What it leaves to others changes with all other blocks, live data and redactions.
@@ -92,5 +91,5 @@ fn range_of(meta: &BlockMeta) -> RangeInclusive<u64> {
     let seconds = |value: i64| u64::try_from(value).unwrap_or(0);
     let start = seconds(meta.start_time.timestamp());
     let end = seconds(meta.end_time.timestamp()).saturating_add(1);
-    start.saturating_mul(NANOS)..=end.saturating_mul(NANOS)
+    start.saturating_mul(NANOS_PER_SECOND)..=end.saturating_mul(NANOS_PER_SECOND)
 }

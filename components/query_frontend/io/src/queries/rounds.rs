@@ -19,9 +19,9 @@ use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
 use vivace_shards::trace::Span;
 
-use super::apart::{Apart, TraceMap};
+use super::deferred::{DeferredTraces, TraceMap};
 use super::exact::Join;
-use super::jobs::{Asked, Cut, Place, Unit, failed, taken};
+use super::jobs::{DeferringJob, Place, Planner, Unit, failed, taken};
 use super::limits::{ITEMS_PER_BREATH, SET_BYTES};
 use super::stages::{ANY_TIME, Job, job};
 use super::whole::{Finished, count};
@@ -55,7 +55,7 @@ struct LiveTraces {
     split: Overlap,
     /// The blocks that have any of them, and what their parts there have met.
     blocks: HashSet<Uuid>,
-    apart: Rc<Apart>,
+    apart: Rc<DeferredTraces>,
 }
 
 impl LiveTraces {
@@ -64,17 +64,17 @@ impl LiveTraces {
     }
 }
 
-impl Cut {
-    /// `elsewhere`: the traces of other processes' live data.
+impl Planner {
+    /// `lists`: the traces of each part of the live data.
     pub async fn in_rounds(
         self: &Rc<Self>,
         view: &TenantView,
-        elsewhere: Vec<Vec<TraceId>>,
+        lists: Vec<Vec<TraceId>>,
         finished: &Finished,
         later: Option<u64>,
     ) -> Result<(), TraceSourceError> {
         count("id_ranges");
-        let mut live = self.live_traces(view, elsewhere).await?;
+        let mut live = self.live_traces(view, lists).await?;
         let ranges = view.block_traces().div_ceil(self.limits.range_traces) as usize;
         let ranges = (self.inner.querier).id_ranges(view, ranges.max(self.limits.ranges));
         let mut pending = VecDeque::from(ranges.await);
@@ -88,14 +88,20 @@ impl Cut {
             let by_block = self.asked_by_block(&round, &mut live).await?;
             let is_all = is_first && is_last;
             let has_splits = !by_block.is_empty() || !live.split.traces.is_empty();
-            let (plain, apart) = (Asked::new(&self.job, Overlap::default()), Rc::default());
+            let (plain, apart) = (
+                DeferringJob::new(&self.job, Overlap::default()),
+                Rc::default(),
+            );
             let of_live = match is_last {
-                true => Some(Asked::new(&self.job, std::mem::take(&mut live.split))),
+                true => Some(DeferringJob::new(
+                    &self.job,
+                    std::mem::take(&mut live.split),
+                )),
                 false => None,
             };
             let ranges: Arc<[IdRange]> = round.ranges.as_slice().into();
             let mut readable = view.clone();
-            self.held.remove_skipped(&mut readable);
+            self.view.remove_skipped(&mut readable);
             let any = by_block.values().next().unwrap_or(&plain);
             let units = self.units(&any.job, &readable).await?.into_iter();
             let jobs = units.filter_map(|unit| {
@@ -113,11 +119,7 @@ impl Cut {
                 Some(self.unit_job(asked.unwrap_or(&plain), unit, &apart))
             });
             let jobs: Vec<Job> = jobs.collect();
-            let after = if is_last && !has_splits {
-                later
-            } else {
-                ANY_TIME
-            };
+            let after = self.after_units(has_splits || !is_last, later);
             self.stages.run(jobs, after).await;
             drop(by_block);
             let joins = self.joins(view, &round, &apart, &live).await?;
@@ -166,11 +168,11 @@ impl Cut {
         let most = u32::try_from(self.limits.round_parts / count).unwrap_or(u32::MAX);
         let all: Rc<RefCell<Vec<Listed>>> = Rc::default();
         let jobs = pending.drain(..count).map(|range| {
-            let (cut, view) = (Rc::clone(self), view.clone());
+            let (planner, view) = (Rc::clone(self), view.clone());
             let (others, all) = (Rc::clone(others), Rc::clone(&all));
             job(0, u64::MAX, async move || {
                 Span::current().text("query.source", "trace IDs");
-                let (listed, cost) = cut.list_range(&view, &range, &others, most).await?;
+                let (listed, cost) = planner.list_range(&view, &range, &others, most).await?;
                 all.borrow_mut().push(listed);
                 Ok((None, cost))
             })
@@ -225,7 +227,7 @@ impl Cut {
         let mut view = view.clone();
         let answer = self
             .inner
-            .run_readable(&job, &self.held, &mut view, &source);
+            .run_readable(&job, &self.view, &mut view, &source);
         let answer = answer.await?;
         let splits: Splits = taken(answer.partial.found, |found| match found {
             JobOutput::Splits(splits) => Some(splits),
@@ -254,7 +256,7 @@ impl Cut {
         &self,
         round: &Round,
         live: &mut LiveTraces,
-    ) -> Result<HashMap<Uuid, Rc<Asked>>, TraceSourceError> {
+    ) -> Result<HashMap<Uuid, Rc<DeferringJob>>, TraceSourceError> {
         let mut by_block = HashMap::new();
         for (block, ids) in round.by_block.iter().filter(|(_, ids)| !ids.is_empty()) {
             let mut apart = Overlap::default();
@@ -271,7 +273,7 @@ impl Cut {
                 }
                 breathe().await;
             }
-            by_block.insert(*block, Asked::new(&self.job, apart));
+            by_block.insert(*block, DeferringJob::new(&self.job, apart));
         }
         Ok(by_block)
     }
@@ -282,7 +284,7 @@ impl Cut {
         &self,
         view: &TenantView,
         round: &Round,
-        apart: &Apart,
+        apart: &DeferredTraces,
         live: &LiveTraces,
     ) -> Result<Vec<Join>, TraceSourceError> {
         // With the number of its job.
@@ -350,8 +352,8 @@ impl Cut {
 
 /// The traces of a block's unit within some ranges.
 fn slice_of(mut unit: Unit, ranges: &Arc<[IdRange]>) -> Unit {
-    if let Place::Here(Source::Block { meta, part, parts }) = &unit.place {
-        unit.place = Place::Here(Source::Slice {
+    if let Place::Stored(Source::Block { meta, part, parts }) = &unit.place {
+        unit.place = Place::Stored(Source::Slice {
             meta: Arc::clone(meta),
             part: *part,
             parts: *parts,

@@ -4,21 +4,23 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::{try_join, try_join_all};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
-use vivace_engine::TraceResult;
-use vivace_messages::block_error;
+use vivace_engine::{Order, SortPosition, TraceResult};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, JobOutput, QueryJob, Question};
-use vivace_querier::{TenantView, block_of_sort_key, with_sort_keys};
+use vivace_protocol::internal::{Caller, JobOutput, LiveTraces, QueryJob, Question, Source};
+use vivace_querier::TenantView;
 use vivace_query_frontend::{FrontendJobs, SearchSpec, TraceSourceError};
 
-use super::jobs::{no_jobs, taken};
-use super::oversized::in_parts;
+use super::jobs::{failed, no_jobs, taken};
 use super::source::Inner;
 use super::unsampled::WholeTraces;
-use super::view::Held;
+use super::view::QueryView;
+
+/// The results of traces that were evaluated again. None: the trace does not match.
+type Completed = HashMap<TraceId, Option<TraceResult>>;
 
 /// Jobs that run at once to complete the traces of one search.
 const COMPLETING_JOBS: usize = 8;
@@ -27,6 +29,36 @@ pub(super) fn traces(found: JobOutput) -> Option<Vec<TraceResult>> {
     match found {
         JobOutput::Traces(traces) => Some(traces),
         _ => None,
+    }
+}
+
+/// A job of an ordered search finds only sort keys in a block. A restricted reader's does not, since stored times include hidden spans.
+pub(super) fn with_sort_keys(job: &QueryJob, source: &Source) -> Source {
+    match (&job.question, source.clone()) {
+        (Question::Search(search), Source::Block { meta, part, parts })
+            if search.options.is_top_k() && !job.caller.policy.is_restricted() =>
+        {
+            Source::SortKeys { meta, part, parts }
+        }
+        (_, source) => source,
+    }
+}
+
+/// A result that stands for a trace of a block until it is completed.
+pub(super) fn of_sort_key(job: &QueryJob, key: &SortPosition, block: Uuid) -> TraceResult {
+    let nanos = |order| match &job.question {
+        Question::Search(search) if search.options.order == order => key.nanos,
+        _ => 0,
+    };
+    TraceResult {
+        trace_id: key.trace,
+        root_service: Box::default(),
+        root_name: Box::default(),
+        start_unix_nano: nanos(Order::Newest),
+        duration_nano: nanos(Order::Slowest),
+        services: Vec::new(),
+        span_sets: Vec::new(),
+        sort_key_block: Some(block.into_bytes()),
     }
 }
 
@@ -45,20 +77,21 @@ impl Inner {
             let window = &spec.question.window;
             return Ok(self.unsampled_jobs(samplers, job, window, traces).await);
         }
-        let held = self.view_of(caller, spec).await?;
-        spec.remembered.set(&caller.tenant, held.clone());
-        self.jobs(job, held, self.search.target_bytes, traces).await
+        let query_view = self.view_of(caller, spec).await?;
+        spec.remembered.set(&caller.tenant, query_view.clone());
+        self.jobs(job, query_view, self.search.target_bytes, traces)
+            .await
     }
 
     fn search_job(&self, caller: &Caller, spec: &SearchSpec) -> Arc<QueryJob> {
-        self.job(caller, Question::Search(with_sort_keys(&spec.question)))
+        self.job(caller, Question::Search(spec.question.clone()))
     }
 
     async fn view_of(
         &self,
         caller: &Caller,
         spec: &SearchSpec,
-    ) -> Result<Rc<Held>, TraceSourceError> {
+    ) -> Result<Rc<QueryView>, TraceSourceError> {
         let window = &spec.question.window;
         let need = self.search.need(*window.end());
         self.view(caller, window, |_| true, need).await
@@ -77,15 +110,12 @@ impl Inner {
         }
         // The very data that the jobs saw: in a later view two parts of a trace may have become one that nobody would ask for.
         let remembered = spec.remembered.get(&caller.tenant);
-        let held = match remembered.map(|held| held.downcast::<Held>()) {
-            Some(Ok(held)) => held,
+        let query_view = match remembered.map(|query_view| query_view.downcast::<QueryView>()) {
+            Some(Ok(query_view)) => query_view,
             Some(Err(other)) if other.is::<WholeTraces>() => return Ok(found),
             _ => self.view_of(caller, spec).await?,
         };
-        let mut whole = HashMap::new();
-        let evaluate =
-            async |some: &[TraceResult]| self.evaluate_whole(&job, &held, some, &mut whole).await;
-        in_parts(&found, evaluate).await?;
+        let mut whole = self.evaluate_whole(&job, &query_view, &found).await?;
         // What was found of a trace in one place gives way to the whole, or to nothing if the whole does not match.
         let complete = |one: TraceResult| match whole.get_mut(&one.trace_id) {
             Some(whole) => whole.take(),
@@ -94,46 +124,132 @@ impl Inner {
         Ok(found.into_iter().filter_map(complete).collect())
     }
 
-    /// Evaluates those results again that may be of a part of their trace, and adds them to `whole`. None: the trace does not match.
+    /// Evaluates those results again that are sort keys, or may be of a part of their trace.
     async fn evaluate_whole(
         &self,
         job: &Arc<QueryJob>,
-        held: &Held,
+        query_view: &QueryView,
         found: &[TraceResult],
-        whole: &mut HashMap<TraceId, Option<TraceResult>>,
-    ) -> Result<(), TraceSourceError> {
-        // Then each trace was evaluated whole already.
-        let are_whole = self.plan(job)?.needs_whole_traces() && !held.has_parts.get();
-        let (mut view, mut several) = (None, BTreeSet::new());
-        if !are_whole && held.has_several_places(&held.view) {
+    ) -> Result<Completed, TraceSourceError> {
+        let are_whole = self.plan(job)?.needs_whole_traces() && !query_view.has_parts.get();
+        let (mut whole, mut several, mut blocks) =
+            (Completed::new(), BTreeSet::new(), query_view.stored.clone());
+        if !are_whole
+            && (!query_view.live.is_empty() || query_view.has_several_places(&query_view.stored))
+        {
             let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
             ids.sort_unstable();
             ids.dedup();
-            let all = self.whole(held, &held.view, &ids).await?;
-            let places = self.querier.in_several_places(&all, &ids).await;
-            let (ids, places) = places.map_err(|error| block_error(&error))?;
-            several.extend(ids);
-            view = Some(places);
-        }
-        let mut jobs = in_their_blocks(&held.view, found, &mut several);
-        if !several.is_empty() {
-            let ids: Vec<TraceId> = several.into_iter().collect();
-            let view = match view {
-                Some(view) => view,
-                None => self.whole(held, &held.view, &ids).await?,
+            query_view.remove_skipped(&mut blocks);
+            let in_blocks = async {
+                self.querier
+                    .count_blocks(&blocks, &ids)
+                    .await
+                    .map_err(failed)
             };
-            jobs.push((view, ids));
+            let in_live = (0..query_view.live.len())
+                .map(|part| self.evaluate_live(job, query_view, part, &ids));
+            let ((mut places, holders), in_live) =
+                try_join(in_blocks, try_join_all(in_live)).await?;
+            for (present, completed) in in_live {
+                present
+                    .iter()
+                    .flat_map(|id| ids.binary_search(id))
+                    .for_each(|at| places[at] += 1);
+                whole.extend(completed);
+            }
+            several.extend(
+                ids.into_iter()
+                    .zip(places)
+                    .filter(|(_, places)| *places > 1)
+                    .map(|(id, _)| id),
+            );
+            blocks = holders;
         }
-        let asked = jobs.iter().flat_map(|(_, ids)| ids);
-        whole.extend(asked.map(|id| (*id, None)));
-        let mut answers = stream::iter(jobs)
-            .map(|(view, ids)| async move { self.run_whole(job, held, view, &ids).await })
-            .buffer_unordered(COMPLETING_JOBS);
-        while let Some(answer) = answers.try_next().await? {
-            let traces = taken(answer.partial.found, traces)?.into_iter();
-            whole.extend(traces.map(|one| (one.trace_id, Some(one))));
+        let jobs = in_their_blocks(&query_view.stored, found, &mut several);
+        let several = Vec::from_iter(several);
+        whole.extend(
+            jobs.iter()
+                .flat_map(|(_, ids)| ids)
+                .chain(&several)
+                .map(|id| (*id, None)),
+        );
+        let of_blocks = stream::iter(jobs).map(async |(view, ids): (TenantView, Vec<TraceId>)| {
+            taken(
+                self.run_whole(job, query_view, view, &ids)
+                    .await?
+                    .partial
+                    .found,
+                traces,
+            )
+        });
+        let of_blocks = of_blocks.buffer_unordered(COMPLETING_JOBS).try_concat();
+        let (of_blocks, joined) = try_join(
+            of_blocks,
+            self.join_results(job, query_view, &blocks, &several),
+        )
+        .await?;
+        whole.extend(
+            of_blocks
+                .into_iter()
+                .chain(joined)
+                .map(|one| (one.trace_id, Some(one))),
+        );
+        Ok(whole)
+    }
+
+    /// Has some traces evaluated whole in one part of the live data. Returns those that it has, and their results. A trace that has to
+    /// travel whatever the other places have is named twice.
+    async fn evaluate_live(
+        &self,
+        job: &Arc<QueryJob>,
+        query_view: &QueryView,
+        part: usize,
+        ids: &[TraceId],
+    ) -> Result<(Vec<TraceId>, Completed), TraceSourceError> {
+        let is_done = |id: &TraceId| query_view.live_hits.borrow().get(id) == Some(&part);
+        let (mut present, asked): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_done);
+        let mut completed = Completed::new();
+        if asked.is_empty() {
+            return Ok((present, completed));
         }
-        Ok(())
+        let named = Some(LiveTraces::Named(asked.as_slice().into()));
+        match self
+            .run_live(job, (&query_view.live[part], &query_view.coverage), named)
+            .await
+        {
+            Ok(Some(answer)) => {
+                let own = answer.partial.apart.iter().map(|part| part.trace);
+                present.extend(own.clone());
+                completed.extend(own.map(|id| (id, None)));
+                let results = taken(answer.partial.found, traces)?.into_iter();
+                completed.extend(results.map(|one| (one.trace_id, Some(one))));
+            }
+            Ok(None) => {}
+            // A part may fail where the whole does not. If the failure is real, the join meets it again.
+            Err(TraceSourceError::Failed(_) | TraceSourceError::Unsupported(_)) => {
+                present.extend(asked.repeat(2))
+            }
+            Err(error) => return Err(error),
+        }
+        Ok((present, completed))
+    }
+
+    /// The results of some traces, these ascending, with their spans in live data and in some blocks.
+    pub(super) async fn join_results(
+        &self,
+        job: &Arc<QueryJob>,
+        query_view: &QueryView,
+        blocks: &TenantView,
+        mut ids: &[TraceId],
+    ) -> Result<Vec<TraceResult>, TraceSourceError> {
+        let mut results = Vec::new();
+        while !ids.is_empty() {
+            let (answer, count) = self.join_page(job, query_view, blocks, ids).await?;
+            results.extend(taken(answer.partial.found, traces)?);
+            ids = &ids[count..];
+        }
+        Ok(results)
     }
 }
 
@@ -146,14 +262,14 @@ fn in_their_blocks(
 ) -> Vec<(TenantView, Vec<TraceId>)> {
     let mut by_block: BTreeMap<Uuid, Vec<TraceId>> = BTreeMap::new();
     for one in found {
-        let Some(block) = block_of_sort_key(one) else {
-            continue;
-        };
-        let is_merged = one.services.len() > 1 || !one.span_sets.is_empty();
-        if is_merged || several.contains(&one.trace_id) {
-            several.insert(one.trace_id);
-        } else {
-            by_block.entry(block).or_default().push(one.trace_id);
+        if let Some(block) = one
+            .sort_key_block
+            .filter(|_| !several.contains(&one.trace_id))
+        {
+            by_block
+                .entry(Uuid::from_bytes(block))
+                .or_default()
+                .push(one.trace_id);
         }
     }
     let own_view = |meta: &Arc<BlockMeta>| {

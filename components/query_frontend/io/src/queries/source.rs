@@ -10,19 +10,19 @@ use vivace_block::BlockMeta;
 use vivace_cache::{Caches, Role};
 use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
-use vivace_messages::{LiveRun, Message, ask_error, block_error, http_status};
+use vivace_messages::{block_error, http_status};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    Caller, CausesQuestion, JobOutput, MetricsQuestion, QueryJob, Question, Source, TagsQuestion,
-    TraceSet,
+    Caller, CausesQuestion, JobOutput, LiveTraces, MetricsQuestion, QueryJob, Question, Source,
+    TagsQuestion, TraceSet,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
     JobAnswer, Querier, QueryOperation, QueryPlan, RequestMetrics, matching_spans,
 };
 use vivace_query_frontend::{
-    FrontendJobs, LivePolicy, QuerySource, RequiredCoverage, SearchSpec, TraceOrigin,
-    TraceSourceError,
+    Coverage, FrontendJobs, LivePolicy, Phase, PhaseTimer, QuerySource, RequiredCoverage,
+    SearchSpec, TraceOrigin, TraceSourceError,
 };
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_redaction::Redactions;
@@ -32,6 +32,7 @@ use vivace_traceql::Query;
 use super::jobs::no_jobs;
 use super::limits::WholeTraceLimits;
 use super::workers::Workers;
+use crate::live::LivePart;
 use crate::timeout::JobTimeout;
 use crate::{FrontendDeps, Samplers};
 
@@ -158,37 +159,48 @@ impl Inner {
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let timeout = match source {
+        let (timeout, phase) = match source {
             // These jobs grow with the query, not up to `target_bytes_per_job`.
-            Source::Traces { .. } | Source::Ids { .. } => JobTimeout::default(),
-            _ => self.timeout,
+            Source::Traces { .. } => (JobTimeout::default(), Phase::Joins),
+            Source::Ids { .. } => (JobTimeout::default(), Phase::Blocks),
+            _ => (self.timeout, Phase::Blocks),
         };
+        let timer = PhaseTimer::start(phase);
         let answer = self.workers.run(&self.querier, job, source);
-        self.measured(job, timeout.bound(answer)).await
+        let answer = self.measured(job, timeout.bound(answer)).await?;
+        timer.add_bytes(answer.partial.cost.inspected_bytes);
+        Ok(answer)
     }
 
-    /// The same for live data of this process.
+    /// The same for live data. None: the query goes on without it.
     pub(super) async fn run_live(
         &self,
         job: &Arc<QueryJob>,
-        runs: &Arc<[LiveRun]>,
-    ) -> Result<JobAnswer, TraceSourceError> {
-        let Workers::Shards { shards, next } = &self.workers else {
-            let why = "internal error: all live data is in other processes";
-            return Err(TraceSourceError::Failed(why.into()));
+        (part, coverage): (&LivePart, &Coverage),
+        traces: Option<LiveTraces>,
+    ) -> Result<Option<JobAnswer>, TraceSourceError> {
+        let timer = PhaseTimer::start(Phase::LiveData);
+        let answer = part.run((&self.querier, coverage), job, traces);
+        let answer = if part.is_remote() {
+            // Live stores count their requests, and a slow one is hedged.
+            answer.await?
+        } else {
+            let counted = self
+                .requests
+                .as_ref()
+                .map(|requests| requests.begin(QueryOperation::of(job)));
+            let answer = self.timeout.bound(answer).await;
+            counted
+                .into_iter()
+                .for_each(|counted| counted.end(http_status(&answer)));
+            answer?
         };
-        let shard = next.get() % shards.count();
-        next.set(shard + 1);
-        let answer = async {
-            let answer = shards.ask(shard, |reply| Message::QueryLive {
-                job: Arc::clone(job),
-                runs: Arc::clone(runs),
-                reply,
-            });
-            let answer = answer.await.map_err(ask_error)?;
-            answer.map_err(|error| block_error(&error))
-        };
-        self.measured(job, self.timeout.bound(answer)).await
+        timer.add_bytes(
+            answer
+                .as_ref()
+                .map_or(0, |answer| answer.partial.cost.inspected_bytes),
+        );
+        Ok(answer)
     }
 
     async fn measured(
@@ -228,12 +240,12 @@ impl Inner {
             return Ok(self.unsampled_jobs(samplers, job, &window, partials).await);
         }
         let need = self.metrics.need(end);
-        let held = self
+        let query_view = self
             .view(caller, &(start..=end), is_written_once, need)
             .await?;
         let hinted = plan.metrics().and_then(MetricsPlan::job_bytes);
         let target = hinted.unwrap_or(self.metrics.target_bytes);
-        self.jobs(job, held, target, partials).await
+        self.jobs(job, query_view, target, partials).await
     }
 
     async fn tags(
@@ -253,8 +265,9 @@ impl Inner {
             return Ok(self.unsampled_jobs(samplers, job, &window, tags).await);
         }
         let need = self.search.need(*window.end());
-        let held = self.view(caller, &window, |_| true, need).await?;
-        self.jobs(job, held, self.search.target_bytes, tags).await
+        let query_view = self.view(caller, &window, |_| true, need).await?;
+        self.jobs(job, query_view, self.search.target_bytes, tags)
+            .await
     }
 }
 

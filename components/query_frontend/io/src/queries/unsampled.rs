@@ -11,7 +11,9 @@ use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
 use vivace_messages::block_error;
 use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
-use vivace_query_frontend::{FrontendJob, FrontendJobs, SharedGaps, Stage, TraceSourceError};
+use vivace_query_frontend::{
+    FrontendJob, FrontendJobs, Phase, PhaseTimer, QueryStats, SharedGaps, Stage, TraceSourceError,
+};
 use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
 use vivace_traceql::parse;
@@ -21,8 +23,7 @@ use super::source::Inner;
 use super::workers::partial;
 use crate::samplers::{RecentRange, Samplers};
 
-/// In a second.
-const NANOS: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// Remembered of a search whose jobs return whole traces.
 pub(super) struct WholeTraces;
@@ -43,6 +44,8 @@ struct Unsampled<T> {
 impl<T> Unsampled<T> {
     async fn run(&self, range: &RecentRange) -> Result<(T, Cost), TraceSourceError> {
         Span::current().text("query.source", "recent");
+        QueryStats::current().add_strategy("unsampled");
+        let timer = PhaseTimer::start(Phase::LiveData);
         let (querier, mut found) = (&self.inner.querier, None);
         if !self.unavailable.borrow().contains(&range.partition) {
             let answer = self.samplers.run(&self.job, range).await?;
@@ -61,11 +64,14 @@ impl<T> Unsampled<T> {
                 nothing.map_err(|error| block_error(&error))?
             }
         };
+        timer.add_bytes(answer.partial.cost.inspected_bytes);
         Ok((taken(answer.partial.found, self.take)?, answer.partial.cost))
     }
 
     fn note_expired(&self, since: u64) {
-        let seconds = since.max(self.inner.recent_since()).div_ceil(NANOS);
+        let seconds = since
+            .max(self.inner.recent_since())
+            .div_ceil(NANOS_PER_SECOND);
         let time = DateTime::from_timestamp(seconds as i64, 0).unwrap_or_default();
         let cause = format!(
             "with(unsampled=true) covers the spans received since {}; see adaptive_traces.recent",
@@ -168,7 +174,10 @@ impl Inner {
         let Ok(blocks) = self.querier.countable(&caller.tenant) else {
             return true;
         };
-        let (start, since) = ((window.start() / NANOS) as i64, (since / NANOS) as i64);
+        let (start, since) = (
+            (window.start() / NANOS_PER_SECOND) as i64,
+            (since / NANOS_PER_SECOND) as i64,
+        );
         let mut blocks = blocks.live.iter();
         blocks.any(|meta| meta.start_time.timestamp() < since && meta.end_time.timestamp() >= start)
     }

@@ -1,6 +1,6 @@
 //! Where every span of a tenant is.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,21 +8,23 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Countable};
-use vivace_messages::{LiveRun, Message};
-use vivace_messages::{ask_error, block_error, lookup_error};
+use vivace_messages::block_error;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, QueryJob, Source};
-use vivace_querier::{JobAnswer, TenantView, runs};
-use vivace_query_frontend::{Coverage, RecordExtent, RequiredCoverage, TraceSourceError};
+use vivace_protocol::internal::limits::MESSAGE_BYTES;
+use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, Source};
+use vivace_querier::{JobAnswer, TenantView};
+use vivace_query_frontend::{Coverage, Phase, PhaseTimer, RequiredCoverage, TraceSourceError};
 use vivace_redaction::RunningRedaction;
 
-use super::jobs::failed;
+use super::deferred::TraceMap;
 use super::source::Inner;
-use super::workers::Workers;
+use crate::live::LivePart;
 use crate::traces::hidden;
 
-/// In a second.
-const NANOS: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+/// The live spans that travel with one job, of all partitions together. Gathering overshoots by a record, and the job has more in it.
+const GATHERED_BYTES: usize = MESSAGE_BYTES / 4;
 
 /// How often a list of blocks is taken at most, while live data is committed faster than it can be asked for.
 const LISTS_MAX: usize = 8;
@@ -32,32 +34,22 @@ const UNSETTLED: &str =
     "blocks that an earlier release started are still being written; retry shortly";
 
 /// A view. Its live data is read when a job needs it.
-pub(super) struct Held {
-    /// The blocks.
-    pub view: TenantView,
-    /// Live data of this process.
-    pub here: Vec<LiveRun>,
-    /// Live data of other processes, by partition.
-    pub elsewhere: Vec<LiveData>,
+pub(super) struct QueryView {
+    pub stored: TenantView,
+    pub live: Vec<LivePart>,
     pub coverage: Coverage,
     /// What was hidden before the blocklist was taken. If that has been released since, these blocks may still have the traces.
     pub hidden: Option<Arc<RunningRedaction>>,
     /// Jobs of a search over whole traces have judged parts, so its results have to be completed like those of a plain search.
     pub has_parts: Cell<bool>,
+    /// The results that speculative jobs have found in live data, each with the position of the part in which it was evaluated whole.
+    pub live_hits: RefCell<TraceMap<usize>>,
 }
 
-impl Held {
+impl QueryView {
     /// Whether a trace can be split in this view, or in one with fewer blocks.
     pub fn has_several_places(&self, view: &TenantView) -> bool {
-        self.live_records() + view.blocks.len() as u64 > 1 || !self.elsewhere.is_empty()
-    }
-
-    /// Those of other processes count with the records of other tenants between them.
-    pub fn live_records(&self) -> u64 {
-        let here = self.here.iter().map(|live| live.records.len() as u64);
-        let ranges = self.elsewhere.iter().flat_map(|live| &live.ranges);
-        let elsewhere = ranges.map(|range| range.to.saturating_sub(range.from));
-        here.chain(elsewhere).fold(0, u64::saturating_add)
+        self.live.len() + view.blocks.len() > 1
     }
 
     /// The query goes on without a damaged block, if it may. Any other error comes back.
@@ -84,12 +76,6 @@ impl Held {
     }
 }
 
-/// What a tenant has that is not in blocks.
-pub(super) enum Live {
-    Here(Vec<LiveRun>),
-    Elsewhere(Vec<LiveData>),
-}
-
 impl Inner {
     /// Where every span of the tenant is at this moment: in the blocks of one list, or in live data from the commits of that list on. Live data
     /// that has been let go is in blocks of a newer list: all begins anew. Blocks that don't overlap the window (Unix nanoseconds)
@@ -100,9 +86,12 @@ impl Inner {
         window: &RangeInclusive<u64>,
         wanted: fn(&BlockMeta) -> bool,
         need: RequiredCoverage,
-    ) -> Result<Rc<Held>, TraceSourceError> {
+    ) -> Result<Rc<QueryView>, TraceSourceError> {
         let tenant = &caller.tenant;
-        let (start, end) = (window.start() / NANOS, window.end() / NANOS);
+        let (start, end) = (
+            window.start() / NANOS_PER_SECOND,
+            window.end() / NANOS_PER_SECOND,
+        );
         // Spans move from samplers to live data, so samplers are asked first. A redaction has searched them itself.
         let overdue = match &self.samplers {
             Some(samplers) if need != RequiredCoverage::Everything && samplers.may_have(tenant) => {
@@ -120,68 +109,79 @@ impl Inner {
         let mut blocks = blocks.await.map_err(|error| block_error(&error))?;
         coverage.lacks(&gaps)?;
         blocks.retain(|meta| wanted(meta));
-        let (here, elsewhere) = match live {
-            Live::Here(here) => (here, Vec::new()),
-            Live::Elsewhere(elsewhere) => (Vec::new(), elsewhere),
-        };
-        Ok(Rc::new(Held {
-            view: TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end),
-            here,
-            elsewhere,
+        Ok(Rc::new(QueryView {
+            stored: TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end),
+            live,
+            live_hits: RefCell::default(),
             coverage,
             hidden,
             has_parts: Cell::new(false),
         }))
     }
 
-    /// A view for some traces, these ascending: with what live data has of them.
-    pub(super) async fn whole(
+    /// Runs a job on the first of some traces, these ascending, with their spans in live data and in some blocks. It takes as many as fit
+    /// into one job, and returns their number.
+    pub(super) async fn join_page(
         &self,
-        held: &Held,
-        view: &TenantView,
+        job: &Arc<QueryJob>,
+        query_view: &QueryView,
+        blocks: &TenantView,
         traces: &[TraceId],
-    ) -> Result<TenantView, TraceSourceError> {
-        let mut view = view.clone();
-        held.remove_skipped(&mut view);
-        if !held.elsewhere.is_empty() {
-            let gathered = self.workers.gather(&held.coverage, &held.elsewhere, traces);
-            view.live = gathered.await?.into();
-        } else if !held.here.is_empty() {
-            let gathered = runs::gather(&held.here, traces).await;
-            view.live = gathered.map_err(failed)?.into();
-        }
-        Ok(view)
+    ) -> Result<(JobAnswer, usize), TraceSourceError> {
+        let (_timer, share) = (
+            PhaseTimer::start(Phase::Joins),
+            GATHERED_BYTES / query_view.live.len().max(1),
+        );
+        let pages = query_view
+            .live
+            .iter()
+            .map(|part| part.gather(&query_view.coverage, traces, share));
+        let pages = try_join_all(pages).await?;
+        let count = pages
+            .iter()
+            .map(|page| page.1)
+            .min()
+            .unwrap_or(traces.len());
+        let view = TenantView {
+            live: pages.into_iter().flat_map(|page| page.0).collect(),
+            ..blocks.clone()
+        };
+        Ok((
+            self.run_whole(job, query_view, view, &traces[..count])
+                .await?,
+            count,
+        ))
     }
 
     /// Runs a job on whole traces.
     pub(super) async fn run_whole(
         &self,
         job: &Arc<QueryJob>,
-        held: &Held,
+        query_view: &QueryView,
         mut view: TenantView,
         traces: &[TraceId],
     ) -> Result<JobAnswer, TraceSourceError> {
         let source = |view: &TenantView| view.traces(traces.to_vec());
-        self.run_readable(job, held, &mut view, &source).await
+        self.run_readable(job, query_view, &mut view, &source).await
     }
 
     /// Runs a job on the blocks of a view, and again without each that turns out to be damaged.
     pub(super) async fn run_readable(
         &self,
         job: &Arc<QueryJob>,
-        held: &Held,
+        query_view: &QueryView,
         view: &mut TenantView,
         source: &dyn Fn(&TenantView) -> Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        held.remove_skipped(view);
+        query_view.remove_skipped(view);
         loop {
             let error = match self.run(job, source(view)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             let text = error.to_string();
-            held.skip_damaged(error)?;
-            if !held.remove_skipped(view) {
+            query_view.skip_damaged(error)?;
+            if !query_view.remove_skipped(view) {
                 return Err(TraceSourceError::Failed(text));
             }
         }
@@ -192,7 +192,7 @@ impl Inner {
         &self,
         caller: &Caller,
         need: RequiredCoverage,
-    ) -> Result<(Countable, Live, Coverage), TraceSourceError> {
+    ) -> Result<(Countable, Vec<LivePart>, Coverage), TraceSourceError> {
         let mut lists = 1;
         loop {
             let blocks = self.querier.countable(&caller.tenant);
@@ -201,38 +201,12 @@ impl Inner {
                 return Err(TraceSourceError::Unavailable(UNSETTLED.to_owned()));
             }
             let coverage = Coverage::new(caller.clone(), Arc::clone(&blocks.commits), need);
-            match self.live(&coverage).await {
+            let _timer = PhaseTimer::start(Phase::LiveData);
+            match self.workers.live.parts(&coverage).await {
                 Ok(live) => return Ok((blocks, live, coverage)),
                 Err(TraceSourceError::Outdated(_)) if lists < LISTS_MAX => lists += 1,
                 Err(error) => return Err(error),
             }
         }
-    }
-
-    /// What is not committed: what every shard has, or where others have it.
-    async fn live(&self, coverage: &Coverage) -> Result<Live, TraceSourceError> {
-        let shards = match &self.workers {
-            Workers::Shards { shards, .. } => shards,
-            Workers::Others(others) => {
-                let live = others
-                    .live_stores
-                    .live_data(coverage, RecordExtent::Uncommitted)
-                    .await?;
-                return Ok(Live::Elsewhere(live));
-            }
-        };
-        let asked = (0..shards.count()).map(|shard| {
-            let taken = shards.ask(shard, |reply| Message::Snapshot {
-                tenant: Arc::clone(&coverage.caller.tenant),
-                commits: Arc::clone(&coverage.commits),
-                reply,
-            });
-            async move {
-                let taken = taken.await.map_err(ask_error)?;
-                taken.map_err(|error| lookup_error(&error))
-            }
-        });
-        let snapshots = try_join_all(asked).await?.into_iter();
-        Ok(Live::Here(snapshots.flat_map(|one| one.runs).collect()))
     }
 }

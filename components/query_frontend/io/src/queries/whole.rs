@@ -10,12 +10,13 @@ use vivace_engine::{AnswerOptions, Order};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, JobOutput, QueryJob, Question, SearchQuestion};
 use vivace_querier::{Overlap, TenantView};
-use vivace_query_frontend::TraceSourceError;
+use vivace_query_frontend::{QueryStats, TraceSourceError};
 use vivace_shards::metrics::counter_vec;
 
-use super::jobs::{Asked, BlockPart, Cut, Unit, failed, taken};
+use super::jobs::{BlockPart, DeferringJob, Place, Planner, Unit, failed, taken};
 use super::search::traces;
 use super::stages::{ANY_TIME, Job, job};
+use crate::live::LivePart;
 
 /// A search tries this share of its units first, and the others if these have found that share of its limit.
 const FIRST_UNITS_SHARE: usize = 4;
@@ -27,7 +28,8 @@ const NEWEST_GROWTH: u64 = 8;
 /// Parts of blocks that a search has evaluated to their end, as if none of their traces were split.
 pub(super) type Finished = HashSet<BlockPart>;
 
-pub(super) fn count(strategy: &str) {
+pub(super) fn count(strategy: &'static str) {
+    QueryStats::current().add_strategy(strategy);
     let strategies = counter_vec(
         "vivace_query_frontend_whole_trace_strategies_total",
         "Strategies that queries over whole traces have started. One query may use several.",
@@ -50,9 +52,9 @@ struct Candidates {
     is_common: Cell<bool>,
 }
 
-impl Cut {
+impl Planner {
     pub async fn by_traces(self: Rc<Self>) -> Result<(), TraceSourceError> {
-        let view = &self.held.view;
+        let view = &self.view.stored;
         let options = match &self.job.question {
             Question::Search(search) => search.options,
             _ => AnswerOptions::default(),
@@ -61,27 +63,24 @@ impl Cut {
         let is_restricted = self.job.caller.policy.is_restricted();
         let is_large = view.block_traces() > self.limits.small_view;
         let mut finished = Finished::new();
-        if self.held.has_several_places(view) {
-            if let Some(limit) = options.enough().filter(|_| is_large || is_restricted) {
-                finished = self.speculate(limit, is_restricted).await?;
+        if self.view.has_several_places(view) {
+            if let Some(limit) = options.enough() {
+                finished = self.speculate(limit, is_large, is_restricted).await?;
             }
-            let is_recent = !is_large && self.held.live_records() > self.limits.small_live;
-            match options.enough() {
-                _ if is_restricted || !(is_large || is_recent) => {}
-                Some(limit) if is_recent => {
-                    if self.by_candidates(limit).await? {
+            let live_records: u64 = self
+                .view
+                .live
+                .iter()
+                .map(LivePart::records)
+                .fold(0, u64::saturating_add);
+            if !is_restricted && (is_large || live_records > self.limits.small_live) {
+                for needle in self.plan.needles(&self.job.question) {
+                    if self.by_needle(&needle).await? {
                         return Ok(());
                     }
                 }
-                _ => {
-                    for needle in self.plan.needles(&self.job.question) {
-                        if self.by_needle(&needle).await? {
-                            return Ok(());
-                        }
-                    }
-                    if is_large && options.order == Order::Newest && options.limit > 0 {
-                        self.newest_first(options).await?;
-                    }
+                if is_large && options.order == Order::Newest && options.limit > 0 {
+                    self.newest_first(options).await?;
                 }
             }
         }
@@ -89,21 +88,32 @@ impl Cut {
     }
 
     /// Evaluates units as if no trace were split. The search completes their hits, and ends the query if enough of them still match.
+    /// The blocks of a small view are left out: their split traces are cheap to find.
     async fn speculate(
         self: &Rc<Self>,
         limit: usize,
+        is_large: bool,
         tries_all: bool,
     ) -> Result<Finished, TraceSourceError> {
-        count("speculative");
-        self.held.has_parts.set(true);
+        let mut view = self.view.stored.clone();
+        if is_large || tries_all {
+            count("speculative");
+        } else if self.view.live.is_empty() {
+            return Ok(Finished::new());
+        } else {
+            count("candidates");
+            view.blocks = Arc::default();
+        }
         let asked = self.leaving(Overlap::default()).await?;
         let state = Rc::new(Speculation::default());
-        let units = self.units(&asked.job, &self.held.view).await?.into_iter();
+        let units = self.units(&asked.job, &view).await?.into_iter();
         let jobs = units.map(|unit| self.speculative_job(&asked, unit, limit, &state));
         let mut jobs: Vec<Job> = jobs.collect();
         let first = match tries_all {
             true => jobs.len(),
-            false => (jobs.len() / FIRST_UNITS_SHARE).max(self.limits.first_units),
+            false => (jobs.len() / FIRST_UNITS_SHARE)
+                .max(self.limits.first_units)
+                .max(self.view.live.len()),
         };
         let rest = jobs.split_off(first.min(jobs.len()));
         self.stages.run(jobs, ANY_TIME).await;
@@ -116,20 +126,31 @@ impl Cut {
 
     fn speculative_job(
         self: &Rc<Self>,
-        asked: &Rc<Asked>,
+        asked: &Rc<DeferringJob>,
         unit: Unit,
         limit: usize,
         state: &Rc<Speculation>,
     ) -> Job {
-        let (cut, asked, state) = (Rc::clone(self), Rc::clone(asked), Rc::clone(state));
+        let (planner, asked, state) = (Rc::clone(self), Rc::clone(asked), Rc::clone(state));
         job(unit.bytes, unit.newest, async move || {
-            let partial = match cut.run(&asked.job, &unit).await {
+            let partial = match planner.run(&asked.job, &unit).await {
                 // A part may fail where the whole does not. If the failure is real, the exact job meets it again.
                 Err(TraceSourceError::Failed(_)) => return Ok((None, Cost::default())),
                 partial => partial?,
             };
             let hits = taken(partial.found, traces)?;
             state.hits.update(|count| count + hits.len());
+            planner
+                .view
+                .has_parts
+                .update(|has_parts| has_parts || !hits.is_empty());
+            if let Place::Live(part, _) = unit.place {
+                planner
+                    .view
+                    .live_hits
+                    .borrow_mut()
+                    .extend(hits.iter().map(|hit| (hit.trace_id, part)));
+            }
             if hits.len() < limit {
                 state.finished.borrow_mut().extend(unit.block_part());
             }
@@ -139,39 +160,26 @@ impl Cut {
 
     /// Searches for the traces with a span that every match has, and evaluates them whole. False: there are too many.
     async fn by_needle(self: &Rc<Self>, needle: &str) -> Result<bool, TraceSourceError> {
-        let found = self.candidates(needle, self.limits.needle_traces).await?;
-        let Some((ids, true)) = found else {
+        let Some(ids) = self.candidates(needle).await? else {
             return Ok(false);
         };
         count("needle");
         if ids.is_empty() {
             self.stages.run(vec![self.empty_job()], None).await;
+        } else {
+            let holders = self.inner.querier.count_blocks(&self.view.stored, &ids);
+            let (_, view) = holders.await.map_err(failed)?;
+            self.join_all(&view, &ids, None).await;
         }
-        self.join_candidates(&ids, None).await?;
         Ok(true)
     }
 
-    /// Evaluates some traces whole, these ascending. `later` as for `Stages::run`.
-    pub async fn join_candidates(
-        self: &Rc<Self>,
-        ids: &[TraceId],
-        later: Option<u64>,
-    ) -> Result<(), TraceSourceError> {
-        if !ids.is_empty() {
-            let places = self.inner.querier.in_several_places(&self.held.view, ids);
-            let (_, view) = places.await.map_err(failed)?;
-            self.join_all(&view, ids, later).await;
-        }
-        Ok(())
-    }
-
-    /// Traces with a needle that may be seen, ascending, and whether these are all: the search stops when it has `most`. None: the
-    /// needle is no valid query.
-    pub async fn candidates(
+    /// The traces with a needle that may be seen, ascending. None: there are too many, or the needle is no valid query.
+    async fn candidates(
         self: &Rc<Self>,
         needle: &str,
-        most: u32,
-    ) -> Result<Option<(Vec<TraceId>, bool)>, TraceSourceError> {
+    ) -> Result<Option<Vec<TraceId>>, TraceSourceError> {
+        let most = self.limits.needle_traces;
         let question = Question::Search(SearchQuestion {
             query: needle.into(),
             // A part may lie outside the range although its trace overlaps it.
@@ -188,12 +196,12 @@ impl Cut {
             return Ok(None);
         }
         let state = Rc::new(Candidates::default());
-        let units = self.units(&search, &self.held.view).await?.into_iter();
+        let units = self.units(&search, &self.view.stored).await?.into_iter();
         let jobs = units.map(|unit| self.needle_job(&search, unit, most, &state));
         self.stages.run(jobs.collect(), ANY_TIME).await;
         let mut ids = Vec::from_iter(state.traces.take());
         ids.retain(|id| !self.is_hidden(id));
-        Ok(Some((ids, !state.is_common.get())))
+        Ok((!state.is_common.get()).then_some(ids))
     }
 
     fn needle_job(
@@ -203,12 +211,12 @@ impl Cut {
         most: u32,
         state: &Rc<Candidates>,
     ) -> Job {
-        let (cut, search, state) = (Rc::clone(self), Arc::clone(search), Rc::clone(state));
+        let (planner, search, state) = (Rc::clone(self), Arc::clone(search), Rc::clone(state));
         job(unit.bytes, unit.newest, async move || {
             if state.is_common.get() {
                 return Ok((None, Cost::default()));
             }
-            let partial = cut.run(&search, &unit).await?;
+            let partial = planner.run(&search, &unit).await?;
             let found = taken(partial.found, traces)?;
             let mut all = state.traces.borrow_mut();
             all.extend(found.iter().map(|trace| trace.trace_id));
@@ -221,11 +229,11 @@ impl Cut {
     /// Evaluates the newest blocks as if there were no others, then more of them. A trace that starts after all other blocks have ended
     /// has no span in them, so none of those is missed. The search completes what is found, and ends the query when its page is settled.
     async fn newest_first(self: &Rc<Self>, options: AnswerOptions) -> Result<(), TraceSourceError> {
-        let view = &self.held.view;
+        let view = &self.view.stored;
         let until = options.from.map_or(u64::MAX, |from| from.nanos);
         let mut least = self.limits.newest_traces;
         while let Some((newest, later)) = newest_blocks(view, least, until) {
-            if !self.held.has_parts.replace(true) {
+            if !self.view.has_parts.replace(true) {
                 count("newest_first");
             }
             self.exact(&newest, &Finished::new(), Some(later)).await?;
@@ -238,9 +246,9 @@ impl Cut {
 
     /// A job that finds nothing.
     fn empty_job(self: &Rc<Self>) -> Job {
-        let cut = Rc::clone(self);
+        let planner = Rc::clone(self);
         job(0, u64::MAX, async move || {
-            let partial = cut.nothing(&cut.job).await?;
+            let partial = planner.nothing(&planner.job).await?;
             Ok((Some(partial.found), partial.cost))
         })
     }

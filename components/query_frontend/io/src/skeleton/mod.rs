@@ -17,7 +17,7 @@ use vivace_query_frontend::{
 };
 use vivace_skeleton::{Skeleton, SpanKey};
 
-use self::survey::{Survey, is_unknown_request};
+use self::survey::SourceState;
 use crate::deferred::DeferredSources;
 use crate::traces::{Traces, hidden};
 
@@ -49,7 +49,7 @@ impl SkeletonSource for DeferredSources {
                 params: params.clone(),
                 external,
             };
-            let (built, Survey { gaps, outage, .. }) = lookup.skeleton().await?;
+            let (built, SourceState { gaps, outage, .. }) = lookup.skeleton().await?;
             for (caller, _) in &built.places {
                 lookup.check_redactions(&callers[*caller])?;
             }
@@ -66,7 +66,7 @@ impl SkeletonSource for DeferredSources {
 
 impl Lookup {
     /// A cached skeleton is used only after a survey of all sources has found the same spans, and no redaction.
-    async fn skeleton(&self) -> Result<(Arc<BuiltSkeleton>, Survey), TraceSourceError> {
+    async fn skeleton(&self) -> Result<(Arc<BuiltSkeleton>, SourceState), TraceSourceError> {
         let (querier, trace) = (&self.traces.querier, self.params.trace_id);
         let mut stale = None;
         loop {
@@ -77,7 +77,7 @@ impl Lookup {
                 Ok(cached) => cached,
                 Err(right) => {
                     querier.count_skeleton(false);
-                    let built = self.build_with_any_peers().await;
+                    let built = self.build().await;
                     match &built {
                         Ok((built, survey)) if survey.is_complete(built) => right.keep(built),
                         Err(TraceSourceError::Busy(_)) => right.make_room(),
@@ -86,22 +86,11 @@ impl Lookup {
                     return built;
                 }
             };
-            match self.confirm(&cached).await {
-                Ok(Some(survey)) => {
-                    querier.count_skeleton(true);
-                    return Ok((cached, survey));
-                }
-                Err(error) if !is_unknown_request(&error) => return Err(error),
-                _ => stale = Some(cached),
+            if let Some(survey) = self.confirm(&cached).await? {
+                querier.count_skeleton(true);
+                return Ok((cached, survey));
             }
-        }
-    }
-
-    /// Live stores of earlier releases cannot be asked for pages, but for all that they have.
-    async fn build_with_any_peers(&self) -> Result<(Arc<BuiltSkeleton>, Survey), TraceSourceError> {
-        match self.build(self.live_stores().is_some()).await {
-            Err(error) if is_unknown_request(&error) => self.build(false).await,
-            built => built,
+            stale = Some(cached);
         }
     }
 

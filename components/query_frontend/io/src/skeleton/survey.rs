@@ -9,8 +9,7 @@ use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::{BlockMeta, Countable};
 use vivace_messages::{FragmentSink, Origin, block_error};
-use vivace_model::SpanBatch;
-use vivace_protocol::internal::{BlockLookup, Caller, Gaps, LiveData, Request, wire};
+use vivace_protocol::internal::{BlockLookup, Caller, Gaps, LiveData};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{BuiltSkeleton, Collector, Place};
 use vivace_query_frontend::{
@@ -21,7 +20,6 @@ use vivace_shards::breathe;
 
 use super::Lookup;
 use crate::cluster::LiveStores;
-use crate::queries::Workers;
 
 /// Blocks whose columns are in memory at once.
 const BLOCKS_AT_ONCE: usize = 4;
@@ -30,7 +28,7 @@ const ROWS_PER_BREATH: usize = 8192;
 
 /// What the sources said.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct SourceState {
     pub gaps: Gaps,
     pub outage: Option<TraceSourceError>,
     fingerprint: u64,
@@ -41,7 +39,7 @@ pub(super) struct Survey {
     has_other_records: bool,
 }
 
-impl Survey {
+impl SourceState {
     /// Whether the skeleton that it has built may be cached.
     pub fn is_complete(&self, built: &BuiltSkeleton) -> bool {
         let mut gaps = self.gaps.clone();
@@ -70,15 +68,15 @@ enum Purpose<'p> {
 }
 
 /// Takes spans that have no offset or block to be known by, so that they are part of the fingerprint themselves.
-struct Loose<'l> {
-    survey: &'l mut Survey,
+struct FingerprintSink<'l> {
+    survey: &'l mut SourceState,
     purpose: Purpose<'l>,
     caller: usize,
     /// Of live data, samplers and the external endpoint.
     places: [Option<u16>; 3],
 }
 
-impl Loose<'_> {
+impl FingerprintSink<'_> {
     async fn add(&mut self, place: Place, fragments: &[Fragment]) -> Result<(), TraceSourceError> {
         let source = match place {
             Place::Live => 0,
@@ -107,7 +105,7 @@ impl Loose<'_> {
     }
 }
 
-impl FragmentSink for Loose<'_> {
+impl FragmentSink for FingerprintSink<'_> {
     fn take(
         &mut self,
         origin: Origin,
@@ -121,11 +119,6 @@ impl FragmentSink for Loose<'_> {
     }
 }
 
-/// Whether a live store is of a release without pages of traces.
-pub(super) fn is_unknown_request(error: &TraceSourceError) -> bool {
-    matches!(error, TraceSourceError::Failed(why) if why.contains("unknown request type"))
-}
-
 /// The partition and the end of the one range that live stores are asked for.
 fn end_of(live: &LiveData) -> (u32, u64) {
     live.ranges
@@ -134,19 +127,16 @@ fn end_of(live: &LiveData) -> (u32, u64) {
 }
 
 impl Lookup {
-    /// `by_offsets`: live stores are asked for the records behind the commits.
     pub(super) async fn build(
         &self,
-        by_offsets: bool,
-    ) -> Result<(Arc<BuiltSkeleton>, Survey), TraceSourceError> {
-        let (mut collector, mut survey) = (Collector::default(), Survey::default());
+    ) -> Result<(Arc<BuiltSkeleton>, SourceState), TraceSourceError> {
+        let (mut collector, mut survey) = (Collector::default(), SourceState::default());
         for (number, caller) in self.callers.iter().enumerate() {
             collector
                 .begin(caller)
                 .map_err(|error| block_error(&error))?;
             let purpose = Purpose::Build(&collector);
-            self.survey(number, purpose, by_offsets, &mut survey)
-                .await?;
+            self.survey(number, purpose, &mut survey).await?;
         }
         let (skeleton, memory) = collector
             .finish()
@@ -157,7 +147,7 @@ impl Lookup {
             memory,
             places: std::mem::take(&mut survey.places),
             fingerprint: survey.fingerprint,
-            logs: by_offsets.then(|| std::mem::take(&mut survey.logs)),
+            logs: std::mem::take(&mut survey.logs),
         };
         Ok((Arc::new(built), survey))
     }
@@ -166,12 +156,11 @@ impl Lookup {
     pub(super) async fn confirm(
         &self,
         cached: &BuiltSkeleton,
-    ) -> Result<Option<Survey>, TraceSourceError> {
-        let (mut survey, by_offsets) = (Survey::default(), cached.logs.is_some());
+    ) -> Result<Option<SourceState>, TraceSourceError> {
+        let mut survey = SourceState::default();
         for number in 0..self.callers.len() {
             let purpose = Purpose::Confirm(cached);
-            self.survey(number, purpose, by_offsets, &mut survey)
-                .await?;
+            self.survey(number, purpose, &mut survey).await?;
         }
         let is_same = survey.fingerprint == cached.fingerprint && !survey.has_other_records;
         Ok(is_same.then_some(survey))
@@ -182,8 +171,7 @@ impl Lookup {
         &self,
         number: usize,
         purpose: Purpose<'_>,
-        by_offsets: bool,
-        survey: &mut Survey,
+        survey: &mut SourceState,
     ) -> Result<(), TraceSourceError> {
         let (caller, mode) = (self.callers[number].before_mask(), self.params.mode);
         let is_hidden = self.is_hidden(&caller)?;
@@ -193,18 +181,19 @@ impl Lookup {
         if is_hidden {
             return Ok(());
         }
-        let mut loose = Loose {
+        let mut sink = FingerprintSink {
             survey: &mut *survey,
             purpose,
             caller: number,
             places: [None; 3],
         };
-        loose.add(Place::External, &self.external[number]).await?;
-        let mut recent = Recent::default();
+        sink.add(Place::External, &self.external[number]).await?;
+        // Live stores are asked for the records behind the commits.
+        let (mut recent, by_offsets) = (Recent::default(), self.live_stores().is_some());
         if has_recent && by_offsets {
-            recent.gaps = self.scan_samplers(&caller, &mut loose).await?;
+            recent.gaps = self.scan_samplers(&caller, &mut sink).await?;
         } else if has_recent {
-            recent = self.scan_recent(&caller, &mut loose).await?;
+            recent = self.scan_recent(&caller, &mut sink).await?;
         }
         // Live stores keep the records behind these commits for longer than the list is used.
         let blocks = self.blocks(&caller)?;
@@ -235,7 +224,7 @@ impl Lookup {
         number: usize,
         purpose: Purpose<'_>,
         blocks: &Countable,
-        survey: &mut Survey,
+        survey: &mut SourceState,
     ) -> Result<(), TraceSourceError> {
         let (querier, tenant) = (&self.traces.querier, &self.callers[number].tenant);
         let lookup = BlockLookup {
@@ -275,7 +264,7 @@ impl Lookup {
         number: usize,
         purpose: Purpose<'_>,
         coverage: &Coverage,
-        survey: &mut Survey,
+        survey: &mut SourceState,
     ) -> Result<(), TraceSourceError> {
         let Some(stores) = self.live_stores() else {
             return Ok(());
@@ -308,7 +297,7 @@ impl Lookup {
                 survey.has_other_records |= cached.places.iter().any(|(caller, place)| {
                     matches!(place, Place::Records(live, from) if *caller == number && *from < commit(live))
                 });
-                let read = cached.logs.iter().flat_map(|all| &all[number]);
+                let read = cached.logs[number].iter();
                 let ends: Vec<_> = read.map(end_of).collect();
                 let reads = logs.iter().map(async |live| {
                     let end = ends.iter().find(|end| end.0 == end_of(live).0);
@@ -324,10 +313,7 @@ impl Lookup {
     }
 
     pub(super) fn live_stores(&self) -> Option<&LiveStores> {
-        match self.traces.queries.workers() {
-            Workers::Shards { .. } => None,
-            Workers::Others(others) => Some(&others.live_stores),
-        }
+        self.traces.queries.workers().live.stores()
     }
 
     pub(super) fn blocks(&self, caller: &Caller) -> Result<Countable, TraceSourceError> {
@@ -342,25 +328,14 @@ impl Lookup {
         live: &LiveData,
         from: u64,
     ) -> Result<(Vec<Fragment>, Option<u64>), TraceSourceError> {
-        let request = Request::FindLivePage {
-            caller: coverage.caller.clone(),
-            live: live.clone(),
-            trace: self.params.trace_id,
-            from,
-        };
-        let answer = match self.live_stores() {
-            Some(stores) => stores.ask(coverage, live, &request).await?,
-            None => None,
-        };
-        let page = answer.as_ref().map(wire::decode_page).transpose();
-        let page = page.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
-        let (batches, next) = page.unwrap_or_default();
-        let own = |batch: SpanBatch| {
-            let rows = batch.view().find_trace(self.params.trace_id)?;
-            Some(Fragment { batch, rows })
-        };
-        let fragments = batches.into_iter().filter_map(own).collect();
-        Ok((fragments, next.filter(|next| *next > from)))
+        match self.live_stores() {
+            Some(stores) => {
+                stores
+                    .trace_page(coverage, live, self.params.trace_id, from)
+                    .await
+            }
+            None => Ok(Default::default()),
+        }
     }
 
     pub(super) async fn scan_samplers(

@@ -7,6 +7,7 @@ mod external;
 mod jaeger;
 mod large_lookups;
 mod limited;
+mod live_traces;
 mod non_interference;
 mod ordered;
 mod pruning;

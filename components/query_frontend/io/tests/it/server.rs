@@ -313,8 +313,7 @@ impl Gate for Store {
 }
 
 /// Of two batches each, all in memory.
-fn runs_of(batches: &[SpanBatch]) -> Vec<LiveRun> {
-    let share = SummaryShare::new(u64::MAX);
+pub fn runs_of(batches: &[SpanBatch], share: &Arc<SummaryShare>) -> Vec<LiveRun> {
     let run = |(first, batches): (u64, &[SpanBatch])| {
         let record = |(offset, batch): (u64, &SpanBatch)| RunRecord {
             offset,
@@ -322,7 +321,7 @@ fn runs_of(batches: &[SpanBatch]) -> Vec<LiveRun> {
         };
         let records = (first..).zip(batches).map(record).collect();
         LiveRun {
-            run: Run::new(0, records, Vec::new(), &share),
+            run: Run::new(0, records, Vec::new(), share),
             records: 0..batches.len(),
             resident: batches.into(),
             log: None,
@@ -357,12 +356,16 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
         Message::QueryLive {
             job,
             runs,
+            traces,
             mut reply,
         } => {
             store.jobs.set(store.jobs.get() + 1);
             let (querier, costs) = (querier.clone(), Rc::clone(&store.costs));
             let running = async move {
-                if let Some(answer) = reply.work(querier.run_live(&job, &runs)).await {
+                if let Some(answer) = reply
+                    .work(querier.run_live(&job, &runs, traces.as_ref()))
+                    .await
+                {
                     let cost = answer.as_ref().map(|answer| answer.partial.cost);
                     costs.borrow_mut()[0].add(cost.unwrap_or_default());
                     drop(reply.send(answer));
@@ -371,7 +374,7 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
             spawn(Class::Query, running).detach();
         }
         Message::Snapshot { tenant, reply, .. } => {
-            let runs = runs_of(&store.tenants[&*tenant].live);
+            let runs = runs_of(&store.tenants[&*tenant].live, &SummaryShare::new(u64::MAX));
             drop(reply.send(Ok(Snapshot { runs })));
         }
         Message::FindTrace {

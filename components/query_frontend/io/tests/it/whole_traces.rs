@@ -82,7 +82,7 @@ const QUERIES: [Query; 10] = [
         all_if(all, duration(all) < 35 * TENTH / 10)
     }),
     ("{ rootName = `root` && status = error }", |all| {
-        count(all, |it| it.status == 2)
+        count(all, |it| it.status == 2) * count(all, |it| it.parent == 0)
     }),
 ];
 
@@ -114,7 +114,8 @@ fn found(answer: &Value) -> Vec<Found> {
     let number = |value: &Value| value.as_u64().unwrap() as usize;
     let one = |trace: &Value| {
         let sets = trace["spanSets"].as_array().unwrap().iter();
-        assert_eq!(trace["rootTraceName"], "root");
+        let has_root = trace["rootServiceName"] == "shop";
+        assert_eq!(trace["rootTraceName"] == "root", has_root);
         (
             id_of(trace["traceID"].as_str().unwrap()),
             trace["startTimeUnixNano"]
@@ -167,6 +168,8 @@ impl World {
         let is_ordered = !chance(3);
         for number in 1..=count {
             let mut own = trace(number, first + (number - 1) * PERIOD / count, 1 + below(6));
+            // It began behind a load balancer, whose span never comes.
+            own[0].parent = if chance(4) { 99 } else { 0 };
             for span in &mut own {
                 let is_cut = chance(cut);
                 if is_cut && is_ordered {
@@ -404,7 +407,7 @@ fn searches_of_live_data_inspect_only_what_may_match() {
             ("{ status = error }", range(100) + "&limit=5", 5, 20),
             ("{ name = `root` }", range(1) + "&limit=100", 20, 40),
             ("{}", range(100) + "&limit=5&order=newest", 5, 200),
-            (QUERIES[0].0, range(100) + "&limit=5", 5, 20),
+            (QUERIES[0].0, range(100) + "&limit=5", 5, 40),
             (
                 "{ name = `root` } >> { span.order = 5000 }",
                 range(100),

@@ -352,6 +352,7 @@ pub fn trace(number: u128, start: u64) -> TraceResult {
                 attributes: Vec::new(),
             }],
         }],
+        sort_key_block: None,
     }
 }
 

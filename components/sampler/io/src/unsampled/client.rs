@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use vivace_messages::peer_error::of_earlier_sampler;
 use vivace_protocol::internal::{Gap, QueryJob, Source, wire};
 use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{FromSamplers, RecentRange};
@@ -73,8 +74,10 @@ impl SamplerClient {
             Err(error) => add_gap(&mut found.gaps, range.partition, error),
             Ok(answer) => {
                 match answer.error {
-                    Some(why) if answer.is_busy => return Err(TraceSourceError::Busy(why)),
-                    Some(why) => return Err(TraceSourceError::Failed(why)),
+                    Some(why) if answer.is_too_large => {
+                        return Err(TraceSourceError::TooLarge(why));
+                    }
+                    Some(why) => return Err(of_earlier_sampler(why, answer.is_busy)),
                     None => found.value = Some(answer.partial),
                 }
                 found.complete_since = answer.complete_since;

@@ -5,7 +5,7 @@ use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
-use vivace_engine::Met;
+use vivace_engine::MatchedFilters;
 use vivace_messages::block_error;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source, TraceSet};
@@ -69,7 +69,7 @@ impl<'j> Results<'j> {
         });
         let scanned = querier.run(&scan, Source::Live(part.batches.clone()));
         let mut scanned = scanned.await.map_err(failed)?;
-        let mut met: HashMap<TraceId, Met, RandomState> = HashMap::default();
+        let mut met: HashMap<TraceId, MatchedFilters, RandomState> = HashMap::default();
         for one in std::mem::take(&mut scanned.partial.apart) {
             if part.traces.contains(&one.trace) {
                 met.entry(one.trace)

@@ -60,6 +60,9 @@ pub struct Answer {
     /// For a [`Window`], in Unix nanoseconds: when the sampler took the partition over.
     #[prost(uint64, tag = 7)]
     pub restored: u64,
+    /// The job has failed at a limit, and would do so again.
+    #[prost(bool, tag = 8)]
+    pub is_too_large: bool,
 }
 
 impl From<&RecentRange> for Range {
@@ -136,6 +139,7 @@ mod tests {
             complete_since: 7,
             gap: Some("g".into()),
             error: Some("e".into()),
+            is_too_large: false,
             is_busy: true,
             restored: 0,
         };

@@ -103,6 +103,7 @@ pub async fn run(
         Err(TraceSourceError::Unavailable(why)) => return Err(why.into()),
         Err(error) => {
             answer.is_busy = matches!(error, TraceSourceError::Busy(_));
+            answer.is_too_large = matches!(error, TraceSourceError::TooLarge(_));
             answer.error = Some(error.to_string());
         }
     }
@@ -116,8 +117,7 @@ async fn run_on(
     range: &RecentRange,
     answer: &mut Answer,
 ) -> Result<(), TraceSourceError> {
-    let failed = |error: wire::WireError| TraceSourceError::Failed(error.to_string());
-    let job = Arc::new(wire::decode_job(job).map_err(failed)?.0);
+    let job = Arc::new(wire::decode_job(job)?.0);
     let querier = &context.deps.querier;
     let mut reader = TraceReader::open(context, partition, &job.caller.tenant, range).await?;
     let nothing = querier.run(&job, Source::Live(Vec::new())).await;
@@ -127,7 +127,7 @@ async fn run_on(
     {
         results.add(querier, part).await?;
     }
-    answer.partial = wire::encode_partial(results.partial()).map_err(failed)?;
+    answer.partial = wire::encode_partial(results.partial())?;
     answer.gap = (reader.lost_records() > 0).then(|| {
         let lost = reader.lost_records();
         format!("{lost} records in the sampler's files are damaged")

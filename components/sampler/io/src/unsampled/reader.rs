@@ -44,7 +44,7 @@ pub struct TraceReader<'r> {
 }
 
 pub(super) fn no_memory(over: OverBudget) -> TraceSourceError {
-    TraceSourceError::Busy(format!("not enough memory to read recent spans: {over}"))
+    vivace_messages::no_memory("recent spans", over)
 }
 
 impl<'r> TraceReader<'r> {

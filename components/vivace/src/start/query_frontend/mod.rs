@@ -5,11 +5,13 @@ mod peer_gauges;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_messages::Message;
 use vivace_querier::Querier;
 use vivace_query_frontend_io::{
-    Connections, DeferredSources, FrontendDeps, LiveStores, Others, ShardQueries, Workers,
+    Connections, DeferredSources, FrontendDeps, LiveStores, ShardQueries, Workers,
 };
 use vivace_sampler_io::SamplerClient;
+use vivace_shards::peer::Peers;
 use vivace_shards::{BoxError, Class};
 
 pub use self::peer_gauges::report_peers;
@@ -49,7 +51,7 @@ pub fn cluster_workers(
     shard: &Shard,
     cluster: &Cluster,
     store: &Store,
-    shards: Option<Workers>,
+    shards: Option<Peers<Message>>,
 ) -> Result<Workers, BoxError> {
     let live_stores = LiveStores::new(
         cluster.kafka().ok().cloned(),
@@ -58,10 +60,8 @@ pub fn cluster_workers(
         Connections::new(Class::Query, cluster.clients.live_stores.clone()),
         &shard.config,
     );
-    Ok(Workers::Others(Others {
-        queriers: (shard.target == Target::QueryFrontend).then(|| Arc::clone(&cluster.queriers)),
-        shards: shards.map(Box::new),
-        connections: Connections::new(Class::Query, cluster.clients.queriers.clone()),
-        live_stores,
-    }))
+    let connections = Connections::new(Class::Query, cluster.clients.queriers.clone());
+    let queriers = (shard.target == Target::QueryFrontend)
+        .then(|| (Arc::clone(&cluster.queriers), connections));
+    Ok(Workers::of_cluster(live_stores, shards, queriers))
 }

@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_backend_worker::ReplicaJobs;
-use vivace_query_frontend_io::Workers;
 use vivace_shards::BoxError;
 
 use super::Sequence;
@@ -67,8 +66,7 @@ impl Sequence<'_> {
         );
 
         self.wait_for_all_shards().await;
-        let shards = Some(Workers::of_process(shards));
-        let workers = query_frontend::cluster_workers(shard, cluster, store, shards)?;
+        let workers = query_frontend::cluster_workers(shard, cluster, store, Some(shards))?;
         let queries = self.connect_queries(workers, querier);
         let querier = of_builder.querier()?;
         self.add(block_builder::start_in_replica(

@@ -384,6 +384,9 @@ impl Chunk for GroupChunk<'_> {
     }
 
     async fn load_picked(&mut self, columns: &[Column], traces: &Bitmap) -> Result<(), LoadError> {
+        if columns.contains(&Column::Relations) && self.partial.remove(&Column::Relations) {
+            self.columns.remove(&Column::Relations);
+        }
         match self.few(traces) {
             Some(few) => self.pick(columns, few).await,
             None => self.load(columns, Some(traces)).await,

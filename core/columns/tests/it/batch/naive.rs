@@ -206,7 +206,9 @@ fn intrinsic(view: &View<'_>, traces: &[Trace], column: &Column) -> Vec<Option<V
         Column::TraceStart => return of_traces(|trace| Val::Int(trace.start().cast_signed())),
         Column::TraceEnd => return of_traces(|trace| Val::Int(trace.end().cast_signed())),
         Column::Intrinsic(intrinsic) => intrinsic,
-        Column::ParentRow | Column::TreeIds | Column::ParentAttribute(..) => panic!("{column:?}"),
+        Column::ParentRow | Column::TreeIds | Column::Relations | Column::ParentAttribute(..) => {
+            panic!("{column:?}")
+        }
     };
     match intrinsic {
         Duration => {

@@ -141,6 +141,7 @@ impl TestChunk {
             | Column::TraceEnd
             | Column::ParentRow
             | Column::TreeIds
+            | Column::Relations
             | Column::ParentAttribute(..) => panic!("no {column:?} here"),
         };
         let values: Vec<Static> = match column {

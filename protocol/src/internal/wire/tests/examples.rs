@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
 use vivace_engine::{
-    AnswerOptions, FoundTags, Met, Order, Part, SortPosition, SpanResult, SpanSetResult,
+    AnswerOptions, FoundTags, MatchedFilters, Order, Part, SortPosition, SpanResult, SpanSetResult,
     TraceResult,
 };
 use vivace_model::{SpanBatch, SpanId, TraceId};
@@ -171,7 +171,7 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         found,
         apart: vec![Part {
             trace: id(7),
-            met: Met::of_bits(5),
+            met: MatchedFilters::of_bits(5),
         }],
         cost: Cost {
             inspected_bytes: 1,
@@ -229,6 +229,7 @@ fn trace() -> TraceResult {
                 attributes,
             }],
         }],
+        sort_key_block: None,
     }
 }
 

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use vivace_columns::{Level, ServiceStats};
 use vivace_engine::{
-    AnswerOptions, FoundTags, Met, Order, Part, SortPosition, SpanResult, SpanSetResult,
+    AnswerOptions, FoundTags, MatchedFilters, Order, Part, SortPosition, SpanResult, SpanSetResult,
     TraceResult,
 };
 use vivace_model::{SpanId, TraceId};
@@ -152,6 +152,7 @@ fn trace() -> impl Strategy<Value = TraceResult> {
             duration_nano: duration,
             services,
             span_sets,
+            sort_key_block: None,
         }
     })
 }
@@ -186,7 +187,7 @@ proptest! {
     ) {
         let parts = parts.into_iter().map(|(id, met)| Part {
             trace: TraceId(id),
-            met: Met::of_bits(met),
+            met: MatchedFilters::of_bits(met),
         });
         let [inspected_bytes, inspected_spans, reads, read_bytes] = numbers;
         let mut partial = Partial {

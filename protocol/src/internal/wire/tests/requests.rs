@@ -5,7 +5,7 @@ use std::sync::Arc;
 use vivace_model::TraceId;
 
 use super::*;
-use crate::internal::{BlockLookup, Caller, Gathered, LiveData, LiveRange, Request};
+use crate::internal::{BlockLookup, Caller, Gathered, LiveData, LiveRange, LiveTraces, Request};
 
 fn requests() -> Vec<(&'static str, Request)> {
     let (_, (job, source)) = jobs(&batch()).remove(0);
@@ -25,7 +25,53 @@ fn requests() -> Vec<(&'static str, Request)> {
         end_seconds: 2,
         ..BlockLookup::of(TraceId([7; 16]))
     };
+    let of_traces = |traces| Request::RunLiveTraces {
+        job: Arc::clone(&job),
+        live: live.clone(),
+        traces,
+    };
+    let meta = jobs(&batch())
+        .into_iter()
+        .find_map(|(_, (_, source))| match source {
+            Source::Block { meta, .. } => Some(meta),
+            _ => None,
+        });
+    let sort_keys = Source::SortKeys {
+        meta: meta.unwrap(),
+        part: 1,
+        parts: 2,
+    };
     vec![
+        ("request-level", Request::Level),
+        (
+            "request-sort-keys",
+            Request::Run {
+                job: Arc::clone(&job),
+                source: sort_keys,
+            },
+        ),
+        ("request-live-range", of_traces(LiveTraces::EndingIn(5..9))),
+        (
+            "request-live-named",
+            of_traces(LiveTraces::Named([TraceId([1; 16])].into())),
+        ),
+        (
+            "request-list-page",
+            Request::ListLivePage {
+                caller: caller.clone(),
+                live: live.clone(),
+                from: TraceId([3; 16]),
+            },
+        ),
+        (
+            "request-gather-page",
+            Request::GatherLivePage {
+                caller: caller.clone(),
+                live: live.clone(),
+                traces: vec![TraceId([1; 16])],
+                max_bytes: 9,
+            },
+        ),
         (
             "request-run",
             Request::Run {
@@ -145,7 +191,7 @@ fn damaged_requests_are_refused_or_harmless() {
             let _ = decode_request(&message.slice(..at));
         }
     }
-    let unknown = Bytes::from_static(&[VERSION, 9]);
+    let unknown = Bytes::from_static(&[VERSION, 99]);
     assert_eq!(
         decode_request(&unknown).unwrap_err().to_string(),
         "malformed message: unknown request type"

@@ -16,7 +16,10 @@ use vivace_block::Commits;
 use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_kafka::Kafka;
+use vivace_messages::peer_error::remote_error;
+use vivace_model::TraceId;
 use vivace_protocol::internal::{Gap, Gaps, LiveData, Request, wire};
+use vivace_protocol::trace::Fragment;
 use vivace_querier_io::addresses_of;
 use vivace_query_frontend::{Coverage, RecordExtent, TraceSourceError};
 use vivace_ring::{PartitionState, Rings};
@@ -25,8 +28,8 @@ use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_storage::Blocklist;
 
 use self::ends::Ends;
-use super::errors::{remote_error, understood};
 use super::queriers::Connections;
+use crate::traces::fragments;
 
 /// How long a query waits for a new blocklist when its own does not fit a partition, and how often it looks.
 const POLL_WAIT: Duration = Duration::from_secs(3);
@@ -186,20 +189,28 @@ impl LiveStores {
         Ok(None)
     }
 
-    /// Asks one live store for each of several parts of the live data. Parts that the query goes on without have no answer.
-    pub async fn ask_all<T>(
+    /// Some spans of a trace from an offset on, and the offset of the next page. Nothing if the query goes on without the partition.
+    #[boxed]
+    pub async fn trace_page(
         &self,
         coverage: &Coverage,
-        parts: &[LiveData],
-        request: impl Fn(LiveData) -> Request,
-        read: impl Fn(&Bytes) -> Result<T, wire::WireError>,
-    ) -> Result<Vec<T>, TraceSourceError> {
-        let asked = parts.iter().map(async |part| {
-            let answer = self.ask(coverage, part, &request(part.clone())).await?;
-            let answer = answer.as_ref().map(&read).transpose();
-            answer.map_err(|error| TraceSourceError::Failed(error.to_string()))
-        });
-        Ok(try_join_all(asked).await?.into_iter().flatten().collect())
+        live: &LiveData,
+        trace: TraceId,
+        from: u64,
+    ) -> Result<(Vec<Fragment>, Option<u64>), TraceSourceError> {
+        let request = Request::FindLivePage {
+            caller: coverage.caller.before_mask(),
+            live: live.clone(),
+            trace,
+            from,
+        };
+        let answer = self.ask(coverage, live, &request).await?;
+        let (batches, next) = answer
+            .as_ref()
+            .map(wire::decode_page)
+            .transpose()?
+            .unwrap_or_default();
+        Ok((fragments(batches, trace), next.filter(|next| *next > from)))
     }
 
     /// The query's commit of a partition does not fit the log. Has the blocklist polled, and fails with `Outdated` if that soon brings another
@@ -247,8 +258,7 @@ impl LiveStores {
         partition: u32,
         request: &Request,
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
-        let message = wire::encode_request(request);
-        let message = message.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
+        let message = (wire::encode_request(request)?, request.level());
         let mut owners = self.owners(partition)?.into_iter();
         let mut asked = FuturesUnordered::new();
         let mut last = None;
@@ -269,14 +279,20 @@ impl LiveStores {
             match select(asked.next(), Box::pin(sleep(pause))).await {
                 Either::Left((Some(Ok(answer)), _)) => return Ok(answer),
                 // The others have the same spans.
-                Either::Left((Some(Err(error)), _)) if crate::traces::is_too_large(&error) => {
+                Either::Left((Some(Err(error @ TraceSourceError::TooLarge(_))), _)) => {
                     return Err(error);
                 }
-                // One that began late may not have what others have.
-                Either::Left((Some(Err(error)), _)) => match last {
-                    Some(TraceSourceError::Outdated(_)) => {}
-                    _ => last = Some(error),
-                },
+                // Of several errors, that one counts which the query can do most about.
+                Either::Left((Some(Err(error)), _)) => {
+                    last = last
+                        .into_iter()
+                        .chain([error])
+                        .max_by_key(|error| match error {
+                            TraceSourceError::Outdated(_) => 2,
+                            TraceSourceError::Unsupported(_) => 1,
+                            _ => 0,
+                        });
+                }
                 Either::Left((None, _)) | Either::Right(_) => {}
             }
         }
@@ -331,7 +347,7 @@ impl Inner {
     async fn ask_one(
         &self,
         owner: String,
-        message: Bytes,
+        message: (Bytes, u32),
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let addresses = match owner.parse() {
             Ok(address) => vec![address],
@@ -342,9 +358,10 @@ impl Inner {
         let address = addresses.first().ok_or_else(|| {
             TraceSourceError::Unavailable(format!("live store {owner} resolves to no address"))
         })?;
-        let connection = self.connections.to(*address, Some(host_of(&owner)));
-        let answer = connection.ask(message).await;
-        let answer = answer.and_then(|answer| understood(*address, &answer));
+        let answer = self
+            .connections
+            .ask(*address, Some(host_of(&owner)), message)
+            .await;
         answer.map_err(remote_error)
     }
 }

@@ -1,4 +1,4 @@
-//! A querier tells the query front ends of itself, again and again.
+//! A querier registers with the query frontends, and renews that periodically.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -21,11 +21,11 @@ use crate::{JOIN, JoinMessage, addresses_of};
 /// Between two calls.
 const PERIOD: Duration = Duration::from_secs(3);
 /// For a call, and for finding out whom to call.
-const CALL_MOST: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until `stop`; then the front ends are told that this querier leaves. `listening`: the address of its gRPC listener.
 #[boxed]
-pub async fn join(
+pub async fn register(
     config: &Config,
     listening: Option<IpAddr>,
     tls: Option<tls::Client>,
@@ -80,7 +80,7 @@ impl<'n> Frontends<'n> {
     /// Looks the names up. One that can't be found at the moment keeps its addresses.
     async fn find(&mut self, names: &[&'n str]) {
         let found = names.iter().map(async |name| {
-            let found = timeout(CALL_MOST, addresses_of(name)).await;
+            let found = timeout(CALL_TIMEOUT, addresses_of(name)).await;
             let found = found.unwrap_or_else(|_| Err("DNS lookup timed out".to_owned()));
             (*name, found)
         });
@@ -142,7 +142,7 @@ async fn tell(
             let name = name.map_err(|error| error.to_string())?;
             let options = ClientOptions {
                 class: Class::Background,
-                connect_timeout: CALL_MOST,
+                connect_timeout: CALL_TIMEOUT,
                 tls: tls.map(|tls| tls.config.clone()).zip(name),
                 ..ClientOptions::new(Version::Http2)
             };
@@ -151,7 +151,7 @@ async fn tell(
         }
     };
     let options = CallOptions {
-        timeout: Some(CALL_MOST),
+        timeout: Some(CALL_TIMEOUT),
         ..CallOptions::default()
     };
     let joining = JoinMessage {

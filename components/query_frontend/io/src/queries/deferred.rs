@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use vivace_engine::{Met, Part};
+use vivace_engine::{MatchedFilters, Part};
 use vivace_model::TraceId;
 use vivace_querier::{Error, FoundMemory};
 
@@ -11,14 +11,14 @@ pub(super) type TraceMap<T> = HashMap<TraceId, T, foldhash::fast::RandomState>;
 
 /// Traces that jobs have left to later ones, which see all of their spans at once.
 #[derive(Default)]
-pub(super) struct Apart {
+pub(super) struct DeferredTraces {
     /// What the parts of each trace say together.
-    met: RefCell<TraceMap<Met>>,
+    met: RefCell<TraceMap<MatchedFilters>>,
     /// It also covers the lists that are made of them.
     memory: RefCell<FoundMemory>,
 }
 
-impl Apart {
+impl DeferredTraces {
     /// A job has ended, and left these.
     pub fn add(&self, parts: Vec<Part>) -> Result<(), Error> {
         let mut met = self.met.borrow_mut();
@@ -35,7 +35,7 @@ impl Apart {
     }
 
     /// Each trace once.
-    pub fn take(&self) -> TraceMap<Met> {
+    pub fn take(&self) -> TraceMap<MatchedFilters> {
         self.met.take()
     }
 }
