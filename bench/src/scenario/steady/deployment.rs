@@ -241,8 +241,13 @@ impl Cluster<'_> {
                 "backoff: {max_period: 2s}, ",
             ),
         };
+        let limit = self.options.steady.steady_live_store_memory.as_ref();
+        let limit = limit.filter(|_| *target == "live-store");
+        let memory = limit.map_or(String::new(), |limit| {
+            format!("memory: {{limit: {limit}}}\n")
+        });
         format!(
-            "target: {target}\n\
+            "{memory}target: {target}\n\
              shards: {shards}\n\
              runtime: {{pin: never}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {http}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {grpc}}}\n\

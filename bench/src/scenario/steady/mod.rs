@@ -7,6 +7,7 @@ mod options;
 mod processes;
 mod searches;
 mod traffic;
+mod whole_traces;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

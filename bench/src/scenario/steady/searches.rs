@@ -9,6 +9,7 @@ use vivace_shards::time::unix_nanos;
 
 use super::deployment::Deployment;
 use super::traffic::{SEED, Traffic};
+use super::whole_traces::{WHOLE_RUNS, WholeTraces, descendants};
 use crate::data::shop::{self, CHUNK_SPANS, Order, Service, Span, Value};
 use crate::scenario::Error;
 use crate::scenario::connection::{Connection, escape};
@@ -90,7 +91,7 @@ struct Found {
 }
 
 /// All traffic so far, in whole minutes.
-fn range(traffic: &Traffic) -> String {
+pub(super) fn range(traffic: &Traffic) -> String {
     let minutes = |nanos: u64| nanos / 60_000_000_000;
     let (start, end) = (minutes(traffic.from) - 1, minutes(unix_nanos()) + 2);
     format!("start={}&end={}", start * 60, end * 60)
@@ -137,6 +138,7 @@ struct Answers {
     /// By search.
     found: Vec<Vec<(Found, f64)>>,
     counts: Vec<f64>,
+    whole: WholeTraces,
 }
 
 /// All searches, as they were asked.
@@ -160,6 +162,7 @@ impl Asked {
             let answers = Answers {
                 found: searches.iter().map(|_| Vec::new()).collect(),
                 counts: Vec::new(),
+                whole: WholeTraces::default(),
             };
             turns.push((Connection::new(&deployment.query)?, answers));
         }
@@ -174,6 +177,11 @@ impl Asked {
                 answers.counts.push(took);
             }
         }
+        for _ in 0..runs.min(WHOLE_RUNS) {
+            for (at, (connection, answers)) in turns.iter_mut().enumerate() {
+                answers.whole.ask(connection, traffic, at)?;
+            }
+        }
         let answers = turns.into_iter().map(|(_, answers)| answers).collect();
         Ok(Self { searches, answers })
     }
@@ -181,7 +189,9 @@ impl Asked {
     /// Generates the traffic again, and compares every answer with it.
     pub fn check(&self, traffic: &Traffic) -> Result<(), Error> {
         let matching = matching(&self.searches, traffic, traffic.begun());
+        let descendants = descendants(traffic);
         for (at, answers) in self.answers.iter().enumerate() {
+            answers.whole.check(&descendants)?;
             let searches = self.searches.iter().zip(&matching).zip(&answers.found);
             for ((search, matching), runs) in searches {
                 for (found, _) in runs {
@@ -213,6 +223,7 @@ impl Asked {
         figures.push(Measured::new("recent searches, first run", "ms", first));
         let count = median(&answers.counts);
         figures.push(Measured::new("count of recent spans", "ms", count));
+        figures.extend(answers.whole.figures());
         figures
     }
 }
