@@ -2,7 +2,6 @@
 //! spans of all tenants to the adaptive topic, and says so in Kafka: until samplers have passed those on, every tenant depends on them.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -38,16 +37,19 @@ impl SamplingState {
             self.config.adaptive_traces.kafka.consumer_group
         )
     }
+}
 
+impl SamplerClient {
     /// Of a cluster's sampler gateway, before it takes spans without the policies. Resolves once query frontends have had time to
-    /// hear of it. The task renews the announcement until the policies are known.
+    /// hear of it, and the samplers have been asked. The task renews the announcement until the policies are known.
     #[boxed]
-    pub async fn announce_diversion(self: &Arc<Self>) -> Option<Task<()>> {
-        let topics = self.topics.as_ref().filter(|_| !self.policies.is_known())?;
+    pub async fn announce_diversion(&self) -> Option<Task<()>> {
+        let shared = &self.shared;
+        let topics = (shared.topics.as_ref()).filter(|_| !shared.policies.is_known())?;
         let (kafka, group, policies) = (
             topics.spans.clone(),
-            self.diversion_group(),
-            self.policies.clone(),
+            shared.diversion_group(),
+            shared.policies.clone(),
         );
         let mut has_failed = false;
         let mut announce = async move || {
@@ -78,36 +80,44 @@ impl SamplingState {
                 announce().await;
             }
         });
-        let _ = timeout(2 * DIVERSION_POLL, self.policies.until_known()).await;
+        // The shard that runs `fetch_policies` may still be waiting for the bucket.
+        let waiting = join(sleep(2 * DIVERSION_POLL), self.ask_for_policies());
+        select(pin!(shared.policies.until_known()), pin!(waiting)).await;
         Some(renewing)
     }
-}
 
-impl SamplerClient {
     /// Of a cluster's sampler gateway: asks all samplers for the policies, for as long as the bucket has not given them.
     #[boxed]
     pub async fn fetch_policies(&self) {
+        let fetching = async {
+            loop {
+                sleep(PEER_POLICIES_PAUSE).await;
+                if self.ask_for_policies().await {
+                    return;
+                }
+            }
+        };
+        select(pin!(self.shared.policies.until_known()), pin!(fetching)).await;
+    }
+
+    /// Returns whether a sampler has answered with its policies.
+    #[boxed]
+    async fn ask_for_policies(&self) -> bool {
         let (policies, config) = (&self.shared.policies, &self.shared.config.adaptive_traces);
         let ask = async |partition| {
             let response = self.ask(partition, "", Question::Policies(true), PROBE_TIMEOUT);
             Ok::<_, BoxError>(response.await?.policies.ok_or("it has no policies")?)
         };
-        let fetching = async {
-            loop {
-                sleep(PEER_POLICIES_PAUSE).await;
-                // The first partitions have one sampler each.
-                let asked = (0..config.replicas.max(1)).map(|partition| Box::pin(ask(partition)));
-                let Ok((shared, _)) = select_ok(asked).await else {
-                    continue;
-                };
-                tracing::info!("using the sampling policies of a sampler until the bucket answers");
-                if let Err(error) = policies.adopt(shared).await {
-                    tracing::warn!(%error, "failed to use the sampling policies of a sampler");
-                }
-                return;
-            }
+        // The first partitions have one sampler each.
+        let asked = (0..config.replicas.max(1)).map(|partition| Box::pin(ask(partition)));
+        let Ok((shared, _)) = select_ok(asked).await else {
+            return false;
         };
-        select(pin!(policies.until_known()), pin!(fetching)).await;
+        tracing::info!("using the sampling policies of a sampler until the bucket answers");
+        if let Err(error) = policies.adopt(shared).await {
+            tracing::warn!(%error, "failed to use the sampling policies of a sampler");
+        }
+        true
     }
 
     /// Of a cluster's query frontend or scheduler: looks for samplers, and then follows whether diverted spans wait for them.

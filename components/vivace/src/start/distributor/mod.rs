@@ -113,7 +113,8 @@ pub async fn start_microservice(
         }
     };
     let rings = cluster.rings()?.clone();
-    let diversion = sampling.announce_diversion().await;
+    let samplers = super::sampler::client(sampling, Some(cluster));
+    let diversion = samplers.announce_diversion().await;
     let mut running = receive(shard, state, route, move || rings.limit_shares())?.with(diversion);
     // Without a receiver it is not ready in any case.
     if shard.id == 0 && has_receiver(shard) {
