@@ -11,6 +11,7 @@ mod push;
 mod query;
 pub mod sampling;
 mod server;
+mod server_texts;
 mod table;
 mod text;
 mod time;

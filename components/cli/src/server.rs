@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use vivace_api_client::{Credentials, describe, read, read_token};
 
 use crate::limits::{CONNECT_TIMEOUT, MESSAGE_COLUMNS, REQUEST_TIMEOUT, RESPONSE_BYTES};
+use crate::server_texts::lacks_tenant;
 use crate::text::{clean, shorten};
 
 pub const JSON: &str = "application/json";
@@ -138,7 +139,7 @@ impl Server {
     /// The server's message, and what the user can do about it.
     pub fn refused(&self, status: StatusCode, message: &str) -> String {
         let hint = match status.as_u16() {
-            _ if message.contains("no org id") => "; name a tenant with --tenant",
+            _ if lacks_tenant(message) => "; name a tenant with --tenant",
             401 if !self.has_token => "; use --token-file or set VIVACE_TOKEN",
             404 if names_what_is_missing(message) => "",
             200 | 300..=399 | 404 | 405 | 415 => {

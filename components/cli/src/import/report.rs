@@ -7,6 +7,7 @@ use serde_json::json;
 use super::arguments::Arguments;
 use super::spans::Span;
 use crate::limits::LISTED_PROBLEMS;
+use crate::server_texts::counts_rejected_spans;
 use crate::text::{count, hex, write_json};
 use crate::time::{self, SECOND, rfc3339};
 
@@ -72,7 +73,7 @@ impl Report {
         self.rejected += spans;
         match spans {
             0 => {}
-            _ if why.contains("spans rejected") => self.problem(why.to_owned()),
+            _ if counts_rejected_spans(why) => self.problem(why.to_owned()),
             _ => self.problem(format!("{} rejected: {why}", count(spans, "span"))),
         }
     }

@@ -238,21 +238,22 @@ impl Query {
         parameters.extend(options.query.clone().map(|query| ("q", query)));
         parameters.push(("strict", "true".to_owned()));
         parameters.extend(options.limit.map(|limit| ("limit", limit.to_string())));
-        let values = async |name: &str| {
-            self.get(&["api", "v2", "search", "tag", name, "values"], &parameters)
-                .await
-        };
         let body = match &options.name {
             None => {
                 self.get(&["api", "v2", "search", "tags"], &parameters)
                     .await?
             }
-            Some(name) => match values(name).await {
-                Err(error) if error.contains("valid tagName") => {
-                    values(&tags::identifier("", name)).await?
-                }
-                other => other?,
-            },
+            Some(name) => {
+                let name = match vivace_traceql::Field::parse(name) {
+                    Ok(_) => name.clone(),
+                    Err(_) => tags::identifier("", name),
+                };
+                self.get(
+                    &["api", "v2", "search", "tag", &name, "values"],
+                    &parameters,
+                )
+                .await?
+            }
         };
         if self.is_json {
             return Ok(print_json(&body)?.exit_code());

@@ -5,6 +5,7 @@ use vivace_protocol::tempopb::{KeyValue, SearchResponse, Span, Trace, TraceByIdR
 use super::probe::{MARKER, Probe};
 use crate::query::MetricsResponse;
 use crate::server::{JSON, PROTOBUF, Server};
+use crate::server_texts::lacks_live_data;
 use crate::text::hex;
 use crate::time::SECOND;
 
@@ -37,9 +38,6 @@ pub const ERRORS: [&str; 9] = [
     INACCURATE_METRICS,
     INCORRECT_METRICS,
 ];
-
-/// In the message of a partial result.
-const LIVE_DATA_GAP: &str = "Could not read recent spans";
 
 /// Of a query's range, on both sides of the trace.
 const MARGIN_SECONDS: u64 = 60;
@@ -142,7 +140,7 @@ impl Failure {
         if !message.is_empty() {
             self.detail += &format!("; the result is partial: {message}");
         }
-        if message.contains(LIVE_DATA_GAP) {
+        if lacks_live_data(message) {
             self.error = REQUEST_FAILED;
         }
         self
