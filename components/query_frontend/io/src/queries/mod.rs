@@ -6,6 +6,7 @@ mod deferred;
 mod exact;
 mod jobs;
 mod limits;
+mod needle;
 mod redact;
 mod results;
 mod rounds;

@@ -200,7 +200,7 @@ impl Inner {
 
     /// Has some traces evaluated whole in one part of the live data. Returns those that it has, and their results. A trace that has to
     /// travel whatever the other places have is named twice.
-    async fn evaluate_live(
+    pub(super) async fn evaluate_live(
         &self,
         job: &Arc<QueryJob>,
         query_view: &QueryView,

@@ -2,18 +2,17 @@
 //! the split traces of the view.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_engine::{AnswerOptions, Order};
-use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, JobOutput, QueryJob, Question, SearchQuestion};
+use vivace_protocol::internal::{Cost, JobOutput, Question};
 use vivace_querier::{Overlap, TenantView};
 use vivace_query_frontend::{QueryStats, TraceSourceError};
 use vivace_shards::metrics::counter_vec;
 
-use super::jobs::{BlockPart, DeferringJob, Place, Planner, Unit, failed, taken};
+use super::jobs::{BlockPart, DeferringJob, Place, Planner, Unit, taken};
 use super::search::traces;
 use super::stages::{ANY_TIME, Job, job};
 use crate::live::LivePart;
@@ -43,13 +42,6 @@ pub(super) fn count(strategy: &'static str) {
 struct Speculation {
     hits: Cell<usize>,
     finished: RefCell<Finished>,
-}
-
-/// The traces with a needle.
-#[derive(Default)]
-struct Candidates {
-    traces: RefCell<BTreeSet<TraceId>>,
-    is_common: Cell<bool>,
 }
 
 impl Planner {
@@ -158,74 +150,6 @@ impl Planner {
         })
     }
 
-    /// Searches for the traces with a span that every match has, and evaluates them whole. False: there are too many.
-    async fn by_needle(self: &Rc<Self>, needle: &str) -> Result<bool, TraceSourceError> {
-        let Some(ids) = self.candidates(needle).await? else {
-            return Ok(false);
-        };
-        count("needle");
-        if ids.is_empty() {
-            self.stages.run(vec![self.empty_job()], None).await;
-        } else {
-            let holders = self.inner.querier.count_blocks(&self.view.stored, &ids);
-            let (_, view) = holders.await.map_err(failed)?;
-            self.join_all(&view, &ids, None).await;
-        }
-        Ok(true)
-    }
-
-    /// The traces with a needle that may be seen, ascending. None: there are too many, or the needle is no valid query.
-    async fn candidates(
-        self: &Rc<Self>,
-        needle: &str,
-    ) -> Result<Option<Vec<TraceId>>, TraceSourceError> {
-        let most = self.limits.needle_traces;
-        let question = Question::Search(SearchQuestion {
-            query: needle.into(),
-            // A part may lie outside the range although its trace overlaps it.
-            window: 0..=u64::MAX,
-            options: AnswerOptions {
-                spans_per_set: 1,
-                limit: most,
-                ..AnswerOptions::default()
-            },
-        });
-        let search = self.inner.job(&self.job.caller, question);
-        // Its text may be nested more deeply than a query may be.
-        if self.inner.plan(&search).is_err() {
-            return Ok(None);
-        }
-        let state = Rc::new(Candidates::default());
-        let units = self.units(&search, &self.view.stored).await?.into_iter();
-        let jobs = units.map(|unit| self.needle_job(&search, unit, most, &state));
-        self.stages.run(jobs.collect(), ANY_TIME).await;
-        let mut ids = Vec::from_iter(state.traces.take());
-        ids.retain(|id| !self.is_hidden(id));
-        Ok((!state.is_common.get()).then_some(ids))
-    }
-
-    fn needle_job(
-        self: &Rc<Self>,
-        search: &Arc<QueryJob>,
-        unit: Unit,
-        most: u32,
-        state: &Rc<Candidates>,
-    ) -> Job {
-        let (planner, search, state) = (Rc::clone(self), Arc::clone(search), Rc::clone(state));
-        job(unit.bytes, unit.newest, async move || {
-            if state.is_common.get() {
-                return Ok((None, Cost::default()));
-            }
-            let partial = planner.run(&search, &unit).await?;
-            let found = taken(partial.found, traces)?;
-            let mut all = state.traces.borrow_mut();
-            all.extend(found.iter().map(|trace| trace.trace_id));
-            // Also if a job has stopped at its limit.
-            (state.is_common).set(all.len() >= most as usize);
-            Ok((None, partial.cost))
-        })
-    }
-
     /// Evaluates the newest blocks as if there were no others, then more of them. A trace that starts after all other blocks have ended
     /// has no span in them, so none of those is missed. The search completes what is found, and ends the query when its page is settled.
     async fn newest_first(self: &Rc<Self>, options: AnswerOptions) -> Result<(), TraceSourceError> {
@@ -245,7 +169,7 @@ impl Planner {
     }
 
     /// A job that finds nothing.
-    fn empty_job(self: &Rc<Self>) -> Job {
+    pub fn empty_job(self: &Rc<Self>) -> Job {
         let planner = Rc::clone(self);
         job(0, u64::MAX, async move || {
             let partial = planner.nothing(&planner.job).await?;

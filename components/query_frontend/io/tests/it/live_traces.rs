@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_block::Format;
 use vivace_engine::AnswerOptions;
 use vivace_messages::{LiveRun, SummaryShare};
 use vivace_model::TraceId;
@@ -19,7 +20,7 @@ use vivace_testkit::{for_each_seed, seeds};
 use crate::draw::{chance, pick};
 use crate::server::{Server, SpanLocation, Store, runs_of, simulate};
 use crate::spans::{Span, batch_with, recent, trace_id};
-use crate::strategies::ID_SHAPES;
+use crate::strategies::{ID_SHAPES, LOW};
 
 const RECORDS: u64 = 30;
 
@@ -220,4 +221,38 @@ fn only_a_trace_that_can_never_fit_is_refused_and_for_good() {
         Ok(())
     });
     assert_eq!(ended.unwrap(), Ended::Finished);
+}
+
+#[test]
+fn a_trace_with_a_needle_is_joined_only_if_a_block_has_it() {
+    simulate(1, || async {
+        let span = |trace, id, name| Span {
+            trace,
+            id,
+            ..recent(0, 1, id - 1, "shop", name)
+        };
+        let mut store = Store::default();
+        let block = SpanLocation::Block(Format::VParquet5, 1 << 20);
+        store.add("all", block, &[span(1, 1, "split")], None).await;
+        let live = [span(1, 2, "call"), span(2, 1, "live"), span(2, 2, "call")];
+        for span in live {
+            store.add("all", SpanLocation::Live, &[span], None).await;
+        }
+        let server = Server::start(store, 0, None).await?;
+        server.queries.set_whole_trace_limits(Some(LOW));
+        for (name, is_joined) in [("live", false), ("split", true)] {
+            let count = format!(
+                r#"/api/metrics/query?q={{name="{name}"}} > {{}} | count_over_time()&stats=all"#
+            );
+            let answer = server
+                .ask(&[Caller::unrestricted("all")], &count)
+                .await
+                .json();
+            let stats = &answer["metrics"]["additionalMetrics"];
+            assert_eq!(answer["series"][0]["value"], 1, "{answer}");
+            assert_eq!(stats["strategy.needle"], "1", "{answer}");
+            assert_eq!(stats["joinsBytes"] != "0", is_joined, "{answer}");
+        }
+        Ok(())
+    });
 }
