@@ -1,7 +1,5 @@
 //! Searches, tags and metrics queries over HTTP: parameters in, an answer in the wanted form out.
 
-use std::time::Duration;
-
 use vivace_engine::FoundTags;
 use vivace_protocol::internal::{Caller, Gaps};
 use vivace_protocol::json;
@@ -11,7 +9,6 @@ use vivace_protocol::tempopb::{
 };
 use vivace_shards::breathe;
 use vivace_shards::http::Response;
-use vivace_shards::time::Instant;
 
 use crate::accept::{Form, form};
 use crate::api::Api;
@@ -24,95 +21,11 @@ use crate::params::{
     Page, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What, check_tag_filter,
 };
 use crate::query::Question;
+use crate::query_log::{self, QueryLog};
 use crate::run::{Progress, TenantTrace};
 use crate::source::tenant_label;
 use crate::stats::QueryStats;
 use crate::{answer, partial, query};
-
-/// The lines of a query in the log.
-pub(crate) struct Lines<'a> {
-    request: &'static str,
-    response: &'static str,
-    tenant: &'a str,
-    query: &'a str,
-    started: Instant,
-    slow_after: Duration,
-}
-
-impl<'a> Lines<'a> {
-    pub(crate) fn begin(
-        slow_after: Duration,
-        request: &'static str,
-        response: &'static str,
-        tenant: &'a str,
-        query: &'a str,
-    ) -> Self {
-        if slow_after.is_zero() {
-            tracing::info!(msg = request, tenant, query);
-        }
-        Self {
-            request,
-            response,
-            tenant,
-            query,
-            started: Instant::now(),
-            slow_after,
-        }
-    }
-
-    pub(crate) fn end(&self, outcome: Result<(Response, Progress), QueryError>) -> Response {
-        let (response, progress, error) = match outcome {
-            Ok((response, progress)) => (partial::marked(response, &progress.gaps), progress, None),
-            Err(error) => (
-                error.response(),
-                Progress::default(),
-                Some(error.to_string()),
-            ),
-        };
-        crate::traced::finished(&progress);
-        let seconds = self.started.elapsed().as_secs_f64();
-        let bytes = progress.cost.inspected_bytes;
-        if response.status().is_server_error() {
-            let error = error.as_deref().unwrap_or_default();
-            tracing::warn!(
-                msg = "query failed",
-                of = self.request,
-                tenant = self.tenant,
-                error
-            );
-        }
-        if self.started.elapsed() < self.slow_after {
-            return response;
-        }
-        let stats = QueryStats::current();
-        stats.is_logged.set(true);
-        let [live, blocks, joins] = stats.phases();
-        tracing::info!(
-            msg = self.response,
-            tenant = self.tenant,
-            query = self.query,
-            duration_seconds = seconds,
-            request_throughput = bytes as f64 / seconds.max(1e-6),
-            total_requests = progress.total_jobs,
-            total_blockBytes = progress.block_bytes,
-            total_blocks = progress.blocks,
-            completed_requests = progress.completed_jobs,
-            inspected_bytes = bytes,
-            inspected_spans = progress.cost.inspected_spans,
-            strategy = stats.strategies(),
-            live_data_seconds = live.time.as_secs_f64(),
-            live_data_bytes = live.bytes,
-            blocks_seconds = blocks.time.as_secs_f64(),
-            blocks_bytes = blocks.bytes,
-            joins_seconds = joins.time.as_secs_f64(),
-            joins_bytes = joins.bytes,
-            status_code = response.status().as_u16(),
-            error = error.as_deref(),
-            partial = (!progress.gaps.is_empty()).then(|| progress.gaps.to_string()),
-        );
-        response
-    }
-}
 
 type Answered = Result<(Response, Progress), QueryError>;
 
@@ -131,13 +44,7 @@ impl Api {
         let Question { request, pairs } = question;
         let text = query::first(pairs, "q");
         let joined = tenant_label(callers);
-        let lines = Lines::begin(
-            self.slow_after(),
-            "search request",
-            "search response",
-            &joined,
-            text,
-        );
+        let lines = QueryLog::begin(self.slow_after(), query_log::SEARCH, &joined, text);
         let form = form(request.header("accept"));
         let work = async {
             let raw = RawSearch::from_pairs(pairs)?;
@@ -238,11 +145,12 @@ impl Api {
             text => text,
         };
         let joined = tenant_label(callers);
-        let lines = match instant {
-            true => ("query instant request", "query instant results"),
-            false => ("query range request", "query range response"),
-        };
-        let lines = Lines::begin(self.slow_after(), lines.0, lines.1, &joined, text);
+        let lines = QueryLog::begin(
+            self.slow_after(),
+            query_log::of_metrics(instant),
+            &joined,
+            text,
+        );
         let work = async {
             let raw = RawMetrics::from_pairs(pairs, instant)?;
             let call = self.plan_metrics(callers, &raw)?;
@@ -281,11 +189,7 @@ impl Api {
         let Question { request, pairs } = question;
         let text = query::first(pairs, "q");
         let joined = tenant_label(callers);
-        let lines = match of {
-            TagsOf::Names { .. } => ("search tag request", "search tag response"),
-            TagsOf::Values { .. } => ("search tag values request", "search tag values response"),
-        };
-        let lines = Lines::begin(self.slow_after(), lines.0, lines.1, &joined, text);
+        let lines = QueryLog::begin(self.slow_after(), query_log::of_tags(of), &joined, text);
         let form = form(request.header("accept"));
         let work = async {
             let name = request.params.get("tagName").unwrap_or_default();

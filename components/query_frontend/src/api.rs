@@ -14,7 +14,7 @@ use vivace_shards::trace::Span;
 use vivace_tenants::ShardLimits;
 
 use crate::config::QueryConfig;
-use crate::error::QueryError;
+use crate::error::{QueryError, add_missing_kind};
 use crate::external::External;
 use crate::jobs::QuerySource;
 use crate::limits::RUNNING_JOBS;
@@ -110,7 +110,7 @@ impl Api {
         let pairs = query::pairs(url.split_once('?').map_or("", |(_, query)| query));
         let question = Question { request, pairs };
         let stats = Rc::<QueryStats>::default();
-        let response = if self.deps.url_deny_list.iter().any(|one| one.is_match(&url)) {
+        let mut response = if self.deps.url_deny_list.iter().any(|one| one.is_match(&url)) {
             let text = format!(
                 "Invalid request {url}. This query has been identified as one that destabilizes our system. Contact your system administrator for more information"
             );
@@ -118,6 +118,7 @@ impl Api {
         } else {
             stats.collect(answer(&question, callers)).await
         };
+        add_missing_kind(&mut response);
         let slow_after = self.slow_after();
         let is_due =
             slow_after.is_zero() || (started.elapsed() >= slow_after && !stats.is_logged.get());

@@ -12,7 +12,6 @@ use vivace_shards::time::unix_nanos;
 use vivace_shards::{breathe, side};
 
 use crate::accept::{Form, form};
-use crate::answers::Lines;
 use crate::api::Api;
 use crate::config::nanos;
 use crate::error::QueryError;
@@ -20,6 +19,7 @@ use crate::jobs::{FrontendJobs, TraceOrigin};
 use crate::metrics::Op;
 use crate::params::plan_causes;
 use crate::query::{self, Question};
+use crate::query_log::{self, QueryLog};
 use crate::run::{Progress, no_memory};
 use crate::source::{TraceSourceError, tenant_label};
 use crate::{answer, traced};
@@ -84,13 +84,7 @@ fn count(status: Status) {
 impl Api {
     pub(crate) async fn answer_causes(&self, question: &Question, callers: &[Caller]) -> Response {
         let (text, joined) = (query::first(&question.pairs, "q"), tenant_label(callers));
-        let lines = Lines::begin(
-            self.slow_after(),
-            "causes request",
-            "causes response",
-            &joined,
-            text,
-        );
+        let lines = QueryLog::begin(self.slow_after(), query_log::CAUSES, &joined, text);
         traced::asked(callers, text);
         let work = async {
             let config = &self.queries()?.config;

@@ -167,11 +167,12 @@ fn refusal(base: &Combined, compare: &Combined) -> Option<Response> {
     let max = base.max_bytes;
     let bytes = (base.trace.encoded_len() + compare.trace.encoded_len()) as u64;
     (max > 0 && bytes > max).then(|| {
-        response::text(
-            StatusCode::TOO_MANY_REQUESTS,
-            format!(
-                "the two traces have {bytes} bytes together, more than max_bytes_per_trace ({max})"
-            ),
-        )
+        let error = QueryError::Source(TraceSourceError::TooLarge(format!(
+            "the two traces have {bytes} bytes together, more than max_bytes_per_trace ({max})"
+        )));
+        // The status is Tempo's. The kind says that a retry does not help.
+        let mut response = response::text(StatusCode::TOO_MANY_REQUESTS, error.to_string());
+        error.add_kind(response.headers_mut());
+        response
     })
 }

@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 use thiserror::Error;
-use vivace_protocol::error_kind::{BUSY, ERROR_KIND_HEADER};
+use vivace_protocol::error_kind::{BUSY, ERROR_KIND_HEADER, TOO_LARGE};
 use vivace_shards::grpc::{Code, Gone, Status};
 use vivace_shards::http::{Response, response};
 
@@ -69,6 +69,19 @@ impl From<Gone> for QueryError {
     fn from(_: Gone) -> Self {
         Self::Gone
     }
+}
+
+/// Gives a refusal that was made without a [`QueryError`] the kind of its status.
+pub(crate) fn add_missing_kind(response: &mut Response) {
+    let kind = match response.status() {
+        StatusCode::NOT_FOUND => "not_found",
+        StatusCode::UNPROCESSABLE_ENTITY => TOO_LARGE,
+        StatusCode::TOO_MANY_REQUESTS => BUSY,
+        status if status.is_client_error() => "invalid",
+        _ => return,
+    };
+    let entry = response.headers_mut().entry(ERROR_KIND_HEADER);
+    entry.or_insert(HeaderValue::from_static(kind));
 }
 
 impl QueryError {

@@ -25,6 +25,7 @@ mod params;
 mod partial;
 mod prune;
 mod query;
+mod query_log;
 mod routes;
 mod run;
 mod skeleton;

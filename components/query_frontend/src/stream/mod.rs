@@ -18,76 +18,54 @@ use vivace_shards::Class;
 use vivace_shards::grpc::{Call, Code, Sender, Server, Status};
 
 use crate::api::Api;
-use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::params::{Asked, Extent, RawMetrics, RawSearch, RawTags};
+use crate::query_log::{self, QueryLog};
+use crate::source::tenant_label;
+use crate::stats::QueryStats;
 
 const MILLI: u64 = 1_000_000;
 
 /// Adds the methods.
 pub fn add(api: &Rc<Api>, server: Server) -> Server {
     let server = server.run_in(Class::Query);
-    let server = method(api, server, "Search", async |api, callers, request, to| {
-        api.stream_search(callers, search(request), to).await
+    let server = method(api, server, "Search", |request| {
+        Query::Search(search(request))
     });
-    let server = method(
-        api,
-        server,
-        "SearchTags",
-        async |api, callers, request, to| {
-            let of = TagsOf::Names { v1: true };
-            api.stream_tags(callers, names(request), of, to).await
-        },
-    );
-    let server = method(
-        api,
-        server,
-        "SearchTagsV2",
-        async |api, callers, request, to| {
-            let of = TagsOf::Names { v1: false };
-            api.stream_tags(callers, names(request), of, to).await
-        },
-    );
-    let server = method(
-        api,
-        server,
-        "SearchTagValues",
-        async |api, callers, request, to| {
-            let of = TagsOf::Values { v1: true };
-            api.stream_tags(callers, values(request), of, to).await
-        },
-    );
-    let server = method(
-        api,
-        server,
-        "SearchTagValuesV2",
-        async |api, callers, request, to| {
-            let of = TagsOf::Values { v1: false };
-            api.stream_tags(callers, values(request), of, to).await
-        },
-    );
-    let server = method(
-        api,
-        server,
-        "MetricsQueryRange",
-        async |api, callers, request, to| api.stream_range(callers, range(request), to).await,
-    );
-    method(
-        api,
-        server,
-        "MetricsQueryInstant",
-        async |api, callers, request, to| api.stream_instant(callers, instant(request), to).await,
-    )
+    let server = method(api, server, "SearchTags", |request| {
+        Query::Tags(names(request), TagsOf::Names { v1: true })
+    });
+    let server = method(api, server, "SearchTagsV2", |request| {
+        Query::Tags(names(request), TagsOf::Names { v1: false })
+    });
+    let server = method(api, server, "SearchTagValues", |request| {
+        Query::Tags(values(request), TagsOf::Values { v1: true })
+    });
+    let server = method(api, server, "SearchTagValuesV2", |request| {
+        Query::Tags(values(request), TagsOf::Values { v1: false })
+    });
+    let server = method(api, server, "MetricsQueryRange", |request| {
+        Query::Range(range(request))
+    });
+    method(api, server, "MetricsQueryInstant", |request| {
+        Query::Instant(instant(request))
+    })
 }
 
-/// One method: tenant, message, bound of time, status.
-fn method<M: Message + Default>(
+enum Query {
+    Search(RawSearch),
+    Tags(RawTags, TagsOf),
+    Range(RawMetrics),
+    Instant(RawMetrics),
+}
+
+fn method<M: Message + Default + 'static>(
     api: &Rc<Api>,
     server: Server,
     name: &str,
-    run: impl AsyncFn(&Api, &[Caller], M, &Sender) -> Result<(), QueryError> + 'static,
+    query: fn(M) -> Query,
 ) -> Server {
-    let (api, is_search) = (Rc::clone(api), name.starts_with("Search"));
+    let api = Rc::clone(api);
     let path = format!("/tempopb.StreamingQuerier/{name}");
     server.server_streaming(&path, async move |call: Call, sender: Sender| {
         let grant = call.grant::<Grant>()?;
@@ -97,10 +75,33 @@ fn method<M: Message + Default>(
                 format!("grpc: error unmarshalling request: {error}"),
             )
         })?;
-        let work = run(&api, &grant.callers, message, &sender);
-        let outcome = api.in_time_of(is_search, work).await;
-        outcome.map_err(|error| error.grpc())
+        let work = stream(&api, &grant.callers, query(message), &sender);
+        Rc::<QueryStats>::default().collect(work).await
     })
+}
+
+/// Runs a query within its timeout, and logs it.
+async fn stream(api: &Api, callers: &[Caller], query: Query, to: &Sender) -> Result<(), Status> {
+    let (messages, text) = match &query {
+        Query::Search(raw) => (query_log::SEARCH, &raw.query),
+        Query::Tags(raw, of) => (query_log::of_tags(*of), &raw.query),
+        Query::Range(raw) => (query_log::of_metrics(false), &raw.query),
+        Query::Instant(raw) => (query_log::of_metrics(true), &raw.query),
+    };
+    let (tenant, text) = (tenant_label(callers), text.clone());
+    let lines = QueryLog::begin(api.slow_after(), messages, &tenant, &text);
+    let is_search = matches!(query, Query::Search(_) | Query::Tags(..));
+    let work = async {
+        match query {
+            Query::Search(raw) => api.stream_search(callers, raw, to).await,
+            Query::Tags(raw, of) => api.stream_tags(callers, raw, of, to).await,
+            Query::Range(raw) => api.stream_range(callers, raw, to).await,
+            Query::Instant(raw) => api.stream_instant(callers, raw, to).await,
+        }
+    };
+    let outcome = api.in_time_of(is_search, work).await;
+    lines.log(outcome.as_ref());
+    outcome.map(drop).map_err(|error| error.grpc())
 }
 
 fn search(request: SearchRequest) -> RawSearch {

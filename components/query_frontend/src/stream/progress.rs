@@ -66,7 +66,7 @@ impl Api {
         callers: &[Caller],
         raw: RawSearch,
         to: &Sender,
-    ) -> Result<(), QueryError> {
+    ) -> Result<Progress, QueryError> {
         let plan = self.plan_search(callers, raw)?;
         let running = self.metrics.begin(&tenant_label(callers), Op::Search);
         let run = self.anew(async || {
@@ -95,7 +95,7 @@ impl Api {
         let objective = self.queries()?.config.search.objective;
         partial::count(&progress.gaps);
         running.complete(progress.cost.inspected_bytes, objective);
-        Ok(())
+        Ok(progress)
     }
 
     fn search_packets(&self, traces: Vec<TraceSearchMetadata>, progress: &Progress) -> Vec<Bytes> {
@@ -121,7 +121,7 @@ impl Api {
         raw: RawTags,
         of: TagsOf,
         to: &Sender,
-    ) -> Result<(), QueryError> {
+    ) -> Result<Progress, QueryError> {
         let plan = self.plan_tags(callers, &raw, of)?;
         let running = self.metrics.begin(&tenant_label(callers), Op::Metadata);
         let run = self.anew(async || {
@@ -145,7 +145,7 @@ impl Api {
         let objective = self.queries()?.config.search.metadata_objective;
         partial::count(&progress.gaps);
         running.complete(progress.cost.inspected_bytes, objective);
-        Ok(())
+        Ok(progress)
     }
 
     fn tag_packets(
@@ -223,7 +223,7 @@ impl Api {
         callers: &[Caller],
         raw: RawMetrics,
         to: &Sender,
-    ) -> Result<(), QueryError> {
+    ) -> Result<Progress, QueryError> {
         self.stream_metrics(callers, &raw, to, async |outcome, progress, sent| {
             let mut whole = convert::range(outcome, progress).await;
             if let Some(sent) = sent {
@@ -241,7 +241,7 @@ impl Api {
         callers: &[Caller],
         raw: RawMetrics,
         to: &Sender,
-    ) -> Result<(), QueryError> {
+    ) -> Result<Progress, QueryError> {
         self.stream_metrics(callers, &raw, to, async |outcome, progress, sent| {
             let mut whole = convert::instant(outcome, progress);
             if let Some(sent) = sent {
@@ -261,7 +261,7 @@ impl Api {
         raw: &RawMetrics,
         to: &Sender,
         packets: impl AsyncFn(&Outcome, &Progress, Option<&mut Sent>) -> Vec<Bytes>,
-    ) -> Result<(), QueryError> {
+    ) -> Result<Progress, QueryError> {
         let call = self.plan_metrics(callers, raw)?;
         let running = self.metrics.begin(&tenant_label(callers), Op::Metrics);
         let grows = only_grows(&call.query, call.question.request.max_series);
@@ -293,7 +293,7 @@ impl Api {
         let objective = self.queries()?.config.metrics.objective;
         partial::count(&progress.gaps);
         running.complete(progress.cost.inspected_bytes, objective);
-        Ok(())
+        Ok(progress)
     }
 
     async fn range_packets(&self, whole: QueryRangeResponse) -> Vec<Bytes> {

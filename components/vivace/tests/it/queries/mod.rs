@@ -8,4 +8,5 @@ mod hostile;
 mod large_traces;
 mod long;
 mod refused;
+mod slow_log;
 mod support;
