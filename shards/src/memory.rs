@@ -64,7 +64,7 @@ pub struct OverBudget {
     pub used: u64,
     /// What may be in use.
     pub limit: u64,
-    /// A query's charge would not fit beside live data even if nothing else ran.
+    /// A query's charge would not fit even into an idle shard.
     pub is_permanent: bool,
 }
 
@@ -184,16 +184,12 @@ impl Budget {
                 self.by_kind[kind as usize].fetch_add(bytes, Ordering::Relaxed);
                 Ok(())
             }
-            Err(used) => {
-                // An eighth stands for what even an idle shard uses. A small charge is never at fault.
-                let room = ceiling.saturating_sub(self.used_for(Kind::LiveData)) / 8 * 7;
-                let is_too_large = held.saturating_add(bytes) > room.max(ceiling / 8);
-                Err(OverBudget {
-                    used,
-                    limit: ceiling,
-                    is_permanent: kind == Kind::Query && is_too_large,
-                })
-            }
+            Err(used) => Err(OverBudget {
+                used,
+                limit: ceiling,
+                // An eighth stands for what even an idle shard uses.
+                is_permanent: kind == Kind::Query && held.saturating_add(bytes) > ceiling / 8 * 7,
+            }),
         }
     }
 
@@ -425,6 +421,13 @@ mod tests {
         assert_eq!((refused.used, refused.limit), (800, 800));
         let refused = budget.try_charge(1, Kind::Query).unwrap_err();
         assert_eq!((refused.used, refused.limit), (800, 750));
+        assert!(refused.is_retryable());
+        assert!(
+            budget
+                .try_charge(700, Kind::Query)
+                .unwrap_err()
+                .is_permanent
+        );
         let query = budget.charge(199, Kind::Query);
         assert_eq!(budget.pressure(), Pressure::Shedding);
         let refused = budget.try_charge(2, Kind::Ingest).unwrap_err();

@@ -124,6 +124,27 @@ impl QuerierError {
         }
     }
 
+    /// There is no memory for what has to be read of a block.
+    pub fn of_block(block: Uuid, over: OverBudget) -> Self {
+        let why = over.to_string();
+        match over.is_permanent {
+            false => Self::Memory { block, why },
+            true => Self::TooLarge {
+                why: no_memory(&format!("the columns of block {block}"), over).to_string(),
+            },
+        }
+    }
+
+    /// The block reader only learns that it gets no memory. `refused` is the reason, which decides whether a retry can help.
+    pub fn with_refusal(self, refused: Option<OverBudget>) -> Self {
+        match (self, refused) {
+            (Self::Memory { block, .. }, Some(over)) if over.is_permanent => {
+                Self::of_block(block, over)
+            }
+            (other, _) => other,
+        }
+    }
+
     /// The error of a failed read of the querier's `Ranges`.
     pub fn of_read(meta: &BlockMeta, error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|other| Self::Corrupt {

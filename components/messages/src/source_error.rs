@@ -110,11 +110,18 @@ pub fn http_status<T>(outcome: &Result<T, TraceSourceError>) -> u16 {
 pub fn no_memory(what: &str, over: OverBudget) -> TraceSourceError {
     let text = format!("not enough memory for {what}: {over}");
     match over.is_permanent {
-        false => TraceSourceError::Busy(text),
+        false => short_of_memory(&text),
         true => TraceSourceError::TooLarge(format!(
             "{text}; it does not fit even on an idle server: request less, or raise memory.limit"
         )),
     }
+}
+
+/// Other queries or recent spans have the memory.
+fn short_of_memory(text: &str) -> TraceSourceError {
+    TraceSourceError::Busy(format!(
+        "{text}; if retries fail too, request less, or raise memory.limit"
+    ))
 }
 
 pub fn ask_error(error: AskError) -> TraceSourceError {
@@ -135,7 +142,7 @@ pub fn block_error(error: &QuerierError) -> TraceSourceError {
     match error {
         QuerierError::Memory { .. }
         | QuerierError::Gather { .. }
-        | QuerierError::JobOutput { .. } => TraceSourceError::Busy(text),
+        | QuerierError::JobOutput { .. } => short_of_memory(&text),
         QuerierError::TooLarge { .. } => TraceSourceError::TooLarge(text),
         QuerierError::Live(error) => lookup_error(error),
         QuerierError::Outdated { .. } => TraceSourceError::Outdated(text),

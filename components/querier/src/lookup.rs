@@ -444,10 +444,7 @@ impl Block<'_> {
     }
 
     fn charge(&self, bytes: u64) -> Result<Charge, Error> {
-        try_charge(bytes, Kind::Query).map_err(|why| Error::Memory {
-            block: self.meta.block_id,
-            why: why.to_string(),
-        })
+        try_charge(bytes, Kind::Query).map_err(|over| Error::of_block(self.meta.block_id, over))
     }
 
     async fn read(&self, object: BlockObject, part: ObjectPart) -> Result<Bytes, Error> {

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use vivace_columns::Room;
-use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
 
 use super::decoding::{Decoder, Decoders};
 use crate::Error;
@@ -64,6 +64,7 @@ pub(crate) struct ChunkRoom {
     charge: RefCell<Charge>,
     used: Cell<u64>,
     most: Cell<u64>,
+    refused: Cell<Option<OverBudget>>,
     /// None: the chunk is small, and waits for no other.
     decoder: Option<Decoder>,
 }
@@ -84,6 +85,7 @@ impl Gate {
             charge: RefCell::new(charge),
             used: Cell::new(0),
             most: Cell::new(0),
+            refused: Cell::new(None),
             decoder: (spans > QUEUED_CHUNK_SPANS).then(|| self.decoders.add()),
         })
     }
@@ -232,11 +234,17 @@ impl ChunkRoom {
         self.most.set(self.most.get().max(used));
         let mut charge = self.charge.borrow_mut();
         let more = used.saturating_sub(charge.bytes());
-        if charge.try_grow(more).is_err() {
+        if let Err(over) = charge.try_grow(more) {
+            self.refused.set(Some(over));
             return false;
         }
         self.used.set(used);
         true
+    }
+
+    /// Why the chunk last got no memory.
+    pub(crate) fn refused(&self) -> Option<OverBudget> {
+        self.refused.get()
     }
 }
 
@@ -330,9 +338,13 @@ mod tests {
             // All is taken by others than chunks: one may begin nevertheless, and gets what there is.
             let others = try_charge(LIMIT - 10, Kind::Ingest).unwrap();
             let alone = gate.enter(half).await;
+            let is_permanent = || alone.refused().map(|over| over.is_permanent);
             assert!(!alone.grow(1));
+            assert_eq!(is_permanent(), Some(false));
             drop(others);
             assert!(alone.grow(1));
+            assert!(!alone.grow(LIMIT));
+            assert_eq!(is_permanent(), Some(true));
         });
     }
 

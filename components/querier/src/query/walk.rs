@@ -244,7 +244,7 @@ impl Querier {
         rows.read_into(Some(Rc::clone(&room)));
         let memory = ChunkMemory {
             limit: CHUNK_BYTES,
-            room,
+            room: Rc::clone(&room) as _,
             parts,
         };
         let (open, pause) = (Arc::clone(open), vivace_shards::breathe);
@@ -257,7 +257,8 @@ impl Querier {
             memory,
             pause,
         );
-        let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
+        let failed = |error| self.block_error(meta, error).with_refusal(room.refused());
+        let mut chunk = chunk.await.map_err(failed)?;
         cost.inspected_spans += u64::from(chunk.shape().spans());
         let flow = visitor.visit(&mut chunk).await;
         cost.inspected_bytes += chunk.bytes_read();
@@ -265,8 +266,8 @@ impl Querier {
         rows.read_into(None);
         flow.map_err(|error| match error {
             VisitError::Engine(EngineError::Query(error)) => Error::Query(error),
-            VisitError::Engine(EngineError::Load(error)) => self.block_error(meta, error),
-            VisitError::Other(error) => error,
+            VisitError::Engine(EngineError::Load(error)) => failed(error),
+            VisitError::Other(error) => error.with_refusal(room.refused()),
         })
     }
 
@@ -370,18 +371,16 @@ impl DataRanges<'_> {
 
     fn charge(&self, bytes: u64) -> Result<(), Error> {
         let mut state = self.state.borrow_mut();
-        let no_room = |why: String| Error::Memory {
-            block: self.meta.block_id,
-            why,
-        };
+        let block = self.meta.block_id;
         match &state.room {
             Some(room) if room.grow(bytes) => Ok(()),
-            Some(_) => Err(no_room(format!(
-                "failed to reserve {bytes} bytes for a read"
-            ))),
+            Some(_) => Err(Error::Memory {
+                block,
+                why: format!("failed to reserve {bytes} bytes for a read"),
+            }),
             None => {
                 let charge = try_charge(bytes, Kind::Query);
-                let charge = charge.map_err(|why| no_room(why.to_string()))?;
+                let charge = charge.map_err(|over| Error::of_block(block, over))?;
                 state.charges.push(charge);
                 Ok(())
             }

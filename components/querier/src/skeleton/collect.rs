@@ -1,6 +1,6 @@
 //! Reads the columns of a skeleton, and those of the reader's policy.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use vivace_engine::EngineError;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Mask, RedactionMode};
 use vivace_protocol::trace::Fragment;
-use vivace_shards::memory::{Charge, Kind, charge};
+use vivace_shards::memory::{Charge, Kind, OverBudget, charge};
 use vivace_shards::{breathe, side};
 use vivace_skeleton::limits::FINISH_BYTES_PER_SPAN;
 use vivace_skeleton::{Origin, Skeleton, SkeletonBuilder};
@@ -36,15 +36,20 @@ pub struct Collector {
 }
 
 /// The columns of one row. They are not cached: the skeleton is.
-struct RowMemory(RefCell<Charge>);
+struct RowMemory {
+    charge: RefCell<Charge>,
+    refused: Cell<Option<OverBudget>>,
+}
 
 impl Room for RowMemory {
     fn take(&self, bytes: usize) -> bool {
-        self.0.borrow_mut().try_grow(bytes as u64).is_ok()
+        let taken = self.charge.borrow_mut().try_grow(bytes as u64);
+        self.refused.set(taken.err());
+        taken.is_ok()
     }
 
     fn give_back(&self, bytes: usize) {
-        let mut held = self.0.borrow_mut();
+        let mut held = self.charge.borrow_mut();
         let left = held.bytes().saturating_sub(bytes as u64);
         held.shrink_to(left);
     }
@@ -200,20 +205,25 @@ impl Querier {
         let Some((group, row)) = row.map_err(|error| self.block_error(meta, error.into()))? else {
             return Ok(true);
         };
+        let room = Rc::new(RowMemory {
+            charge: RefCell::new(charge(0, Kind::Query)),
+            refused: Cell::new(None),
+        });
+        let failed = |error| (self.block_error(meta, error)).with_refusal(room.refused.get());
         let memory = ChunkMemory {
             limit: usize::MAX,
-            room: Rc::new(RowMemory(RefCell::new(charge(0, Kind::Query)))),
+            room: Rc::clone(&room) as _,
             parts: Box::new(NoParts),
         };
         let (columns, rows) = (SkeletonBuilder::columns(), row..row + 1);
         let chunk = GroupChunk::open_for(columns, open, group, rows, &ranges, memory, breathe);
-        let mut chunk = chunk.await.map_err(|error| self.block_error(meta, error))?;
+        let mut chunk = chunk.await.map_err(failed)?;
         let visible = collector
             .load(&mut chunk)
             .await
             .map_err(|error| match error {
                 EngineError::Query(error) => Error::Query(error),
-                EngineError::Load(error) => self.block_error(meta, error),
+                EngineError::Load(error) => failed(error),
             })?;
         if SkeletonBuilder::needs_batch(&chunk) {
             return Ok(false);

@@ -111,8 +111,9 @@ fn ask(server: &Server, first: usize, stop: &AtomicBool) -> Result<BTreeMap<u16,
             params[..5].to_vec()
         };
         let answer = server.get(&with_params(path, &params))?;
+        // With 422, a response of millions of samples is refused for good.
         assert!(
-            matches!(answer.status, 200 | 429 | 503),
+            matches!(answer.status, 200 | 422 | 429 | 503),
             "{query}: {} {}",
             answer.status,
             answer.text()

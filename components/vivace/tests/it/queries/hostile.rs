@@ -80,7 +80,7 @@ fn answered() -> Vec<Case> {
                 ("since", "2h"),
                 ("step", "1s"),
             ],
-            429,
+            422,
             "request fewer series, a longer step or a shorter range",
         ),
         case(NAMES, &[("q", &terms)], 0, ""),
