@@ -153,7 +153,7 @@ pub fn block_error(error: &QuerierError) -> TraceSourceError {
 
 pub fn lookup_error(error: &LiveStoreError) -> TraceSourceError {
     match error {
-        LiveStoreError::Memory(_) => TraceSourceError::Busy(error.to_string()),
+        LiveStoreError::Memory(_) => short_of_memory(&error.to_string()),
         LiveStoreError::Released { .. } | LiveStoreError::OtherLog => {
             TraceSourceError::Outdated(error.to_string())
         }

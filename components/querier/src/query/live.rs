@@ -46,6 +46,11 @@ impl Querier {
         traces: Option<&LiveTraces>,
     ) -> Result<JobAnswer, Error> {
         let once = async || {
+            // A sweep counts as an open chunk, so that sweeps which do not fit together run one after the other.
+            let _room = match traces {
+                Some(LiveTraces::EndingIn(_)) => Some(self.gate().enter(0).await),
+                _ => None,
+            };
             self.run_once(job, Source::Live(Vec::new()), (runs, traces))
                 .await
         };

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use vivace_columns::Room;
+use vivace_messages::LiveStoreError;
 use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
 
 use super::decoding::{Decoder, Decoders};
@@ -101,7 +102,10 @@ impl Gate {
             let outcome = job().await;
             let lacks_room = matches!(
                 outcome,
-                Err(Error::Memory { .. } | Error::Gather { .. } | Error::JobOutput { .. })
+                Err(Error::Memory { .. }
+                    | Error::Gather { .. }
+                    | Error::JobOutput { .. }
+                    | Error::Live(LiveStoreError::Memory(_)))
             );
             let was_crowded = open > 0 || self.open.get() > 0 || self.crowded.get() > crowded;
             match self.reruns.get(reruns.len()) {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use vivace_block::Format;
 use vivace_engine::AnswerOptions;
 use vivace_messages::{LiveRun, SummaryShare};
@@ -198,7 +199,12 @@ fn only_a_trace_that_can_never_fit_is_refused_and_for_good() {
             "/api/metrics/query?q={} > {} | count_over_time()&stats=all",
         );
         // Together they do not fit.
-        let answer = server_of(&[6000; 12]).await?.ask(&reader, count).await;
+        let server = server_of(&[6000; 12]).await?;
+        for answer in join_all((0..6).map(|_| server.ask(&reader, count))).await {
+            assert_eq!(answer.0, 200, "{answer:?}");
+        }
+        let answer = server.ask(&reader, count).await;
+        drop(server);
         assert_eq!(answer.json()["series"][0]["value"], 12 * 5999, "{answer:?}");
         let stats = &answer.json()["metrics"]["additionalMetrics"];
         assert!(
