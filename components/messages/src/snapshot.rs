@@ -117,12 +117,18 @@ impl RunSummary {
 pub struct SummaryShare {
     limit: u64,
     used: AtomicU64,
+    /// The size of the last summary that did not fit.
+    refused: AtomicU64,
 }
 
 impl SummaryShare {
     pub fn new(limit: u64) -> Arc<Self> {
-        let used = AtomicU64::new(0);
-        Arc::new(Self { limit, used })
+        let (used, refused) = Default::default();
+        Arc::new(Self {
+            limit,
+            used,
+            refused,
+        })
     }
 
     pub fn used(&self) -> u64 {
@@ -131,7 +137,7 @@ impl SummaryShare {
 
     /// Whether a further summary is not worth making, since it would hardly be kept.
     pub fn is_full(&self) -> bool {
-        self.used() >= self.limit / 8 * 7
+        self.used() + self.refused.load(Relaxed).min(self.limit / 8) >= self.limit
     }
 }
 
@@ -190,6 +196,8 @@ impl Run {
         };
         if fits {
             *self.kept() = Some(kept);
+        } else {
+            self.share.refused.store(bytes, Relaxed);
         }
     }
 

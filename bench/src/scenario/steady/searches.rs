@@ -178,8 +178,8 @@ impl Asked {
             }
         }
         for _ in 0..runs.min(WHOLE_RUNS) {
-            for (at, (connection, answers)) in turns.iter_mut().enumerate() {
-                answers.whole.ask(connection, traffic, at)?;
+            for (at, (_, answers)) in turns.iter_mut().enumerate() {
+                answers.whole.ask(&deployments[at].query, traffic, at)?;
             }
         }
         let answers = turns.into_iter().map(|(_, answers)| answers).collect();

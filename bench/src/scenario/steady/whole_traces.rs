@@ -32,12 +32,11 @@ pub struct WholeTraces {
 }
 
 impl WholeTraces {
-    pub fn ask(
-        &mut self,
-        connection: &mut Connection,
-        traffic: &Traffic,
-        deployment: usize,
-    ) -> Result<(), Error> {
+    pub fn ask(&mut self, url: &str, traffic: &Traffic, deployment: usize) -> Result<(), Error> {
+        // Further timeouts would only delay the other deployment.
+        if self.refusals > 0 {
+            return Ok(());
+        }
         let acknowledged = traffic.acknowledged(deployment);
         self.spans.push((acknowledged * CHUNK_SPANS) as f64);
         let path = format!(
@@ -45,7 +44,7 @@ impl WholeTraces {
             escape(DESCENDANTS),
             range(traffic)
         );
-        let (json, took) = self.timed(connection, &path)?;
+        let (json, took) = self.timed(url, &path)?;
         self.descendants.push(took);
         if let Some(json) = json {
             let values = list(&json, "series")
@@ -54,23 +53,21 @@ impl WholeTraces {
             self.counts
                 .push((values.sum::<f64>() as u64, acknowledged..=traffic.begun()));
         }
-        let (_, took) = self.timed(connection, "/api/causes?since=15m")?;
+        let (_, took) = self.timed(url, "/api/causes?since=15m")?;
         self.causes.push(took);
         Ok(())
     }
 
     /// None: the query was refused, or has timed out.
-    fn timed(
-        &mut self,
-        connection: &mut Connection,
-        path: &str,
-    ) -> Result<(Option<Json>, f64), Error> {
+    fn timed(&mut self, url: &str, path: &str) -> Result<(Option<Json>, f64), Error> {
         let began = Instant::now();
-        let (status, body) = connection.get(path)?;
+        // A server closes the connection at its write timeout.
+        let (status, body) = Connection::new(url)?.get(path).unwrap_or((504, Vec::new()));
         let took = began.elapsed().as_secs_f64() * 1e3;
+        eprintln!("  {url}{path}: {status} after {took:.0} ms");
         match (status, serde_json::from_slice(&body)) {
             (200, Ok(json)) => Ok((Some(json), took)),
-            (429 | 503 | 504, _) => {
+            (429 | 500.., _) => {
                 self.refusals += 1;
                 Ok((None, took))
             }
