@@ -20,5 +20,5 @@ pub use querier_error::{ObjectReadError, QuerierError};
 pub use shortfalls::{METRICS_ROUTE, SEARCH_ROUTE, Shortfalls, lagged_requests};
 pub use snapshot::{LiveRun, ReadBack, Run, RunRecord, RunSummary, Snapshot, SummaryShare};
 pub use source_error::{
-    TraceSourceError, ask_error, block_error, http_status, lookup_error, no_memory,
+    TraceSourceError, ask_error, block_error, http_status, lookup_error, never_fits, no_memory,
 };

@@ -111,10 +111,13 @@ pub fn no_memory(what: &str, over: OverBudget) -> TraceSourceError {
     let text = format!("not enough memory for {what}: {over}");
     match over.is_permanent {
         false => short_of_memory(&text),
-        true => TraceSourceError::TooLarge(format!(
-            "{text}; it does not fit even on an idle server: request less, or raise memory.limit"
-        )),
+        true => TraceSourceError::TooLarge(never_fits(&text)),
     }
+}
+
+/// Adds what to do about a lack of memory that no retry ends.
+pub fn never_fits(text: &str) -> String {
+    format!("{text}; it does not fit even on an idle server: request less, or raise memory.limit")
 }
 
 /// Other queries or recent spans have the memory.

@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use vivace_columns::Room;
-use vivace_messages::LiveStoreError;
-use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
+use vivace_messages::{LiveStoreError, never_fits};
+use vivace_shards::memory::{self, Charge, Kind, OverBudget, charge, try_charge};
 
 use super::decoding::{Decoder, Decoders};
 use crate::Error;
@@ -27,6 +27,9 @@ const OPEN_DURING_RERUN: [usize; 2] = [4, 1];
 /// chunks, and the results of jobs.
 const HEADROOM_SHARE: u64 = 16;
 const HEADROOM_BYTES: u64 = 64 << 20;
+
+/// A shard counts as idle while one in so many bytes of its memory is in use at most.
+const IDLE_SHARE: u64 = 16;
 
 /// Lets chunks in; one for each shard.
 pub(crate) struct Gate {
@@ -110,7 +113,7 @@ impl Gate {
             let was_crowded = open > 0 || self.open.get() > 0 || self.crowded.get() > crowded;
             match self.reruns.get(reruns.len()) {
                 Some(count) if lacks_room && was_crowded => reruns.push(Rerun::new(self, count)),
-                _ => return outcome,
+                _ => return outcome.map_err(too_large_if_idle),
             }
             // What a job reads before its first chunk needs room too.
             drop(self.enter(0).await);
@@ -134,6 +137,19 @@ impl Gate {
         let now = bytes / spans.max(1);
         let before = self.bytes_per_span.get();
         self.bytes_per_span.set(now.max(before - before / 8).max(1));
+    }
+}
+
+/// A job that has failed for lack of memory has given its own back. If next to nothing is in use now, no retry will find more.
+fn too_large_if_idle(error: Error) -> Error {
+    match error {
+        Error::Memory { .. } | Error::Gather { .. } | Error::JobOutput { .. }
+            if memory::used() <= memory::limit() / IDLE_SHARE =>
+        {
+            let why = never_fits(&error.to_string());
+            Error::TooLarge { why }
+        }
+        error => error,
     }
 }
 
@@ -171,7 +187,7 @@ impl Turn<'_> {
             let wanted = spans.saturating_mul(self.gate.bytes_per_span.get());
             let headroom = match self.gate.open.get() {
                 0 => 0,
-                _ => (vivace_shards::memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES),
+                _ => (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES),
             };
             let taken = match try_charge(wanted.saturating_add(headroom), Kind::Query) {
                 Err(_) if self.gate.open.get() == 0 => Ok(charge(0, Kind::Query)),
@@ -274,7 +290,7 @@ impl Drop for ChunkRoom {
 
 /// Spans of a block that are looked at together: fewer where a shard has little memory.
 pub(crate) fn chunk_spans() -> u32 {
-    let share = vivace_shards::memory::limit() / SHARE_BYTES_PER_SPAN;
+    let share = memory::limit() / SHARE_BYTES_PER_SPAN;
     let spans = u32::try_from(share).unwrap_or(u32::MAX);
     spans.clamp(CHUNK_SPANS_LEAST, CHUNK_SPANS)
 }
@@ -376,8 +392,14 @@ mod tests {
             assert!(try_join_all(jobs).await.is_ok());
             assert!(tries.take() > 12);
             // Another try would not help.
-            assert!(job(1, LIMIT).await.is_err());
+            assert!(matches!(job(1, LIMIT).await, Err(Error::TooLarge { .. })));
             assert_eq!((tries.get(), used()), (1, 0));
+            // One may help once others have given their memory back.
+            let _others = try_charge(LIMIT / 2, Kind::Ingest).unwrap();
+            assert!(matches!(
+                job(1, LIMIT / 2).await,
+                Err(Error::JobOutput { .. })
+            ));
             assert!(gate.reruns.iter().all(|count| count.get() == 0));
         });
     }
