@@ -8,9 +8,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-const FIRST: u16 = 12_000;
+/// Above the default ports of the Jaeger receivers, which a configuration must not use twice.
+const FIRST: u16 = 14_300;
 const BLOCK: u16 = 50;
-const BLOCKS: u16 = 400;
+const BLOCKS: u16 = 360;
 
 struct Reserved {
     locks: Vec<TcpListener>,
