@@ -41,11 +41,21 @@ impl SamplingState {
 
 impl SamplerClient {
     /// Of a cluster's sampler gateway, before it takes spans without the policies. Resolves once query frontends have had time to
-    /// hear of it, and the samplers have been asked. The task renews the announcement until the policies are known.
+    /// hear of it. The task renews the announcement until the policies are known.
     #[boxed]
     pub async fn announce_diversion(&self) -> Option<Task<()>> {
         let shared = &self.shared;
         let topics = (shared.topics.as_ref()).filter(|_| !shared.policies.is_known())?;
+        // The shard that runs `fetch_policies` may still be waiting for the bucket. An announcement makes all tenants depend on
+        // all samplers, so it comes second.
+        select(
+            pin!(shared.policies.until_known()),
+            pin!(self.ask_for_policies()),
+        )
+        .await;
+        if shared.policies.is_known() {
+            return None;
+        }
         let (kafka, group, policies) = (
             topics.spans.clone(),
             shared.diversion_group(),
@@ -80,9 +90,7 @@ impl SamplerClient {
                 announce().await;
             }
         });
-        // The shard that runs `fetch_policies` may still be waiting for the bucket.
-        let waiting = join(sleep(2 * DIVERSION_POLL), self.ask_for_policies());
-        select(pin!(shared.policies.until_known()), pin!(waiting)).await;
+        let _ = timeout(2 * DIVERSION_POLL, shared.policies.until_known()).await;
         Some(renewing)
     }
 
