@@ -16,12 +16,21 @@ pub struct Process {
 /// One thread of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Thread {
+    /// Its ID in the kernel.
+    pub id: u32,
     /// Its name, at most 15 bytes of it.
     pub name: String,
     /// User and system time so far.
     pub cpu: Duration,
     /// Time in which it could have run but had no CPU, where the kernel tells.
     pub waited: Option<Duration>,
+}
+
+impl Thread {
+    /// Whether it is a shard of Vivace.
+    pub fn is_shard(&self) -> bool {
+        self.name.starts_with("shard-")
+    }
 }
 
 /// Length of a tick in /proc/PID/stat: USER_HZ is 100 on every Linux that Rust runs on.
@@ -42,11 +51,13 @@ impl Process {
         let threads = tasks.filter_map(|task| {
             let stat = std::fs::read_to_string(task.path().join("stat")).ok()?;
             let name = stat.split_once('(')?.1.rsplit_once(')')?.0.to_owned();
-            let waited = std::fs::read_to_string(task.path().join("schedstat"));
+            let exact = std::fs::read_to_string(task.path().join("schedstat"));
+            let exact = exact.ok().and_then(|text| ran_and_waited(&text));
             Some(Thread {
+                id: task.file_name().to_str()?.parse().ok()?,
                 name,
-                cpu: cpu(&stat)?,
-                waited: waited.ok().and_then(|text| waited_in(&text)),
+                cpu: exact.map(|(ran, _)| ran).or_else(|| cpu(&stat))?,
+                waited: exact.map(|(_, waited)| waited),
             })
         });
         threads.collect()
@@ -67,10 +78,11 @@ impl Process {
     }
 }
 
-/// The second number of a schedstat file, in nanoseconds.
-fn waited_in(schedstat: &str) -> Option<Duration> {
-    let nanos = schedstat.split_whitespace().nth(1)?.parse().ok()?;
-    Some(Duration::from_nanos(nanos))
+/// The first two numbers of a schedstat file, which are nanoseconds.
+fn ran_and_waited(schedstat: &str) -> Option<(Duration, Duration)> {
+    let mut numbers = schedstat.split_whitespace();
+    let mut next = || numbers.next()?.parse().ok().map(Duration::from_nanos);
+    Some((next()?, next()?))
 }
 
 /// User and system time in a line of a stat file.
@@ -101,9 +113,9 @@ mod tests {
 
     #[test]
     fn time_without_a_cpu_is_the_second_number() {
-        let waited = waited_in("123 4567 8\n");
-        assert_eq!(waited, Some(Duration::from_nanos(4567)));
-        assert_eq!(waited_in("123"), None);
+        let times = (Duration::from_nanos(123), Duration::from_nanos(4567));
+        assert_eq!(ran_and_waited("123 4567 8\n"), Some(times));
+        assert_eq!(ran_and_waited("123"), None);
     }
 
     #[test]

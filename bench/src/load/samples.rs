@@ -78,7 +78,15 @@ impl Samples {
         Some(ends.all(|(partition, end)| *end == 0.0 || committed.get(partition) == Some(end)))
     }
 
-    fn stage_seconds(&self, stage: &str) -> f64 {
+    /// Partitions of the ingest log. Those of a sampler's logs have a prefix before their number.
+    pub fn partitions(&self) -> usize {
+        let all = self.of("vivace_ingest_log_end_offset");
+        all.filter_map(|(labels, _)| label(labels, "partition")?.parse::<u32>().ok())
+            .count()
+    }
+
+    /// The busy seconds of one stage.
+    pub fn stage_seconds(&self, stage: &str) -> f64 {
         let all = self.of(STAGE_SECONDS);
         let mut values = all.filter(|(labels, _)| label(labels, "stage") == Some(stage));
         values.next().map_or(0.0, |(_, value)| value)

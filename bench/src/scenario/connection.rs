@@ -22,6 +22,8 @@ pub struct Connection {
     authorization: String,
     /// The same.
     tenant: String,
+    /// The same.
+    encoding: &'static str,
     stream: Option<BufReader<TcpStream>>,
 }
 
@@ -45,6 +47,7 @@ impl Connection {
             prefix: prefix.trim_end_matches('/').to_owned(),
             authorization: String::new(),
             tenant: String::new(),
+            encoding: "",
             stream: None,
         })
     }
@@ -60,6 +63,11 @@ impl Connection {
     /// Further requests are for this tenant.
     pub fn set_tenant(&mut self, tenant: &str) {
         self.tenant = format!("X-Scope-OrgID: {tenant}\r\n");
+    }
+
+    /// The caller compresses the bodies of further requests with gzip.
+    pub fn set_gzip(&mut self) {
+        self.encoding = "Content-Encoding: gzip\r\n";
     }
 
     /// Status and body.
@@ -80,7 +88,8 @@ impl Connection {
 
     /// Status and body of the answer to a body of this type.
     pub fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> Result<(u16, Vec<u8>), Error> {
-        self.request("POST", path, &format!("Content-Type: {kind}\r\n"), body)
+        let headers = format!("Content-Type: {kind}\r\n{}", self.encoding);
+        self.request("POST", path, &headers, body)
     }
 
     fn request(

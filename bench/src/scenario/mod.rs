@@ -4,6 +4,7 @@ mod blocks;
 mod bucket;
 mod cluster;
 mod connection;
+mod cores;
 mod cpu;
 mod everyday;
 mod explorer;
@@ -22,7 +23,6 @@ mod results;
 mod sampling;
 mod scale;
 mod server;
-mod shards;
 mod small_tenants;
 mod stages;
 mod start;
@@ -33,6 +33,7 @@ mod whole_traces;
 
 use thiserror::Error;
 
+pub use cores::CoresOptions;
 pub use machine::Machine;
 pub use options::{Options, Scenario};
 pub use results::{deciding, rewrite};
@@ -106,7 +107,6 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Mixed => times(repeat, &ingest::mixed),
         Scenario::Everyday => times(repeat, &everyday::everyday),
         Scenario::Blocks => times(repeat, &blocks::full_speed),
-        Scenario::Shards => times(repeat, &shards::shards),
         Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
         Scenario::Fair => times(repeat, &fair::fair),
         Scenario::Cluster => times(repeat, &cluster::cluster),
@@ -115,6 +115,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Gateway => times(repeat, &gateway::gateway),
         Scenario::SmallTenants => times(repeat, &small_tenants::small_tenants),
         Scenario::Steady => steady::steady(options),
+        Scenario::Cores => cores::cores(options),
         // Its data is the same each time.
         Scenario::Storage => Ok(vec![storage::storage(options)?]),
         // These repeat by themselves.

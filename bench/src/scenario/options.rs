@@ -7,6 +7,7 @@ use clap::{Parser, ValueEnum};
 
 use super::Error;
 use super::cluster::kafka_home;
+use super::cores::CoresOptions;
 use super::scale::ScaleOptions;
 use super::server::{External, sibling};
 use super::steady::SteadyOptions;
@@ -36,8 +37,8 @@ pub enum Scenario {
     Blocks,
     /// Live traffic until every span is in its final block, and searches over recent data. Runs only when it is named.
     Steady,
-    /// As fast as answers come back on 1, 2 and as many shards as there are CPUs, until everything is in blocks.
-    Shards,
+    /// The same traffic on 2, 16 and 64 shards: its cost, and the rate that the serial stages allow. Runs only when it is named.
+    Cores,
     /// What a span takes in the bucket, by file and by column.
     Storage,
     /// Traces by id among a thousand blocks, warm and cold.
@@ -112,7 +113,7 @@ pub struct Options {
     /// Spans in the log before the replay.
     #[arg(long, default_value_t = 1_000_000)]
     pub replay_spans: u64,
-    /// Spans that become blocks; in `shards` so many for each shard.
+    /// Spans that become blocks.
     #[arg(long, default_value_t = 2_000_000)]
     pub block_spans: u64,
     /// Spans of the storage scenario.
@@ -124,10 +125,10 @@ pub struct Options {
     /// Tenants of the small-tenants scenario.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub tenants: u64,
-    /// The vivace binary that steady, everyday, whole-traces and small-tenants measure [default: the one beside this program].
+    /// The vivace binary that steady, cores, everyday, whole-traces and small-tenants measure [default: the one beside this program].
     #[arg(long)]
     pub binary: Option<PathBuf>,
-    /// A vivace binary that steady, everyday and scale compare with.
+    /// A vivace binary that steady, cores, everyday and scale compare with.
     #[arg(long, alias = "scale-baseline", conflicts_with = "external_http")]
     pub baseline: Option<PathBuf>,
     /// Spans per second of the fair scenario; 0 = half of what full speed is.
@@ -205,6 +206,9 @@ pub struct Options {
     /// Those of the steady scenario.
     #[command(flatten)]
     pub steady: SteadyOptions,
+    /// Those of the cores scenario.
+    #[command(flatten)]
+    pub cores: CoresOptions,
     /// Those of the scale scenario.
     #[command(flatten)]
     pub scale: ScaleOptions,
@@ -249,6 +253,7 @@ impl Options {
             | Scenario::Sampling
             | Scenario::Gateway
             | Scenario::Steady
+            | Scenario::Cores
             | Scenario::Scale
             | Scenario::WholeTraces => false,
             Scenario::Cluster => kafka_home(self).is_ok(),
@@ -269,7 +274,7 @@ impl Options {
             Scenario::Start,
             Scenario::Replay,
             Scenario::Cluster,
-            Scenario::Shards,
+            Scenario::Cores,
             Scenario::ManyBlocks,
             Scenario::Explorer,
             Scenario::Sampling,
@@ -303,7 +308,7 @@ mod tests {
         let line = "vivace-bench --external-http 127.0.0.1:1 --external-grpc 127.0.0.1:2 --external-query http://127.0.0.1:3 --external-pid 4";
         let other = Options::parse_from(line.split_whitespace());
         assert_eq!(other.external().map(|other| other.pid), Some(4));
-        for own in [Scenario::Start, Scenario::ManyBlocks, Scenario::Shards] {
+        for own in [Scenario::Start, Scenario::ManyBlocks, Scenario::Replay] {
             assert!(!other.scenarios().contains(&own));
         }
         assert!(other.scenarios().contains(&Scenario::Blocks));

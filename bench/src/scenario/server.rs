@@ -30,6 +30,10 @@ pub const NO_BLOCKS: &str = "live_store: {max_block_duration: 100h, max_trace_li
 /// An entry of `overrides.defaults`: a bench that is refused measures nothing.
 pub const NO_LIMITS: &str = "ingestion: {max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}";
 
+/// The credentials for an [`S3`].
+pub const S3_USER: &str = "bench";
+pub const S3_SECRET: &str = "benchmark";
+
 /// What is different from the plain server.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
@@ -45,6 +49,8 @@ pub struct Setup {
     pub keeps_blocks: bool,
     /// More keys of `backend_scheduler`: entries of a YAML flow mapping, each followed by a comma.
     pub scheduler: &'static str,
+    /// More keys of `overrides.defaults`, in the same form.
+    pub overrides: &'static str,
     /// Another binary than the `vivace` beside this program.
     pub program: Option<PathBuf>,
     /// A local bucket outside the data folder, which outlives the server.
@@ -198,7 +204,7 @@ impl Server {
             || format!("backend: local, local: {{path: '{}'}}", own.bucket.display()),
             |s3| {
                 format!(
-                    "backend: s3, s3: {{bucket: {}, endpoint: '{}', region: us-east-1, access_key: bench, secret_key: bench, insecure: true, forcepathstyle: true}}",
+                    "backend: s3, s3: {{bucket: {}, endpoint: '{}', region: us-east-1, access_key: {S3_USER}, secret_key: {S3_SECRET}, insecure: true, forcepathstyle: true}}",
                     s3.bucket, s3.address
                 )
             },
@@ -210,6 +216,7 @@ impl Server {
             "always"
         };
         let keeps = setup.keeps_blocks || options.no_compaction;
+        let overrides = setup.overrides;
         let yaml = format!(
             "shards: {shards}\n\
              runtime: {{pin: {pin}}}\n\
@@ -217,7 +224,7 @@ impl Server {
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{{receivers}otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
              storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
-             overrides: {{defaults: {{compaction: {{compaction_disabled: {keeps}}}, {NO_LIMITS}}}}}\n{extra}",
+             overrides: {{defaults: {{{overrides}compaction: {{compaction_disabled: {keeps}}}, {NO_LIMITS}}}}}\n{extra}",
             http.port(),
             grpc.port(),
         );
@@ -284,6 +291,11 @@ impl Server {
         let own = own.map(|own| own.bucket.clone());
         own.or_else(|| self.at.bucket.clone())
             .filter(|path| path.is_dir())
+    }
+
+    /// The data folder of one of our own.
+    pub fn folder(&self) -> Option<&Path> {
+        self.own.as_ref().map(|own| own.folder.path())
     }
 
     /// What its `/metrics` say now.

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use super::blocks::BUILD_CPU;
 use super::server::Server;
-use super::shards::shard_threads;
 use super::summary::{Measured, Target};
-use crate::load::{STAGES, Stored};
+use crate::load::{Process, STAGES, Stored, Thread};
 
 /// What each stage means.
 const MEANINGS: [&str; STAGES.len()] = [
@@ -59,7 +58,8 @@ pub fn so_far(server: &Server) -> Vec<Measured> {
 /// How much of the time in which shards had something to do they had no CPU, since the server's start: by so much at most the stages'
 /// times are too long.
 pub fn waiting(pid: u32) -> Option<Measured> {
-    let threads = shard_threads(pid);
+    let mut threads = Process::threads(pid);
+    threads.retain(Thread::is_shard);
     let cpu: Duration = threads.iter().map(|thread| thread.cpu).sum();
     let waited: Option<Duration> = threads.iter().map(|thread| thread.waited).sum();
     let waited = waited?.as_secs_f64();

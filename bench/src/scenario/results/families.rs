@@ -16,7 +16,11 @@ pub fn place(column: &str) -> Option<(usize, usize)> {
     let of = |scenario: &Scenario| {
         let has_variants = matches!(
             scenario,
-            Scenario::Steady | Scenario::Queries | Scenario::CutTraces | Scenario::WholeTraces
+            Scenario::Steady
+                | Scenario::Cores
+                | Scenario::Queries
+                | Scenario::CutTraces
+                | Scenario::WholeTraces
         );
         let rest = column.strip_prefix(&scenario.name());
         rest.is_some_and(|rest| rest.is_empty() || (has_variants && rest.starts_with('-')))
@@ -180,18 +184,16 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
-        title: "Shards",
-        scenarios: &[Scenario::Shards],
+        title: "Cores",
+        scenarios: &[Scenario::Cores],
         figures: &[
-            "throughput, spans/s",
-            "ack p99, ms",
-            "server CPU, all in blocks, us/span",
-            "spans carried, spans/s",
+            "CPU, us/span",
+            "CPU to 2 shards",
             "peak RSS, MiB",
-            "2 shards to 1, spans carried",
-            "2 shards to 1, throughput",
-            "2 servers of 1 shard to 1 alone",
-            "2 shards to 2 servers of 1 shard",
+            "disk when idle, MiB",
+            "disk afterwards, MiB",
+            "busiest shard, us/span of a partition",
+            "ceiling, spans/s",
         ],
     },
     Family {

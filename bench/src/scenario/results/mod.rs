@@ -16,7 +16,7 @@ use super::summary::{Row, Summary, Table, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 10] = [
+const ASIDE: [&str; 11] = [
     "--only",
     "--repeat",
     "--results",
@@ -24,6 +24,7 @@ const ASIDE: [&str; 10] = [
     "--data",
     "--kafka-home",
     "--collector",
+    "--minio",
     "--binary",
     "--scale-keep",
     "--chdb-python",

@@ -139,19 +139,19 @@ fn figures_stand_in_the_order_of_their_family() -> Result<(), Error> {
     let run = |value: f64| {
         vec![
             Measured::new("1 shard: peak RSS", "MiB", value),
-            Measured::new("1 shard: ack p99", "ms", 2.0),
-            Measured::new("2 shards: ack p99", "ms", value),
+            Measured::new("1 shard: CPU", "us/span", 2.0),
+            Measured::new("2 shards: CPU", "us/span", value),
             Measured::new("not on the page", "", 1.0),
-            Measured::new("2 shards to 1, spans carried", "", value)
+            Measured::new("2 shards, limited by side: ceiling", "spans/s", value)
                 .target(Some(Target::AtLeast(1.8))),
         ]
     };
     let runs = [run(1.0), run(1.9), run(3.0)];
-    let text = written(&path, "", &[Summary::new(Scenario::Shards, &runs)])?;
-    let expected = "| 1 shard: ack p99, ms | 2 |\n\
-        | 2 shards: ack p99, ms | 1.90 (1–3) |\n\
+    let text = written(&path, "", &[Summary::new(Scenario::Cores, &runs)])?;
+    let expected = "| 1 shard: CPU, us/span | 2 |\n\
+        | 2 shards: CPU, us/span | 1.90 (1–3) |\n\
         | 1 shard: peak RSS, MiB | 1.90 (1–3) |\n\
-        | 2 shards to 1, spans carried | 1.90 (1–3) |\n";
+        | 2 shards, limited by side: ceiling, spans/s | 1.90 (1–3) |\n";
     assert!(text.ends_with(expected), "{text}");
     assert_eq!(Page::read(&text).text(), text);
     Ok(())

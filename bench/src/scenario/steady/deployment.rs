@@ -67,8 +67,9 @@ pub struct Deployment {
 
 impl Deployment {
     pub fn process(options: &Options, program: &Path) -> Result<Self, Error> {
+        let limit = options.steady.steady_memory.as_deref().unwrap_or("0");
         let setup = Setup {
-            yaml: format!("backend_worker: {{{KEEP_COMPACTED}}}\n"),
+            yaml: format!("backend_worker: {{{KEEP_COMPACTED}}}\nmemory: {{limit: {limit}}}\n"),
             program: Some(program.to_owned()),
             beside_others: options.baseline.is_some(),
             ..Setup::default()

@@ -4,9 +4,9 @@ mod broker;
 mod cost;
 mod deployment;
 mod options;
-mod processes;
+pub(super) mod processes;
 mod searches;
-mod traffic;
+pub(super) mod traffic;
 mod whole_traces;
 
 use std::path::PathBuf;
@@ -19,6 +19,7 @@ use self::cost::{AMPLIFICATION, BLOCKS_CPU, CPU, Meter, PEAK_RSS, micros};
 use self::deployment::{Deployment, Phase};
 pub use self::options::SteadyOptions;
 use self::options::{LAST_MERGES, Layout};
+pub(super) use self::searches::counted;
 use self::searches::{ALL_SEARCHES, Asked, count};
 use self::traffic::Traffic;
 use super::cluster::{look, taken_in};
@@ -40,7 +41,7 @@ const CLUSTER_AIMS: &[(&str, Aim)] = &[
     (ALL_SEARCHES, Aim::Ratio(0.25)),
 ];
 /// A trace has started so long before it is sent: as behind an SDK's batch processor, or with `--steady-late`.
-const AGE: Duration = Duration::from_secs(5);
+pub(super) const AGE: Duration = Duration::from_secs(5);
 const LATE_AGE: Duration = Duration::from_secs(LAST_MERGES + 60);
 /// Seconds of a compaction window.
 const WINDOW: u64 = 3_600;

@@ -49,6 +49,9 @@ pub struct SteadyOptions {
     /// Live stores of each partition.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(1..=3))]
     pub steady_zones: u64,
+    /// `memory.limit` of its single process, such as 4GiB [default: none].
+    #[arg(long)]
+    pub steady_memory: Option<String>,
     /// `memory.limit` of each live store, such as 512MiB [default: none].
     #[arg(long)]
     pub steady_live_store_memory: Option<String>,

@@ -110,6 +110,17 @@ fn ask(connection: &mut Connection, path: &str) -> Result<(Json, f64), Error> {
     }
 }
 
+/// The spans that a query finds in the time of the traffic, and the milliseconds that it took.
+pub fn counted(connection: &mut Connection, traffic: &Traffic) -> Result<(u64, f64), Error> {
+    let (query, range) = (escape(COUNT), range(traffic));
+    let path = format!("/api/metrics/query_range?q={query}&step=10s&{range}");
+    let (json, took) = ask(connection, &path)?;
+    let series = list(&json, "series").iter();
+    let samples = series.flat_map(|series| list(series, "samples"));
+    let counted: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
+    Ok((counted as u64, took))
+}
+
 /// Counts all spans, and returns the milliseconds that it took. `others` were sent beside the traffic.
 pub fn count(
     connection: &mut Connection,
@@ -118,14 +129,9 @@ pub fn count(
     others: u64,
 ) -> Result<f64, Error> {
     let least = traffic.acknowledged(deployment) * CHUNK_SPANS + others;
-    let (query, range) = (escape(COUNT), range(traffic));
-    let path = format!("/api/metrics/query_range?q={query}&step=10s&{range}");
-    let (json, took) = ask(connection, &path)?;
+    let (counted, took) = counted(connection, traffic)?;
     let expected: RangeInclusive<u64> = least..=traffic.begun() * CHUNK_SPANS + others;
-    let series = list(&json, "series").iter();
-    let samples = series.flat_map(|series| list(series, "samples"));
-    let counted: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
-    match expected.contains(&(counted as u64)) {
+    match expected.contains(&counted) {
         true => Ok(took),
         false => Err(Error::Failed(format!(
             "{COUNT} counted {counted} spans, expected {expected:?}"

@@ -1,10 +1,12 @@
 //! The shop's spans at a fixed rate, as they happen. Each request is encoded once, and sent to every deployment.
 
 use std::collections::VecDeque;
+use std::io::Read;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use flate2::{Compression, read::GzEncoder};
 use vivace_shards::time::unix_nanos;
 
 use super::joined;
@@ -14,12 +16,40 @@ use crate::scenario::connection::Connection;
 use crate::scenario::queries::post;
 
 pub const SEED: u64 = 20_261_229;
-/// Connections to each deployment.
-const SENDERS: usize = 16;
 /// Requests that may wait for a deployment. Beyond them the rate falls, for all deployments alike.
 const WAITING: usize = 256;
 /// Half of the services deliver their spans so much later, so block boundaries cut traces.
 const LAG: Duration = Duration::from_secs(1);
+
+/// Who sends the requests, and how.
+#[derive(Clone, Copy)]
+pub struct Senders {
+    /// To each deployment.
+    pub connections: usize,
+    /// They get the chunks in turn. A single tenant has no name.
+    pub tenants: u64,
+    pub gzip: bool,
+}
+
+impl Senders {
+    /// Further requests of the connection are for the tenant of this chunk.
+    pub fn set_tenant(self, connection: &mut Connection, chunk: u64) {
+        if self.tenants > 1 {
+            connection.set_tenant(&format!("tenant-{}", chunk % self.tenants));
+        }
+    }
+
+    fn encode(self, body: Vec<u8>) -> Vec<u8> {
+        if !self.gzip {
+            return body;
+        }
+        let mut packed = Vec::new();
+        let mut encoder = GzEncoder::new(&body[..], Compression::default());
+        let read = encoder.read_to_end(&mut packed);
+        read.expect("reading from memory does not fail");
+        packed
+    }
+}
 
 /// One of the two requests of a chunk.
 #[derive(Clone)]
@@ -52,6 +82,7 @@ impl Acknowledged {
 }
 
 pub struct Traffic {
+    pub senders: Senders,
     /// Between two chunks.
     period: Duration,
     /// When the first trace starts, in Unix nanoseconds.
@@ -68,6 +99,11 @@ impl Traffic {
     pub fn new(rate: u64, age: Duration, addresses: impl Iterator<Item = String>) -> Self {
         let receivers = addresses.map(|address| (address, Mutex::default()));
         Self {
+            senders: Senders {
+                connections: 16,
+                tenants: 1,
+                gzip: false,
+            },
             period: Duration::from_nanos(CHUNK_SPANS * 1_000_000_000 / rate),
             from: unix_nanos() - age.as_nanos() as u64,
             begun: AtomicU64::new(0),
@@ -115,7 +151,7 @@ impl Traffic {
             for deployment in 0..self.receivers.len() {
                 let (queue, requests) = flume::bounded(WAITING);
                 queues.push(queue);
-                for requests in std::iter::repeat_n(requests, SENDERS) {
+                for requests in std::iter::repeat_n(requests, self.senders.connections) {
                     senders.push(scope.spawn(move || {
                         let delivered = self.deliver(deployment, &requests);
                         delivered.inspect_err(|_| self.stop())
@@ -145,7 +181,8 @@ impl Traffic {
         let lag = LAG.div_duration_f64(self.period) as usize;
         let (mut late, mut due, mut chunk) = (VecDeque::new(), began, 0);
         while began.elapsed() < length && !self.is_stopped.load(SeqCst) {
-            let [first, second] = shop::chunk(SEED, chunk, self.window(chunk));
+            let [first, second] =
+                shop::chunk(SEED, chunk, self.window(chunk)).map(|body| self.senders.encode(body));
             late.push_back((chunk, second));
             self.begun.store(chunk + 1, SeqCst);
             sleep_until(due);
@@ -169,7 +206,11 @@ impl Traffic {
     fn deliver(&self, deployment: usize, requests: &flume::Receiver<Request>) -> Result<(), Error> {
         let (address, _) = &self.receivers[deployment];
         let mut connection = Connection::new(address)?;
+        if self.senders.gzip {
+            connection.set_gzip();
+        }
         for request in requests.iter() {
+            self.senders.set_tenant(&mut connection, request.chunk);
             post(&mut connection, &request.body)?;
             let took = request.due.elapsed().as_secs_f64() * 1e3;
             let mut acknowledged = self.of(deployment);
