@@ -258,5 +258,17 @@ fn folders(groups: &str, mounts: &[Mount], tree: Tree) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Bytes that the control groups and the machine leave to this process. None: neither tells.
+pub fn available_memory() -> Option<u64> {
+    let machine = system_file("/proc/meminfo".as_ref()).and_then(|text| {
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix("MemTotal:"))?;
+        let kib: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
+        Some(kib * 1024)
+    });
+    Limits::of_process().memory.into_iter().chain(machine).min()
+}
+
 #[cfg(test)]
 mod tests;

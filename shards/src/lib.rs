@@ -34,7 +34,9 @@ mod stats;
 mod throttle;
 
 pub use context::{driver_name, shard_count, shard_id};
-pub use exec::{Class, Task, breathe, breathe_short, lull, spawn, yield_now};
+pub use exec::{
+    Class, Task, breathe, breathe_short, is_avoided, lull, next_shard, spawn, yield_now,
+};
 pub use throttle::SharedThrottle;
 
 /// The error a shard's `main` may return: anything that can say what went wrong.

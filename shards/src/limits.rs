@@ -32,6 +32,9 @@ pub const POLLS_PER_SLICE: usize = 4096;
 /// Shards one process may have.
 pub const MAX_SHARDS: usize = 1024;
 
+/// Memory of the process for each shard that it starts by default: the shard's heap and stack, and requests in flight.
+pub const SHARD_BYTES: u64 = 32 << 20;
+
 /// Connections that other listeners have handed over to one and that it has not looked at.
 pub const HANDED_OVER: usize = 1024;
 
@@ -41,14 +44,27 @@ pub const LISTEN_BACKLOG: u32 = 1024;
 /// How long the remaining shards may take to return after one has failed or a task has panicked.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(30);
 
-/// Threads of the side runtime that drive futures.
+/// Threads of the side runtime that drive futures: at least so many, and one for so many shards.
 pub const SIDE_WORKERS: usize = 2;
+pub const SHARDS_PER_SIDE_WORKER: usize = 4;
+
+/// The threads beside pinned shards keep to the CPUs without a shard if there is one for so many shards.
+pub const SHARDS_PER_FREE_CPU: usize = 8;
+
+/// Shards that share a disk lane, with its threads.
+pub const SHARDS_PER_DISK_LANE: usize = 16;
+
+/// A shard is busy once ingest has taken more than one in so many nanoseconds of its time, by `BUSY_MARGIN` in all. It stays busy for at
+/// most `BUSY_MEMORY` after that has ended.
+pub const BUSY_PART: u64 = 4;
+pub const BUSY_MARGIN: Duration = Duration::from_millis(100);
+pub const BUSY_MEMORY: Duration = Duration::from_secs(1);
 
 /// How much less than a shard a side thread gets of a CPU that both want, as a nice value: one tenth. Where every CPU has a shard,
 /// long work on the side would otherwise take half of what ingest has.
 pub const SIDE_NICE: i32 = 10;
 
-/// Threads of the side runtime for blocking calls.
+/// Threads of the side runtime for blocking calls: so many, or one for each shard if that is more.
 pub const SIDE_BLOCKING_THREADS: usize = 16;
 
 /// A thread for blocking calls that has nothing to do ends after that long: until then its heap keeps memory that others have freed.

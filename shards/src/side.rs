@@ -7,6 +7,8 @@ use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
@@ -17,7 +19,7 @@ use vivace_boxed::boxed;
 
 use crate::context::in_sim;
 use crate::exec::Class;
-use crate::limits::{SIDE_BLOCKING_THREADS, SIDE_KEEP_ALIVE, SIDE_WORKERS};
+use crate::limits::{SHARDS_PER_SIDE_WORKER, SIDE_BLOCKING_THREADS, SIDE_KEEP_ALIVE, SIDE_WORKERS};
 use crate::runtime::affinity;
 
 /// Why a side operation gave no result.
@@ -91,11 +93,19 @@ async fn blocking_erased(f: Box<dyn FnOnce() -> Erased + Send>) -> Result<Erased
 pub fn handle() -> Result<Handle, Error> {
     static SIDE: OnceLock<Result<Runtime, Error>> = OnceLock::new();
     let side = SIDE.get_or_init(|| {
+        let shards = affinity::served_shards();
+        let workers = SIDE_WORKERS.max(shards / SHARDS_PER_SIDE_WORKER);
+        // The workers are the first threads that the runtime starts.
+        let started = AtomicUsize::new(0);
+        let name = move || match started.fetch_add(1, Relaxed) < workers {
+            true => "side".to_owned(),
+            false => "side-blocking".to_owned(),
+        };
         Builder::new_multi_thread()
-            .worker_threads(SIDE_WORKERS)
-            .max_blocking_threads(SIDE_BLOCKING_THREADS)
+            .worker_threads(workers)
+            .max_blocking_threads(SIDE_BLOCKING_THREADS.max(shards))
             .thread_keep_alive(SIDE_KEEP_ALIVE)
-            .thread_name("side")
+            .thread_name_fn(name)
             .on_thread_start(affinity::stand_back)
             .enable_all()
             .build()

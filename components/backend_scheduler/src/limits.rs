@@ -35,8 +35,10 @@ pub const LATE_BLOCKS_IDLE: Duration = Duration::from_secs(75);
 pub const FINAL_BYTES: u64 = 64 << 20;
 pub const FINAL_BYTES_A_SECOND: u64 = 256 << 10;
 
-/// Final blocks of a tenant for each hour, beyond which they are merged again: 86,000 in 14 days.
-pub const FINAL_BLOCKS_AN_HOUR: u64 = 256;
+/// A window keeps one final block for so many of their bytes, within these bounds for each hour; further ones are merged again.
+/// That is 86,000 to 344,000 of a tenant in 14 days.
+pub const BYTES_PER_FINAL_BLOCK: u64 = 128 << 20;
+pub const FINAL_BLOCKS_AN_HOUR: (u64, u64) = (256, 1024);
 
 /// Blocks that are compared at once, and as many of their neighbours.
 pub const COMPARED_BLOCKS: usize = 32;

@@ -1,16 +1,16 @@
-//! When a job may begin: it waits for a merge slot of the process, and for memory of its shard. Neither wait is endless, since a
+//! When a job may begin: it waits for a merge slot of the process, and for memory. Neither wait is endless, since a
 //! growing backlog would need more of both.
 
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 use vivace_block::BlockMeta;
-use vivace_shards::memory::{self, Charge, Kind};
-use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_shards::memory::{self, Reservation};
+use vivace_shards::time::timeout;
 
 use crate::limits::{
-    FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, MERGE_BYTES, MERGE_MOST_BYTES,
-    SLOT_TIMEOUT, SMALL_MERGE_BYTES,
+    FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MERGE_BYTES, MERGE_MOST_BYTES, SLOT_TIMEOUT,
+    SMALL_MERGE_BYTES,
 };
 
 /// Limits how many large merges a process runs at once. Clones share the slots.
@@ -43,28 +43,19 @@ pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
 
 /// An estimate of a merge's memory. Each input adds the dictionaries and current pages of one row group.
 ///
-/// It is at most half of the shard's `budget`: more would never be admitted, and would then make the shard refuse spans. The process
-/// takes what is resident but not charged out of all budgets.
+/// It is at most a third of the `budget`: more would seldom be admitted, and would then leave nothing for queries. The process takes
+/// what is resident but not charged out of the budget.
 pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     let held =
         (metas.iter().map(BlockMeta::row_group_bytes)).fold(MERGE_BYTES, u64::saturating_add);
     let batches = 3 * vivace_block_writer::compactor::limits::BATCHES_BYTES as u64;
     let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
     let estimate = bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most);
-    estimate.min(budget / 2)
+    estimate.min(budget / 3)
 }
 
-pub(crate) async fn room(wanted: u64) -> Charge {
-    let started = Instant::now();
-    loop {
-        match memory::try_charge(wanted, Kind::Background) {
-            Ok(charge) => return charge,
-            Err(_) if started.elapsed() >= MEMORY_PATIENCE => {
-                return memory::charge(wanted, Kind::Background);
-            }
-            Err(_) => sleep(MEMORY_RETRY).await,
-        }
-    }
+pub(crate) async fn room(wanted: u64) -> Reservation {
+    memory::reserve(wanted, MEMORY_PATIENCE).await
 }
 
 #[cfg(test)]
@@ -73,6 +64,7 @@ mod tests {
 
     use futures_util::future::join_all;
     use vivace_shards::sim::{Ended, Sim};
+    use vivace_shards::time::{Instant, sleep};
 
     use super::*;
 
@@ -104,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_grows_with_the_inputs_up_to_half_of_the_budget() {
+    fn the_estimate_grows_with_the_inputs_up_to_a_third_of_the_budget() {
         let mib = |inputs: usize, row_groups: u64, budget: u64| {
             let (id, size) = (uuid::Uuid::nil(), row_groups * (7 << 20));
             let json = format!(
@@ -114,7 +106,7 @@ mod tests {
             merge_bytes(&vec![meta; inputs], budget << 20) >> 20
         };
         assert_eq!([mib(4, 1, 1024), mib(4, 1000, 1024)], [172, 176]);
-        assert_eq!([mib(21, 1, 1024), mib(21, 1, 256)], [259, 128]);
+        assert_eq!([mib(21, 1, 1024), mib(21, 1, 256)], [259, 85]);
         // The first of two row groups may hold nearly the whole block.
         assert_eq!(mib(14, 2, 1024), 32 + 80 + 14 * 14);
     }

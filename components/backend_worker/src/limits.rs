@@ -41,7 +41,6 @@ pub const FILE_READ_BYTES: u64 = 16 << 10;
 
 /// How long a job waits for memory before it takes it all the same, and the pause between two tries.
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);
-pub const MEMORY_RETRY: Duration = Duration::from_millis(500);
 
 /// Memory of a scan of a block for expired traces, for each trace.
 pub const TRACE_BYTES: u64 = 128;
@@ -71,3 +70,6 @@ pub const BLOCKS_AT_ONCE: usize = 8;
 /// How long a redaction waits for a new block to be published, and how often it looks.
 pub const PUBLISH_PATIENCE: Duration = Duration::from_secs(10);
 pub const PUBLISH_LOOK: Duration = Duration::from_millis(100);
+
+/// How often a worker looks whether ingest still keeps its shard busy.
+pub const BUSY_SHARD_PAUSE: Duration = Duration::from_secs(1);

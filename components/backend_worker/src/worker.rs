@@ -8,13 +8,15 @@ use vivace_boxed::boxed;
 use vivace_limits::Backoff;
 use vivace_messages::Message;
 use vivace_protocol::backend_work::{Assigned, Outcome, Work};
-use vivace_querier::Querier;
-use vivace_shards::BoxError;
+use vivace_querier::{Querier, job_shards};
 use vivace_shards::peer::Peers;
 use vivace_shards::time::{sleep, timeout};
+use vivace_shards::{BoxError, is_avoided, shard_count, shard_id};
 
 use crate::error::Error;
-use crate::limits::{CALL_RETRY_FIRST, CALL_RETRY_MOST, QUIET_FAILURES, REPORT_ATTEMPTS};
+use crate::limits::{
+    BUSY_SHARD_PAUSE, CALL_RETRY_FIRST, CALL_RETRY_MOST, QUIET_FAILURES, REPORT_ATTEMPTS,
+};
 use crate::metrics::Metrics;
 use crate::publish::Unpublished;
 use crate::{JobSource, WorkerContext};
@@ -86,9 +88,15 @@ impl Worker {
 
     /// The next job, however long it takes to come.
     async fn next(&self, jobs: &dyn JobSource) -> Assigned {
+        if shard_id() >= job_shards(shard_count()) {
+            return std::future::pending().await;
+        }
         let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);
         let mut failures = 0_u32;
         loop {
+            while is_avoided(shard_id()) {
+                sleep(BUSY_SHARD_PAUSE).await;
+            }
             let next = jobs.next().await;
             if next.is_ok() {
                 backoff.reset();

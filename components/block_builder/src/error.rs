@@ -6,6 +6,7 @@ use thiserror::Error;
 use uuid::Uuid;
 use vivace_model::TraceId;
 use vivace_shards::BoxError;
+use vivace_shards::peer::AskError;
 
 #[derive(Debug, Error)]
 pub enum Error {
@@ -29,6 +30,9 @@ pub enum Error {
         block: Uuid,
         why: String,
     },
+    /// The shard that is to build it does not answer.
+    #[error("cannot have a block built: {0}")]
+    Shard(#[from] AskError),
     /// The spans have to be split into several blocks.
     #[error("trace {0} does not fit into one block")]
     TraceTooLarge(TraceId),

@@ -26,6 +26,7 @@ pub(crate) struct Metrics {
     pub sidecar: Busy,
     /// The shard's part of uploads; the store works elsewhere.
     pub upload: Busy,
+    pub section_seconds: Histogram,
     pub blocks_cut: IntCounterVec,
     pub completed: IntCounter,
     pub completion_failed: IntCounter,
@@ -70,6 +71,11 @@ impl Metrics {
             cleared.with_label_values(&[kind]);
         }
         Self {
+            section_seconds: histogram(
+                "vivace_block_builder_section_duration_seconds",
+                "Time from the plan of an ingest log section until its blocks are published. A partition has one section in progress.",
+                DURATION_BUCKETS,
+            ),
             cut: Busy::new("cut"),
             write: Busy::new("write"),
             sidecar: Busy::new("sidecar"),

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::Config;
+use crate::limits::SMALL_SECTION_BYTES;
 
 /// Why a section was cut; label values of `tempo_live_store_blocks_cut_total`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,8 +30,10 @@ impl CutReason {
 pub struct LogSection {
     pub from: u64,
     pub to: u64,
-    /// Bytes of its records; 0 where an earlier process cut it.
+    /// Bytes of its records.
     pub bytes: u64,
+    /// From its first record to its last. Records that are replayed come all at once.
+    pub age: Duration,
     pub reason: CutReason,
     /// Its end is durable already: an earlier process may have made some of its blocks.
     pub planned: bool,
@@ -52,6 +55,8 @@ pub(crate) struct Sections {
     start: u64,
     open: Option<Open>,
     closed: VecDeque<LogSection>,
+    /// Where sections can be divided: the ends of runs of records, and their bytes. None crosses the end of a section.
+    steps: VecDeque<(u64, u64)>,
 }
 
 impl Sections {
@@ -63,6 +68,7 @@ impl Sections {
                 from: committed,
                 to: planned,
                 bytes: 0,
+                age: Duration::ZERO,
                 reason: CutReason::Immediate,
                 planned: true,
             });
@@ -71,12 +77,18 @@ impl Sections {
             start: planned.max(committed),
             open: None,
             closed,
+            steps: VecDeque::new(),
         }
     }
 
     /// A record is durable. Returns whether a section was cut.
     pub fn observe(&mut self, offset: u64, bytes: u64, now: u64, most_bytes: u64) -> bool {
         if offset < self.start {
+            let planned = self.closed.front_mut();
+            if let Some(planned) = planned.filter(|one| one.planned && offset >= one.from) {
+                planned.bytes += bytes;
+                self.add_to_step(offset, bytes, most_bytes, false);
+            }
             return false;
         }
         let mut cut = false;
@@ -87,6 +99,7 @@ impl Sections {
             self.close(CutReason::Size);
             cut = true;
         }
+        self.add_to_step(offset, bytes, most_bytes, self.open.is_none());
         let open = self.open.get_or_insert(Open {
             next: offset,
             bytes: 0,
@@ -97,6 +110,46 @@ impl Sections {
         open.bytes += bytes;
         open.last_at = now;
         cut
+    }
+
+    fn add_to_step(&mut self, offset: u64, bytes: u64, most_bytes: u64, is_first: bool) {
+        let most = most_bytes.min(SMALL_SECTION_BYTES / 2);
+        match self.steps.back_mut() {
+            Some(step) if !is_first && step.1 + bytes <= most => {
+                *step = (offset + 1, step.1 + bytes)
+            }
+            _ => self.steps.push_back((offset + 1, bytes)),
+        }
+    }
+
+    /// Where the oldest section has to be divided, so that no pass has more than `most_bytes`, unless one step has.
+    pub fn passes(&self, most_bytes: u64) -> Vec<u64> {
+        let to = self.oldest().map_or(0, |section| section.to);
+        let (mut borders, mut last, mut sum) = (Vec::new(), None, 0);
+        for &(end, bytes) in self.steps.iter().take_while(|(end, _)| *end <= to) {
+            sum += bytes;
+            if let Some(border) = last.replace(end).filter(|_| sum > most_bytes) {
+                borders.push(border);
+                sum = bytes;
+            }
+        }
+        borders
+    }
+
+    /// Makes a small section of the beginning of the oldest one, which must not be planned, and returns it.
+    pub fn shorten_oldest(&mut self) -> Option<LogSection> {
+        let to = *self.passes(SMALL_SECTION_BYTES).first()?;
+        let steps = self.steps.iter().take_while(|(end, _)| *end <= to);
+        let rest = self.closed.front_mut()?;
+        let first = LogSection {
+            to,
+            bytes: steps.map(|(_, bytes)| bytes).sum(),
+            age: Duration::ZERO,
+            ..*rest
+        };
+        (rest.from, rest.bytes) = (to, rest.bytes - first.bytes);
+        self.closed.push_front(first);
+        Some(first)
     }
 
     /// Cuts the open section if its age says so.
@@ -122,6 +175,7 @@ impl Sections {
                 from: self.start,
                 to: open.next,
                 bytes: open.bytes,
+                age: Duration::from_nanos(open.last_at.saturating_sub(open.first_at)),
                 reason,
                 planned: false,
             });
@@ -140,17 +194,24 @@ impl Sections {
     }
 
     /// The oldest section is in blocks.
-    pub fn done(&mut self) {
-        self.closed.pop_front();
+    pub fn done(&mut self) -> Option<LogSection> {
+        let section = self.closed.pop_front()?;
+        while self
+            .steps
+            .pop_front_if(|(end, _)| *end <= section.to)
+            .is_some()
+        {}
+        Some(section)
+    }
+
+    pub fn open_bytes(&self) -> u64 {
+        self.open.map_or(0, |open| open.bytes)
     }
 
     /// Sections that were cut, and bytes of all records.
     pub fn backlog(&self) -> (usize, u64) {
         let closed: u64 = self.closed.iter().map(|section| section.bytes).sum();
-        (
-            self.closed.len(),
-            closed + self.open.map_or(0, |open| open.bytes),
-        )
+        (self.closed.len(), closed + self.open_bytes())
     }
 }
 
@@ -167,6 +228,7 @@ mod tests {
             max_trace_live: Duration::from_secs(30),
             max_block_duration: Duration::from_secs(30),
             max_block_bytes: 1000,
+            partitions: 1,
             upload_timeout: Duration::from_secs(300),
         }
     }
@@ -201,7 +263,7 @@ mod tests {
     fn what_an_earlier_process_planned_comes_first_and_alike() {
         let mut sections = Sections::new(100, 150);
         sections.observe(149, 10, at(0), 1000);
-        assert_eq!(sections.backlog(), (1, 0));
+        assert_eq!(sections.backlog(), (1, 10));
         sections.observe(150, 10, at(0), 1000);
         sections.cut_now();
         let first = sections.oldest().unwrap();
@@ -209,6 +271,31 @@ mod tests {
         sections.done();
         let second = sections.oldest().unwrap();
         assert_eq!((second.from, second.to, second.planned), (150, 151, false));
+    }
+
+    #[test]
+    fn a_large_section_is_divided_into_passes_or_shortened() {
+        let mib = 1 << 20;
+        // It was planned under a higher limit.
+        let mut planned = Sections::new(10, 110);
+        (10..120).for_each(|offset| _ = planned.observe(offset, mib, 0, 40 * mib));
+        assert_eq!(planned.oldest().unwrap().bytes, 100 * mib);
+        assert_eq!(planned.passes(40 * mib), [42, 74]);
+        assert!(planned.passes(100 * mib).is_empty());
+        planned.done();
+        planned.cut_now();
+        assert!(planned.passes(10 * mib).is_empty());
+
+        let mut large = Sections::new(0, 0);
+        (0..150).for_each(|offset| _ = large.observe(offset, mib, at(offset), 500 * mib));
+        large.cut_now();
+        assert_eq!(large.oldest().unwrap().age.as_secs(), 149);
+        let mut cut = Vec::new();
+        while let Some(section) = large.shorten_oldest().or(large.oldest()) {
+            cut.push((section.from..section.to, section.bytes / mib));
+            large.done();
+        }
+        assert_eq!(cut, [(0..64, 64), (64..128, 64), (128..150, 22)]);
     }
 
     proptest! {

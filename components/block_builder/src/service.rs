@@ -1,27 +1,39 @@
-//! The loop: cut, build, upload, commit, release, publish. One section of a shard at a time, its tenants beside each other.
+//! The loop: cut, build, upload, commit, release, publish. One section of an owner at a time, its tenants on several shards.
 
 use std::cell::RefCell;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use uuid::Uuid;
 use vivace_block::{BlockMeta, Origin, id};
 use vivace_boxed::boxed;
 use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
-use vivace_shards::disk;
 use vivace_shards::event::Event;
+use vivace_shards::peer::Peers;
 use vivace_shards::time::{Instant, sleep, timeout};
-use vivace_storage::{Blocklist, Error as StorageError, Storage, Update};
+use vivace_shards::{disk, memory, shard_id};
+use vivace_storage::{Blocklist, Storage};
 
 use crate::error::Error;
-use crate::limits::{BLOCKS_AT_ONCE, RECORDS_PER_BREATH, RETRY_FIRST, RETRY_MOST};
+use crate::limits::{
+    BLOCKS_AT_ONCE, LOG_RESERVE_BYTES, MEMORY_PATIENCE, RECORDS_PER_BREATH, RETRY_FIRST,
+    RETRY_MOST, SMALL_SECTION_BYTES,
+};
+use crate::ranges;
+use crate::request::{BuildRequest, Builders, build_in_ranges, build_on};
+use crate::retry::EarlierBlocks;
 use crate::sections::{LogSection, Sections};
 use crate::source::{LogSource, SourceRecord};
-use crate::writer::{MetaBy, NewBlock, ShardBlockWriter};
+use crate::writer::{Lifetime, MetaBy, NewBlock, ShardBlockWriter, bytes_of};
+
+/// By tenant: the blocks that a section has so far, and whether an earlier attempt has completed them.
+type Written = BTreeMap<Box<str>, (Vec<BlockMeta>, bool)>;
 
 /// What the block builder is connected to.
 pub struct BlockBuilderDeps {
@@ -29,6 +41,9 @@ pub struct BlockBuilderDeps {
     pub storage: Storage,
     /// Queries of this process see a block as soon as it is committed here.
     pub blocklist: Arc<Blocklist>,
+    /// All shards, and those that build the blocks of a partition.
+    pub shards: Peers<BuildRequest>,
+    pub builders: Box<dyn Fn(u32) -> Vec<usize>>,
     /// Whether live data takes so much room that sections should not wait for their age.
     pub crowded: Box<dyn Fn() -> bool>,
 }
@@ -40,7 +55,7 @@ pub struct BlockBuilder {
 }
 
 struct Inner {
-    writer: ShardBlockWriter,
+    writer: Rc<ShardBlockWriter>,
     deps: BlockBuilderDeps,
     partitions: RefCell<BTreeMap<u32, Sections>>,
     /// A section was cut outside of the loop.
@@ -74,7 +89,7 @@ pub async fn clean_folder(folder: &Path) -> Result<(), Error> {
 }
 
 impl BlockBuilder {
-    pub fn new(writer: ShardBlockWriter, deps: BlockBuilderDeps) -> Self {
+    pub fn new(writer: Rc<ShardBlockWriter>, deps: BlockBuilderDeps) -> Self {
         Self {
             inner: Rc::new(Inner {
                 writer,
@@ -130,7 +145,7 @@ impl BlockBuilder {
             // Either a section was cut by size, or it is time to look at ages.
             let _ = timeout(inner.writer.config.check_period, inner.cut.wait()).await;
             let now = Instant::now().as_nanos();
-            let crowded = (inner.deps.crowded)();
+            let crowded = (inner.deps.crowded)() || inner.is_disk_short().await;
             for sections in inner.partitions.borrow_mut().values_mut() {
                 sections.cut_by_age(now, &inner.writer.config);
                 if crowded {
@@ -139,25 +154,7 @@ impl BlockBuilder {
             }
             while let Some((partition, section)) = inner.oldest() {
                 inner.report();
-                let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
-                let mut again = section.planned;
-                while let Err(error) = inner.take_over(partition, section, again).await {
-                    if again {
-                        inner.writer.metrics.completion_retries_failed.inc();
-                    }
-                    again = true;
-                    inner.writer.metrics.completion_failed.inc();
-                    let pause = backoff.next_delay();
-                    tracing::warn!(
-                        partition, from = section.from, to = section.to, %error, retry_in = ?pause,
-                        "failed to write an ingest log section to blocks; its records stay in the log; retrying"
-                    );
-                    sleep(pause).await;
-                    inner.writer.metrics.completion_retries.inc();
-                }
-                if let Some(sections) = inner.partitions.borrow_mut().get_mut(&partition) {
-                    sections.done();
-                }
+                inner.finish(partition, section).await;
             }
             inner.report();
         }
@@ -172,15 +169,83 @@ impl Inner {
             .iter()
             .filter_map(|(id, sections)| Some((sections.backlog(), *id, sections.oldest()?)));
         waiting
-            .max_by_key(|(backlog, id, _)| (*backlog, std::cmp::Reverse(*id)))
+            .max_by_key(|(backlog, id, _)| (*backlog, Reverse(*id)))
             .map(|(_, id, section)| (id, section))
     }
 
-    /// Everything from the plan to the release. May be repeated from the beginning at any point; then `again` is set.
+    /// Whether large sections should not grow any further: the log needs room for that, and their blocks do before it gives any back.
+    async fn is_disk_short(&self) -> bool {
+        let largest = (self.partitions.borrow().values())
+            .map(Sections::open_bytes)
+            .max();
+        let Some(largest) = largest.filter(|bytes| *bytes > SMALL_SECTION_BYTES) else {
+            return false;
+        };
+        let wanted = largest.saturating_mul(2 * u64::from(self.writer.config.partitions));
+        let free = disk::free_space(&self.writer.config.folder).await;
+        free.is_ok_and(|free| free < wanted.saturating_add(LOG_RESERVE_BYTES))
+    }
+
+    /// Takes the oldest section of a partition over, however many attempts that needs.
+    async fn finish(&self, partition: u32, mut section: LogSection) {
+        let (config, metrics) = (&self.writer.config, &self.writer.metrics);
+        // Its blocks need the disk before the log gives any back.
+        if !section.planned
+            && section.bytes > SMALL_SECTION_BYTES
+            && (disk::free_space(&config.folder).await).is_ok_and(|free| free < section.bytes)
+        {
+            section = self
+                .change(partition, Sections::shorten_oldest)
+                .unwrap_or(section);
+        }
+        let (started, mut backoff) = (Instant::now(), Backoff::new(RETRY_FIRST, RETRY_MOST));
+        let (mut again, mut pass_bytes) = (section.planned, config.max_block_bytes);
+        loop {
+            let passes = self.change(partition, |sections| Some(sections.passes(pass_bytes)));
+            let passes = passes.unwrap_or_default();
+            let Err(error) = self.take_over(partition, section, &passes, again).await else {
+                break;
+            };
+            if again {
+                metrics.completion_retries_failed.inc();
+            }
+            if matches!(error, Error::Folder { .. }) {
+                pass_bytes = pass_bytes.min(SMALL_SECTION_BYTES);
+            }
+            again = true;
+            metrics.completion_failed.inc();
+            let pause = backoff.next_delay();
+            tracing::warn!(
+                partition, from = section.from, to = section.to, %error, retry_in = ?pause,
+                "failed to write an ingest log section to blocks; its records stay in the log; retrying"
+            );
+            sleep(pause).await;
+            metrics.completion_retries.inc();
+        }
+        metrics
+            .section_seconds
+            .observe(started.elapsed().as_secs_f64());
+        self.change(partition, Sections::done);
+    }
+
+    fn change<T>(
+        &self,
+        partition: u32,
+        change: impl FnOnce(&mut Sections) -> Option<T>,
+    ) -> Option<T> {
+        self.partitions
+            .borrow_mut()
+            .get_mut(&partition)
+            .and_then(change)
+    }
+
+    /// Everything from the plan to the release. May be repeated from the beginning at any point; then `again` is set. The section is
+    /// read and built in passes, which are divided at some offsets.
     async fn take_over(
         &self,
         partition: u32,
         section: LogSection,
+        passes: &[u64],
         again: bool,
     ) -> Result<(), Error> {
         let source = &*self.deps.source;
@@ -199,37 +264,13 @@ impl Inner {
                 .with_label_values(&[reason])
                 .inc();
         }
-        let _charge = self.writer.memory(section.bytes).await;
-        let cut = &self.writer.metrics.cut;
-        let records = source.read(partition, section.from..section.to);
-        let records = cut.polls(records).await.map_err(log("read"))?;
-        let _room = records.room;
-        if !again {
-            self.writer.count_duplicates(records.copies);
+        let (mut written, mut from) = (Written::new(), section.from);
+        for &to in passes.iter().chain([&section.to]) {
+            let offsets = std::mem::replace(&mut from, to)..to;
+            self.pass((partition, section), offsets, again, &mut written)
+                .await?;
         }
-        let mut tenants = cut.polls(self.by_tenant(partition, records.all)).await?;
-        // An earlier attempt may have had spans that were redacted since.
-        for tenant in records.tenants.into_iter().filter(|_| again) {
-            tenants.entry(tenant).or_default();
-        }
-        let origin = Origin {
-            log: source.log_id(),
-            partition,
-            first_offset: section.from,
-        };
-        let blocks = tenants.into_iter();
-        let blocks = blocks.map(|(tenant, batches)| self.block(tenant, origin, batches, again));
-        let mut blocks = stream::iter(blocks).buffer_unordered(BLOCKS_AT_ONCE);
-        let (mut metas, mut outcome) = (Vec::new(), Ok(()));
-        // All of them get their chance before a failure is told: what is done is found by the next attempt.
-        while let Some(done) = blocks.next().await {
-            match done {
-                Ok(of_tenant) => metas.extend(of_tenant),
-                Err(error) => outcome = outcome.and(Err(error)),
-            }
-        }
-        drop(blocks);
-        outcome?;
+        let metas: Vec<BlockMeta> = written.into_values().flat_map(|(metas, _)| metas).collect();
         source
             .commit(partition, section.to)
             .await
@@ -242,12 +283,93 @@ impl Inner {
             .cleared
             .with_label_values(&["wal"])
             .inc();
-        self.publish(&metas).await;
+        self.publish(&metas, (self.deps.builders)(partition).len())
+            .await;
         Ok(())
     }
 
+    /// Has the blocks of some offsets of a section built.
+    async fn pass(
+        &self,
+        (partition, section): (u32, LogSection),
+        offsets: Range<u64>,
+        again: bool,
+        written: &mut Written,
+    ) -> Result<(), Error> {
+        let (source, cut) = (&*self.deps.source, &self.writer.metrics.cut);
+        let is_last = offsets.end == section.to;
+        let age = match offsets == (section.from..section.to) {
+            true => section.age,
+            false => Duration::ZERO,
+        };
+        let records = cut.polls(source.read(partition, offsets)).await;
+        let records = records.map_err(|source| Error::Log {
+            what: "read",
+            source,
+        })?;
+        let _room = records.room;
+        if !again {
+            self.writer.count_duplicates(records.copies);
+        }
+        let mut tenants = cut.polls(self.by_tenant(partition, records.all)).await?;
+        // An earlier attempt may have had spans that were redacted since.
+        for tenant in records.tenants.into_iter().filter(|_| again) {
+            tenants.entry(tenant).or_default();
+        }
+        tenants.retain(|tenant, _| {
+            !written
+                .get(tenant)
+                .is_some_and(|(_, is_complete)| *is_complete)
+        });
+        let mut tenants = Vec::from_iter(tenants);
+        tenants.sort_by_cached_key(|(_, batches)| Reverse(bytes_of(batches)));
+        let mut builders = Builders::new(&(self.deps.builders)(partition));
+        let origin = Origin {
+            log: source.log_id(),
+            partition,
+            first_offset: section.from,
+        };
+        let mut blocks = Vec::with_capacity(tenants.len());
+        for (tenant, batches) in tenants {
+            let (earlier, meta_by) = (written.get(&tenant), MetaBy::Writer);
+            let new = NewBlock {
+                id: id::deterministic(&tenant, partition.into(), section.from, origin.log),
+                lifetime: self.writer.lifetime(&tenant, &batches, age, meta_by).await,
+                parts: earlier.map_or(0, |(metas, _)| metas.len() as u32),
+                traces: None,
+                tenant: tenant.clone(),
+                origin,
+                meta_by,
+                is_last,
+            };
+            let bytes = bytes_of(&batches);
+            let ranges = match new.lifetime {
+                Lifetime::Short => ranges::wanted(bytes, age),
+                Lifetime::Ordinary | Lifetime::Final => 1,
+            };
+            let shards = builders.choose(bytes, ranges);
+            let block = self.block((new, batches), shards, again && earlier.is_none());
+            blocks.push(async move { (tenant, block.await) });
+        }
+        let _memory = memory::reserve(builders.working_bytes(), MEMORY_PATIENCE).await;
+        let mut blocks = stream::iter(blocks).buffer_unordered(BLOCKS_AT_ONCE * builders.count());
+        let mut outcome = Ok(());
+        // All of them get their chance before a failure is told: what is done is found by the next attempt.
+        while let Some((tenant, done)) = blocks.next().await {
+            match done {
+                Ok((metas, is_complete)) => {
+                    let own = written.entry(tenant).or_default();
+                    own.0.extend(metas);
+                    own.1 = is_complete;
+                }
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        outcome
+    }
+
     /// Shows blocks to others. Where that fails it is done later: our own readers have them all the same.
-    async fn publish(&self, metas: &[BlockMeta]) {
+    async fn publish(&self, metas: &[BlockMeta], builders: usize) {
         let published = metas.iter().map(|meta| async move {
             let published = self.deps.storage.publish(&meta.tenant_id, meta.block_id);
             let why = match timeout(self.writer.config.upload_timeout, published).await {
@@ -258,7 +380,7 @@ impl Inner {
             tracing::warn!(tenant = meta.tenant_id, block = %meta.block_id, why, "failed to publish a block; only Vivace can query it for now; retrying later");
         });
         stream::iter(published)
-            .buffer_unordered(BLOCKS_AT_ONCE)
+            .buffer_unordered(BLOCKS_AT_ONCE * builders.max(1))
             .collect()
             .await
     }
@@ -288,92 +410,38 @@ impl Inner {
         Ok(tenants)
     }
 
-    /// The block of a tenant in a section, with its parts if it was split: there already, or built and uploaded.
+    /// A tenant's blocks of one pass: there already, or built on some shards and uploaded. True: they are all that the section has of it.
     async fn block(
         &self,
-        tenant: Box<str>,
-        origin: Origin,
-        batches: Vec<SpanBatch>,
-        again: bool,
-    ) -> Result<Vec<BlockMeta>, Error> {
-        let (partition, first) = (u64::from(origin.partition), origin.first_offset);
-        let block = id::deterministic(&tenant, partition, first, origin.log);
-        let failed = |source: StorageError| Error::Upload {
-            tenant: tenant.to_string(),
-            block,
-            source: source.into(),
+        (new, batches): (NewBlock, Vec<SpanBatch>),
+        shards: Vec<usize>,
+        may_exist: bool,
+    ) -> Result<(Vec<BlockMeta>, bool), Error> {
+        let earlier = EarlierBlocks {
+            storage: &self.deps.storage,
+            blocklist: &self.deps.blocklist,
         };
-        if again {
-            // The section is the same as then, so a block with a meta is whole.
-            let existing = self.existing(&tenant, block).await;
-            if let Some(meta) = existing.map_err(failed)? {
-                let mut metas = self.parts(&tenant, block).await.map_err(failed)?;
-                metas.push(meta);
-                return Ok(metas);
-            }
-            // This attempt may leave out traces that have been redacted since, and write fewer objects.
-            let deleted = self.deps.storage.delete_sidecar(&tenant, block).await;
-            deleted.map_err(failed)?;
-            self.delete_parts(&tenant, block).await.map_err(failed)?;
-            if batches.is_empty() {
-                let deleted = self.deps.storage.delete_block(&tenant, block).await;
-                return deleted.map(|()| Vec::new()).map_err(failed);
+        if may_exist {
+            let adopted = earlier.adopt(&new.tenant, new.id, new.is_last && !batches.is_empty());
+            if let Some(metas) = adopted.await.map_err(|error| new.upload_error(error))? {
+                return Ok((metas, true));
             }
         }
-        let new = NewBlock {
-            tenant: &tenant,
-            id: block,
-            origin,
-            meta_by: MetaBy::Writer,
-        };
-        Ok(self.writer.write(new, batches).await?.metas)
-    }
-
-    /// The complete blocks that were split off a block.
-    async fn parts(&self, tenant: &str, block: Uuid) -> Result<Vec<BlockMeta>, StorageError> {
-        let mut parts = Vec::new();
-        loop {
-            let next = id::part(block, parts.len() as u32 + 1);
-            match self.existing(tenant, next).await? {
-                Some(meta) => parts.push(meta),
-                None => return Ok(parts),
+        if batches.is_empty() {
+            return Ok((Vec::new(), false));
+        }
+        let (peers, storage) = (&self.deps.shards, &self.deps.storage);
+        if shards.len() > 1 {
+            match build_in_ranges(peers, &shards, storage, (&new, &batches)).await {
+                Err(Error::TraceTooLarge(_)) => {
+                    let deleted = earlier.delete_unfinished(&new.tenant, new.id, new.parts);
+                    deleted.await.map_err(|error| new.upload_error(error))?;
+                }
+                built => return Ok((built?, false)),
             }
         }
-    }
-
-    /// Removes the parts of an attempt that did not finish: with other settings or redactions, this one may split elsewhere. The last
-    /// goes first, so that the others are still found after a crash.
-    async fn delete_parts(&self, tenant: &str, block: Uuid) -> Result<(), StorageError> {
-        let (storage, parts) = (&self.deps.storage, self.parts(tenant, block).await?);
-        let unfinished = id::part(block, parts.len() as u32 + 1);
-        storage.delete_block(tenant, unfinished).await?;
-        for meta in parts.iter().rev() {
-            storage.delete_sidecar(tenant, meta.block_id).await?;
-            storage.delete_block(tenant, meta.block_id).await?;
-            let update = Update {
-                removed: vec![meta.block_id],
-                ..Update::default()
-            };
-            self.deps.blocklist.update(tenant, update);
-        }
-        Ok(())
-    }
-
-    /// The meta of a block that is in the bucket, whatever has become of it since.
-    async fn existing(&self, tenant: &str, block: Uuid) -> Result<Option<BlockMeta>, StorageError> {
-        let storage = &self.deps.storage;
-        if let Some(meta) = storage.find_fresh_meta(tenant, block).await? {
-            return Ok(Some(meta));
-        }
-        if let Some(meta) = storage.find_meta(tenant, block).await? {
-            return Ok(Some(meta));
-        }
-        let compacted = storage.find_compacted_meta(tenant, block).await?;
-        if let Some(meta) = &compacted {
-            // Its spans are in the block that took its place: it must not count beside that one.
-            self.deps.blocklist.add_compacted(meta.clone());
-        }
-        Ok(compacted)
+        let shard = shards.first().copied().unwrap_or_else(shard_id);
+        Ok((build_on(peers, shard, new, batches).await?, false))
     }
 
     fn report(&self) {

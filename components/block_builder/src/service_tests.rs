@@ -1,11 +1,10 @@
 //! A section with a trace that is too large for one block, on the simulated store.
 
 use std::cell::Cell;
-use std::ops::Range;
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, ready};
+use uuid::Uuid;
 use vivace_block::Format;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block_reader::OpenBlock;
@@ -20,7 +19,7 @@ use crate::{Config, Records};
 
 const SPANS: u8 = 40;
 
-/// One record, whose trace 5 has all spans but two. The first commit fails.
+/// A span for each offset. Trace 5 has all spans but two. The first commit fails.
 #[derive(Default)]
 struct Log {
     has_failed: Cell<bool>,
@@ -28,12 +27,12 @@ struct Log {
     is_redacted: bool,
 }
 
-fn batch() -> Result<SpanBatch, BoxError> {
+fn batch(offsets: Range<u64>) -> Result<SpanBatch, BoxError> {
     let mut builder = SpanBatchBuilder::new();
     let none = StringId(0);
     let resource = builder.resource(0, none, &[])?;
     let scope = builder.scope(none, none, 0, none)?;
-    for number in 1..=SPANS {
+    for number in offsets.map(|offset| offset as u8 + 1) {
         let span = SpanRow {
             trace_id: TraceId([if number <= 2 { number * 4 } else { 5 }; 16]),
             span_id: SpanId([number; 8]),
@@ -66,13 +65,13 @@ impl LogSource for Log {
         ready(Ok(())).boxed_local()
     }
 
-    fn read(&self, _: u32, _: Range<u64>) -> LocalBoxFuture<'_, Result<Records, BoxError>> {
+    fn read(&self, _: u32, offsets: Range<u64>) -> LocalBoxFuture<'_, Result<Records, BoxError>> {
         let is_left = |_: &SourceRecord| !(self.is_redacted && self.has_failed.get());
         let spans = |batch| SourceRecord::Spans {
             tenant: "t".into(),
             batch,
         };
-        let records = batch().map(|batch| Records {
+        let records = batch(offsets).map(|batch| Records {
             all: [spans(batch)].into_iter().filter(is_left).collect(),
             tenants: vec!["t".into()],
             copies: 0,
@@ -91,8 +90,10 @@ impl LogSource for Log {
     }
 }
 
-/// The published blocks after two attempts, the second with twice the bound. `is_finished`: the first wrote all its blocks.
-async fn blocks_after_retry(is_finished: bool, is_redacted: bool) -> Result<usize, BoxError> {
+async fn builder(
+    log: Log,
+    row_bytes: impl Fn() -> u64 + 'static,
+) -> Result<(BlockBuilder, Storage), BoxError> {
     let text = "storage: {trace: {backend: local, local: {path: blocks}, wal: {path: wal}}}";
     let source = Source { name: "test", text };
     let config = load(&Invocation::default(), Some(source), &|_| None)?.config;
@@ -105,36 +106,67 @@ async fn blocks_after_retry(is_finished: bool, is_redacted: bool) -> Result<usiz
         max_trace_live: minute,
         max_block_duration: minute,
         max_block_bytes: 1 << 20,
+        partitions: 1,
         upload_timeout: minute,
     };
     clean_folder(&config.folder).await?;
-    let row_bytes = Cell::new(12_000);
     let options = move |tenant: &str| {
         let mut options = Options::new(Format::VParquet5, tenant, Uuid::nil());
-        options.bounds.row_bytes = row_bytes.replace(24_000);
+        options.bounds.row_bytes = row_bytes();
         options
     };
     let health = Rc::new(|_: Option<&str>| {});
-    let writer = ShardBlockWriter::new(config, storage.clone(), health, options, |_| None);
+    let writer = Rc::new(ShardBlockWriter::new(
+        config,
+        storage.clone(),
+        health,
+        options,
+        |_| None,
+    ));
+    let (own, (mailbox, _unused)) = (Rc::clone(&writer), vivace_shards::mailbox::bounded(1));
     let deps = BlockBuilderDeps {
-        source: Rc::new(Log {
-            is_redacted,
-            ..Log::default()
-        }),
+        source: Rc::new(log),
         storage: storage.clone(),
         blocklist: Arc::new(Blocklist::new()),
+        shards: Peers::new([mailbox].into(), move |request: BuildRequest| {
+            request.start(&own)
+        }),
+        builders: Box::new(|_| vec![0]),
         crowded: Box::new(|| false),
     };
-    let builder = BlockBuilder::new(writer, deps);
-    let section = Sections::new(0, 1).oldest().ok_or("no section")?;
-    let first = builder.inner.take_over(0, section, false).await;
+    Ok((BlockBuilder::new(writer, deps), storage))
+}
+
+/// The published blocks after two attempts, the second with twice the bound. `is_finished`: the first wrote all its blocks.
+async fn blocks_after_retry(
+    is_finished: bool,
+    is_redacted: bool,
+    passes: [&[u64]; 2],
+) -> Result<usize, BoxError> {
+    let (log, row_bytes) = (
+        Log {
+            is_redacted,
+            ..Log::default()
+        },
+        Cell::new(12_000),
+    );
+    let (builder, storage) = builder(log, move || row_bytes.replace(24_000)).await?;
+    let section = Sections::new(0, SPANS.into())
+        .oldest()
+        .ok_or("no section")?;
+    let first = builder.inner.take_over(0, section, passes[0], false).await;
     assert!(matches!(first, Err(Error::Log { .. })), "{first:?}");
     let block = id::deterministic("t", 0, 0, 1);
     if !is_finished {
         (storage.delete(&block_object("t", block, BlockObject::FreshMeta))).await?;
     }
-    builder.inner.take_over(0, section, true).await?;
+    builder.inner.take_over(0, section, passes[1], true).await?;
+    published_blocks(&storage).await
+}
 
+/// They have each span once, unless there are none, and nothing else is in the bucket.
+async fn published_blocks(storage: &Storage) -> Result<usize, BoxError> {
+    let block = id::deterministic("t", 0, 0, 1);
     let (mut blocks, mut spans) = (0, Vec::new());
     let parts = (1..10).map(|number| id::part(block, number));
     for block in parts.chain([block]) {
@@ -163,14 +195,68 @@ async fn blocks_after_retry(is_finished: bool, is_redacted: bool) -> Result<usiz
 
 #[test]
 fn a_retry_adopts_all_parts_of_a_split_block_or_none() {
-    for (is_finished, is_redacted, blocks) in [
-        (true, false, 4),
-        (false, false, 2),
-        (true, true, 4),
-        (false, true, 0),
+    let (whole, halves, fifths): (&[u64], &[u64], &[u64]) = (&[], &[20], &[8, 16, 24, 32]);
+    for (is_finished, is_redacted, passes, blocks) in [
+        (true, false, [whole; 2], 4),
+        (false, false, [whole; 2], 2),
+        (true, true, [whole; 2], 4),
+        (false, true, [whole; 2], 0),
+        // The memory limit has changed between the attempts.
+        (true, false, [whole, fifths], 4),
+        (false, false, [whole, fifths], 5),
+        (true, false, [fifths, whole], 5),
+        (false, false, [fifths, halves], 2),
+        (false, true, [fifths, halves], 0),
     ] {
         let ended = Sim::new(1).run(move || async move {
-            assert_eq!(blocks_after_retry(is_finished, is_redacted).await?, blocks);
+            assert_eq!(
+                blocks_after_retry(is_finished, is_redacted, passes).await?,
+                blocks
+            );
+            Ok(())
+        });
+        assert_eq!(ended.unwrap(), Ended::Finished);
+    }
+}
+
+#[test]
+fn ranges_on_several_shards_have_each_span_once_and_a_retry_adopts_all_or_none() {
+    // The block that has trace 5 is too large with the lower bound, and then one shard splits it.
+    for (row_bytes, blocks) in [(1 << 20, 3), (24_000, 2)] {
+        let ended = Sim::new(1).run(move || async move {
+            let (builder, storage) = builder(Log::default(), move || row_bytes).await?;
+            let batches = [0..1, 1..2, 2..20, 10..40].map(batch);
+            let batches: Vec<SpanBatch> = batches.into_iter().collect::<Result<_, _>>()?;
+            let block = id::deterministic("t", 0, 0, 1);
+            let new = NewBlock {
+                tenant: "t".into(),
+                id: block,
+                origin: Origin {
+                    log: 1,
+                    partition: 0,
+                    first_offset: 0,
+                },
+                meta_by: MetaBy::Writer,
+                lifetime: Lifetime::Short,
+                parts: 0,
+                is_last: true,
+                traces: None,
+            };
+            let attempt = |shards, again| {
+                builder
+                    .inner
+                    .block((new.clone(), batches.clone()), vec![0; shards], again)
+            };
+            assert_eq!(attempt(3, false).await?.0.len(), blocks);
+            assert!(matches!(attempt(2, true).await?, (metas, true) if metas.len() == blocks));
+            // A crash before the last meta.
+            storage
+                .delete(&block_object("t", block, BlockObject::FreshMeta))
+                .await?;
+            let (metas, is_adopted) = attempt(2, true).await?;
+            assert!(!is_adopted);
+            builder.inner.publish(&metas, 1).await;
+            assert_eq!(published_blocks(&storage).await?, 2);
             Ok(())
         });
         assert_eq!(ended.unwrap(), Ended::Finished);
@@ -183,7 +269,7 @@ fn a_canceled_block_leaves_no_file() {
         let folder = Path::new("/builder");
         clean_folder(folder).await?;
         let options = Options::new(Format::VParquet5, "t", Uuid::nil());
-        let local = crate::build::build(folder, "t", Uuid::nil(), &[batch()?], options).await?;
+        let local = crate::build::build(folder, "t", Uuid::nil(), &[batch(0..9)?], options).await?;
         assert_eq!(disk::read_dir(folder).await?.len(), 1);
         drop(local);
         vivace_shards::time::sleep(Duration::from_secs(1)).await;

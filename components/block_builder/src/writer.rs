@@ -1,6 +1,7 @@
 //! Makes one tenant's batches a block in the bucket, or several if a trace is too large for one.
 
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,12 +9,13 @@ use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::limits::ROW_BYTES;
 use vivace_block::{BlockMeta, Origin, id};
-use vivace_block_writer::{Options, split};
+use vivace_block_writer::{ALL_TRACES, Options, split};
 use vivace_boxed::boxed;
 use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
-use vivace_model::SpanBatch;
-use vivace_shards::memory::{self, Charge, Kind};
+use vivace_model::{SpanBatch, TraceId};
+use vivace_shards::event::Lock;
+use vivace_shards::memory::{self, Reservation};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 use vivace_storage::Storage;
@@ -23,8 +25,9 @@ use crate::build::{LocalBlock, build};
 use crate::config::Config;
 use crate::error::Error;
 use crate::limits::{
-    MEMORY_FACTOR, MEMORY_PATIENCE, MEMORY_RETRY, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_SPANS,
-    SHORT_LIVED_ZSTD_LEVEL,
+    FINAL_RECORD_BYTES, FINAL_SECTION_AGE, LARGE_BLOCK_MEMORY, MEMORY_FACTOR, MEMORY_PATIENCE,
+    MERGED_PARTITIONS, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ROW_GROUP_BYTES, SHORT_LIVED_SPANS,
+    SHORT_LIVED_ZSTD_LEVEL, SMALL_SECTION_BYTES,
 };
 use crate::metrics::Metrics;
 use crate::partition::health::report;
@@ -53,12 +56,40 @@ pub enum MetaBy {
     Caller,
 }
 
+/// What compaction will do with a first block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// It is about to be replaced.
+    Short,
+    Ordinary,
+    /// It stays. Its meta says so by the compaction level 1.
+    Final,
+}
+
 /// A block to be written.
-pub struct NewBlock<'t> {
-    pub tenant: &'t str,
+#[derive(Clone)]
+pub struct NewBlock {
+    pub tenant: Box<str>,
     pub id: Uuid,
     pub origin: Origin,
     pub meta_by: MetaBy,
+    pub lifetime: Lifetime,
+    /// The number of its parts that are written already.
+    pub parts: u32,
+    /// No more spans follow. Otherwise these become parts only.
+    pub is_last: bool,
+    /// Only these traces. Then a trace that is too large fails the block, since its parts would have no numbers.
+    pub traces: Option<RangeInclusive<TraceId>>,
+}
+
+impl NewBlock {
+    pub(crate) fn upload_error(&self, source: impl Into<BoxError>) -> Error {
+        Error::Upload {
+            tenant: self.tenant.to_string(),
+            block: self.id,
+            source: source.into(),
+        }
+    }
 }
 
 /// Blocks whose objects are in the bucket.
@@ -67,6 +98,21 @@ pub struct Written {
     pub metas: Vec<BlockMeta>,
     /// Spans that were left out because their trace had them already.
     pub duplicates: u64,
+}
+
+pub(crate) fn bytes_of(batches: &[SpanBatch]) -> u64 {
+    batches
+        .iter()
+        .map(|batch| batch.as_bytes().len() as u64)
+        .sum()
+}
+
+/// The memory that building a block takes beside its batches.
+pub(crate) fn working_bytes(record_bytes: u64) -> u64 {
+    let (fixed, part) = LARGE_BLOCK_MEMORY;
+    record_bytes
+        .saturating_mul(MEMORY_FACTOR)
+        .min(fixed + record_bytes / part)
 }
 
 type ByTenant<T> = Box<dyn Fn(&str) -> T>;
@@ -80,6 +126,8 @@ pub struct ShardBlockWriter {
     options: ByTenant<Options>,
     compaction_window: ByTenant<Option<Duration>>,
     short_lived: RefCell<ShortLived>,
+    /// A shard encodes one block at a time, so that only one takes memory for that. Uploads go on meanwhile.
+    building: Lock,
 }
 
 impl ShardBlockWriter {
@@ -100,6 +148,7 @@ impl ShardBlockWriter {
             options: Box::new(options),
             compaction_window: Box::new(compaction_window),
             short_lived: RefCell::default(),
+            building: Lock::default(),
         }
     }
 
@@ -107,19 +156,39 @@ impl ShardBlockWriter {
         &self.config
     }
 
-    /// Charges the memory that building blocks of so many bytes of records takes.
+    /// Charges the memory that building blocks of so many bytes of records takes, with the records.
     #[boxed]
-    pub async fn memory(&self, record_bytes: u64) -> Charge {
-        let (started, bytes) = (Instant::now(), record_bytes.saturating_mul(MEMORY_FACTOR));
-        loop {
-            match memory::try_charge(bytes, Kind::Background) {
-                Ok(charge) => return charge,
-                // Live data goes from memory only when it is in blocks: at some time it has to be done.
-                Err(_) if started.elapsed() >= MEMORY_PATIENCE => {
-                    return memory::charge(bytes, Kind::Background);
-                }
-                Err(_) => sleep(MEMORY_RETRY).await,
-            }
+    pub async fn memory(&self, record_bytes: u64) -> Reservation {
+        let bytes = record_bytes.saturating_add(working_bytes(record_bytes));
+        memory::reserve(bytes, MEMORY_PATIENCE).await
+    }
+
+    /// Of a tenant's next block, whose section has grown for `age`.
+    #[boxed]
+    pub async fn lifetime(
+        &self,
+        tenant: &str,
+        batches: &[SpanBatch],
+        age: Duration,
+        meta_by: MetaBy,
+    ) -> Lifetime {
+        let (mut size, window) = (
+            spans_and_end(batches).await,
+            (self.compaction_window)(tenant),
+        );
+        if meta_by == MetaBy::Caller {
+            // A cluster makes a block for each partition and tenant. However small they are, their sidecars cost requests.
+            size.0 = size.0.max(SHORT_LIVED_SPANS);
+        }
+        if window.is_some() && age >= FINAL_SECTION_AGE && bytes_of(batches) >= FINAL_RECORD_BYTES {
+            return Lifetime::Final;
+        }
+        let has_company =
+            self.config.partitions >= MERGED_PARTITIONS && size.0 >= SHORT_LIVED_SPANS;
+        let has_neighbour = self.short_lived.borrow_mut().observe(tenant, size, window);
+        match has_neighbour || (has_company && window.is_some()) {
+            true => Lifetime::Short,
+            false => Lifetime::Ordinary,
         }
     }
 
@@ -156,35 +225,28 @@ impl ShardBlockWriter {
     /// Where a trace is too large, the spans are split. Further blocks have the ids `id::part`, in order, and the one with `new.id`
     /// comes last: once it has its meta, all have.
     #[boxed]
-    pub async fn write(
-        &self,
-        new: NewBlock<'_>,
-        batches: Vec<SpanBatch>,
-    ) -> Result<Written, Error> {
-        let tenant = new.tenant;
+    pub async fn write(&self, new: NewBlock, batches: Vec<SpanBatch>) -> Result<Written, Error> {
+        let tenant = &*new.tenant;
         let mut options = (self.options)(tenant);
         // Only a single span can exceed the bound of rows. It was acknowledged, so it is stored.
         let row_bytes = options.bounds.row_bytes.min(ROW_BYTES);
         options.bounds = options.bounds.for_any_row();
         options.bounds.row_bytes = row_bytes;
-        let (mut size, window) = (
-            spans_and_end(&batches).await,
-            (self.compaction_window)(tenant),
-        );
-        if matches!(new.meta_by, MetaBy::Caller) {
-            // A cluster makes a block for each partition and tenant. However small they are, their sidecars cost requests.
-            size.0 = size.0.max(SHORT_LIVED_SPANS);
-        }
-        if self.short_lived.borrow_mut().observe(tenant, size, window) {
+        options.traces = new.traces.clone().unwrap_or(ALL_TRACES);
+        if new.lifetime == Lifetime::Short {
             (options.sidecar, options.zstd_level) = (false, SHORT_LIVED_ZSTD_LEVEL);
             options.is_short_lived = true;
+            if bytes_of(&batches) > SMALL_SECTION_BYTES {
+                options.row_group_bytes = options.row_group_bytes.min(SHORT_LIVED_ROW_GROUP_BYTES);
+            }
         }
         let (mut waiting, mut written) = (vec![batches], Written::default());
         while let Some(batches) = waiting.pop() {
-            let block = match waiting.is_empty() {
+            let block = match waiting.is_empty() && new.is_last {
                 true => new.id,
-                false => id::part(new.id, written.metas.len() as u32 + 1),
+                false => id::part(new.id, new.parts + written.metas.len() as u32 + 1),
             };
+            let building = self.building.hold().await;
             let started = Instant::now();
             let built = build(
                 &self.config.folder,
@@ -194,8 +256,8 @@ impl ShardBlockWriter {
                 options.clone(),
             );
             let built = self.metrics.write.polls(built).await;
-            let local = match built {
-                Err(Error::TraceTooLarge(trace)) => {
+            let mut local = match built {
+                Err(Error::TraceTooLarge(trace)) if new.traces.is_none() => {
                     self.metrics.splits.inc();
                     tracing::info!(msg = "splitting a large trace across blocks", tenant, %trace);
                     let sides = split(batches, trace, breathe).await;
@@ -210,27 +272,27 @@ impl ShardBlockWriter {
             };
             drop(batches);
             written.duplicates += local.built.duplicates;
-            let completed = self.complete(local, &new, options.sidecar, started);
-            written.metas.push(completed.await);
+            self.complete(&mut local, &new, options.sidecar).await;
+            drop(building);
+            written.metas.push(self.store(local, &new, started).await);
         }
         Ok(written)
     }
 
-    /// Adds the sidecar to a block, and uploads it.
-    async fn complete(
-        &self,
-        mut local: LocalBlock,
-        new: &NewBlock<'_>,
-        has_sidecar: bool,
-        started: Instant,
-    ) -> BlockMeta {
-        let (metrics, tenant, block) = (&self.metrics, new.tenant, local.built.meta.block_id);
+    /// Adds to a block what its meta says of its origin, and its sidecar.
+    async fn complete(&self, local: &mut LocalBlock, new: &NewBlock, has_sidecar: bool) {
         local.built.meta.origin = Some(new.origin);
+        local.built.meta.compaction_level = u32::from(new.lifetime == Lifetime::Final);
         date_if_untimed(&mut local.built.meta);
         if has_sidecar && !local.built.meta.is_small() {
-            let sidecar = metrics.sidecar.polls(sidecar::build(&local, metrics)).await;
-            local.sidecar = sidecar;
+            let metrics = &self.metrics;
+            local.sidecar = metrics.sidecar.polls(sidecar::build(local, metrics)).await;
         }
+    }
+
+    /// Uploads a block, and removes its file.
+    async fn store(&self, local: LocalBlock, new: &NewBlock, started: Instant) -> BlockMeta {
+        let (metrics, tenant, block) = (&self.metrics, &*new.tenant, local.built.meta.block_id);
         let (meta, duplicates) = (local.built.meta.clone(), local.built.duplicates);
         metrics.completed.inc();
         metrics

@@ -66,9 +66,9 @@ impl Refusal {
         Self::new(Code::ResourceExhausted, message).with_kind(kind)
     }
 
-    /// The shard's memory budget is used up.
+    /// The memory budget is used up.
     pub fn out_of_memory() -> Self {
-        let text = "memory: this shard is over its memory limit; pushes are rejected until in-flight requests finish";
+        let text = "memory: the process is over its memory limit; pushes are rejected until in-flight requests finish";
         Self::new(Code::ResourceExhausted, text).with_retry(Some(MEMORY_RETRY))
     }
 

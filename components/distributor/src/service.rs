@@ -32,7 +32,7 @@ use vivace_protocol::otlp::walk::count_spans;
 use vivace_protocol::otlp::{LIVE_TRACES_EXCEEDED, ScanOptions, Scanned, Scanner, WriteAttributes};
 use vivace_shards::grpc::Code;
 use vivace_shards::http::charged_bytes;
-use vivace_shards::memory::{Charge, Kind, Pressure, pressure, try_charge};
+use vivace_shards::memory::{Charge, Kind, admits_ingest, try_charge};
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
 
@@ -101,9 +101,9 @@ impl DistributorService {
 
     /// Whether a request may be read at all. Asked before the body is: a shard short of memory must not read what it has to refuse.
     pub(crate) fn has_room(&self, tenant: &str) -> Result<(), Refusal> {
-        match pressure() {
-            Pressure::Normal => Ok(()),
-            Pressure::Shedding | Pressure::Full => Err(self.out_of_memory(tenant)),
+        match admits_ingest() {
+            true => Ok(()),
+            false => Err(self.out_of_memory(tenant)),
         }
     }
 

@@ -36,7 +36,7 @@ impl Failure {
     }
 }
 
-/// An `ExportTraceServiceRequest` in protobuf, which is charged to the shard's memory for as long as it is held.
+/// An `ExportTraceServiceRequest` in protobuf, which is charged to the memory budget for as long as it is held.
 ///
 /// # Errors
 /// `InvalidArgument` for an input that cannot be decoded; a retryable refusal when memory is short.

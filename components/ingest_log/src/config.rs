@@ -12,9 +12,9 @@ pub struct Config {
     pub path: PathBuf,
     /// Put before the partition's number in metrics, to tell the logs of a process apart.
     pub label_prefix: &'static str,
-    /// Partitions of a new log; 0 = one for each shard. A log that exists keeps its count.
+    /// Partitions of a new log; 0 = one for eight shards. A log that exists keeps its count.
     pub partitions: u32,
-    /// Bytes of a segment, reserved on the disk beforehand. A partition holds at least two: the
+    /// Bytes of a segment once they have grown, reserved on the disk beforehand. A partition holds at least two: the
     /// one it writes and the one it writes next.
     pub segment_bytes: u64,
     /// The active segment is rolled when it has had records for so long, and a recycled file loses the records that it had after the same
@@ -32,7 +32,7 @@ pub struct Config {
     /// Space that a new segment has to leave free.
     pub min_free_bytes: u64,
     /// No segment is begun that would make the whole log larger, and appends are refused until consumer groups have
-    /// committed and retention has made room; 0 = no limit. Each partition has its equal part, and at least three segments.
+    /// committed and retention has made room; 0 = no limit. Each partition may have half of its equal part and three segments, whatever the others have.
     pub max_bytes: u64,
     /// Segments are deleted, oldest first, while the whole log is larger; 0 = never for that reason.
     pub retention_bytes: u64,

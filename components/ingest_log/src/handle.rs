@@ -46,12 +46,17 @@ impl LogService {
     /// Opens the log on this shard and recovers the partitions that belong to it. Call it on every shard.
     #[boxed]
     pub async fn start(config: Config, deps: LogDeps) -> Result<Handle, Error> {
-        let meta = deps.shared.open(&config).await?;
+        let (meta, claims) = deps.shared.open(&config).await?;
         let config = Rc::new(config);
         let metrics = Rc::new(Metrics::new());
         let mut partitions = BTreeMap::new();
         for id in (deps.owned)(meta.partitions) {
-            let partition = Partition::new(id, Rc::clone(&config), &meta, Rc::clone(&metrics));
+            let partition = Partition::new(
+                id,
+                Rc::clone(&config),
+                (&meta, &claims),
+                Rc::clone(&metrics),
+            );
             partition.recover().await?;
             partitions.insert(id, Rc::new(partition));
         }

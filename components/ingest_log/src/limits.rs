@@ -65,3 +65,9 @@ pub const ERASED_AT_ONCE: usize = 2 << 20;
 
 /// Segments that a partition may always have, whatever `max_bytes` is.
 pub const LEAST_SEGMENTS: u64 = 3;
+
+/// A new log gets a partition for so many shards, and two where it has two shards or more.
+pub const SHARDS_PER_PARTITION: usize = 8;
+
+/// The first segments of all partitions have so many bytes together, and each at least the second number, as far as `segment_bytes` allows.
+pub const FIRST_SEGMENT_BYTES: (u64, u64) = (128 << 20, 4 << 20);

@@ -2,6 +2,7 @@
 //! shard comes first opens the log, the others wait for it.
 
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use vivace_shards::mailbox::{Reply, oneshot};
@@ -11,6 +12,7 @@ use vivace_shards::{disk, rand, shard_count};
 use crate::Config;
 use crate::dir;
 use crate::error::Error;
+use crate::limits::SHARDS_PER_PARTITION;
 use crate::meta::{self, Meta};
 
 /// One for each log and process: made before the shards start, given to each of them in
@@ -29,9 +31,13 @@ enum State {
     Done(Opened),
 }
 
+/// By partition: the bytes of its segments, with the next one.
+pub(crate) type Claims = Arc<[AtomicU64]>;
+
 #[derive(Clone)]
 struct Opened {
     meta: Meta,
+    claims: Claims,
     /// Held for its drop.
     _lock: Arc<disk::Lock>,
 }
@@ -47,9 +53,9 @@ impl SharedLogState {
     }
 
     /// Opens the log, or waits until another shard has.
-    pub(crate) async fn open(&self, config: &Config) -> Result<Meta, Error> {
+    pub(crate) async fn open(&self, config: &Config) -> Result<(Meta, Claims), Error> {
         let promise = match &mut *self.state() {
-            State::Done(opened) => return Ok(opened.meta),
+            State::Done(opened) => return Ok((opened.meta, Arc::clone(&opened.claims))),
             State::Opening(waiters) => {
                 let (reply, promise) = oneshot();
                 waiters.push(reply);
@@ -76,7 +82,7 @@ impl SharedLogState {
                 opened
             }
         };
-        opened.map(|opened| opened.meta)
+        opened.map(|opened| (opened.meta, opened.claims))
     }
 }
 
@@ -122,6 +128,7 @@ async fn open(config: &Config) -> Result<Opened, Error> {
     }
     Ok(Opened {
         meta,
+        claims: (0..meta.partitions).map(|_| AtomicU64::new(0)).collect(),
         _lock: Arc::new(lock),
     })
 }
@@ -144,7 +151,9 @@ async fn create(config: &Config) -> Result<Meta, Error> {
     let root = config.path.as_path();
     let meta = Meta {
         partitions: match config.partitions {
-            0 => shard_count().max(1) as u32,
+            0 => shard_count()
+                .div_ceil(SHARDS_PER_PARTITION)
+                .max(shard_count().min(2)) as u32,
             partitions => partitions,
         },
         created_unix_nano: unix_nanos(),

@@ -199,7 +199,7 @@ impl Store {
         }
         let all_live = entry.shared.live_traces.load(Relaxed).max(0) as u64;
         let elsewhere = all_live.saturating_sub(u64::from(entry.tracker.live()));
-        let room = state.tracked < crate::limits::MAX_TRACKED_TRACES;
+        let room = state.tracked < inner.config.tracked_traces();
         let rules = Rules {
             ages: inner.config.ages,
             limits,

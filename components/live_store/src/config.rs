@@ -1,5 +1,6 @@
 //! Settings of one shard's live-store.
 
+use crate::limits::{MAX_TRACKED_TRACES, REMEMBERED_AGE};
 use crate::tracker::Ages;
 use std::time::Duration;
 use vivace_querier::dedup::REMEMBERED_SPANS;
@@ -11,6 +12,8 @@ pub struct Config {
     pub max_live_bytes: u64,
     /// Bytes of the trace index of this shard. When it is full, ingest is refused.
     pub max_index_bytes: u64,
+    /// It gets the spans that so many shards receive, and tracks and remembers so many times as much.
+    pub shards: usize,
     /// Whoever asks for live data does not ask for all of it: spans are looked for copies when they come.
     pub is_asked_in_parts: bool,
     /// The availability zone in `tempo_live_store_partition_owned`.
@@ -28,6 +31,7 @@ impl Default for Config {
             },
             max_live_bytes: 192 << 20,
             max_index_bytes: 64 << 20,
+            shards: 1,
             is_asked_in_parts: false,
             zone: String::new(),
         }
@@ -35,9 +39,17 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Spans of a partition that are remembered at least once they are in blocks, if there were as many.
-    pub(crate) fn remembered_spans(&self) -> usize {
+    /// Spans of a partition that are remembered at least once they are in blocks, if there were as many. Those that came over a long
+    /// time, their `age`, are enough in a smaller number.
+    pub(crate) fn remembered_spans(&self, age: Duration) -> usize {
         let spans = usize::try_from(self.max_index_bytes / 256).unwrap_or(usize::MAX);
-        spans.clamp(REMEMBERED_SPANS.0, REMEMBERED_SPANS.1)
+        let shards = if age < REMEMBERED_AGE { self.shards } else { 1 };
+        spans.clamp(REMEMBERED_SPANS.0, REMEMBERED_SPANS.1 * shards.max(1))
+    }
+
+    /// Traces that are tracked at once, over all tenants.
+    pub(crate) fn tracked_traces(&self) -> usize {
+        let traces = usize::try_from(self.max_index_bytes / 128).unwrap_or(usize::MAX);
+        traces.clamp(MAX_TRACKED_TRACES, MAX_TRACKED_TRACES * self.shards.max(1))
     }
 }

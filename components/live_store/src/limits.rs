@@ -14,9 +14,12 @@ pub const INDEX_TABLES: usize = 512;
 /// Entries one partition's index may hold: distances between entries are kept in 32 bits.
 pub const MAX_INDEX_ENTRIES: u64 = u32::MAX as u64 / 2;
 
-/// Traces a shard follows at once for the per-trace size and the number of live traces, over all tenants.
-/// A trace beyond it is let in without being followed.
+/// Traces that are tracked at once for the per-trace size and the number of live traces, over all tenants: for each shard that the
+/// store gets spans of, as memory allows. A trace beyond that is let in without being tracked.
 pub const MAX_TRACKED_TRACES: usize = 500_000;
+
+/// Spans that are remembered for so long cover the delay of nearly all clients, so their duplicates are found without reading blocks.
+pub const REMEMBERED_AGE: Duration = Duration::from_secs(30);
 
 /// The part of the room for batches in memory that may be lent to sections which become blocks.
 pub const LENT_PART: (u64, u64) = (3, 4);

@@ -2,12 +2,14 @@
 
 use std::rc::Rc;
 
+use vivace_shards::memory::{Charge, Kind, charge};
+
 use crate::store::{Inner, Store};
 
-/// Bytes that live batches may not take while this exists.
+/// Bytes that are charged for other batches, and that live ones may not take while this exists.
 pub struct Loan {
     store: Rc<Inner>,
-    bytes: u64,
+    charge: Charge,
 }
 
 impl Store {
@@ -15,7 +17,7 @@ impl Store {
     pub fn lend(&self) -> Loan {
         Loan {
             store: Rc::clone(&self.inner),
-            bytes: 0,
+            charge: charge(0, Kind::Background),
         }
     }
 }
@@ -23,7 +25,9 @@ impl Store {
 impl Loan {
     /// Takes so much more, at the cost of the oldest batches in memory. Most of the room may be lent, not all.
     pub fn grow(&mut self, bytes: u64) {
-        self.bytes += bytes;
+        let all = self.charge.bytes() + bytes;
+        self.charge.shrink_to(0);
+        self.charge = charge(all, Kind::Background);
         let mut state = self.store.state.borrow_mut();
         state.lent += bytes;
         let limit = state.live_limit(&self.store.config);
@@ -33,6 +37,6 @@ impl Loan {
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        self.store.state.borrow_mut().lent -= self.bytes;
+        self.store.state.borrow_mut().lent -= self.charge.bytes();
     }
 }

@@ -7,6 +7,7 @@ use std::ops::Range;
 use vivace_model::SpanBatch;
 use vivace_querier::dedup::SeenSpans;
 use vivace_shards::memory::Charge;
+use vivace_shards::time::Instant;
 
 /// A batch that lookups reach, whether its bytes are in memory or only in the log. 16 bytes.
 #[derive(Clone, Copy)]
@@ -19,10 +20,10 @@ pub(crate) struct Batch {
 
 /// The bytes of a batch, while they are in memory.
 pub(crate) struct Resident {
+    /// It carries its charge, which lasts while a query or a block builder has the batch.
     pub batch: SpanBatch,
     /// The place in the shard's order of arrival over all partitions.
     pub arrival: u64,
-    _charge: Charge,
 }
 
 #[derive(Default)]
@@ -36,6 +37,8 @@ pub(crate) struct Partition {
     /// What is below has been let go: it is in blocks, or deleted.
     pub released: u64,
     pub seen: SeenSpans,
+    /// When `seen` began its newer generation.
+    pub forgot_at: Option<Instant>,
 }
 
 impl Partition {
@@ -50,9 +53,8 @@ impl Partition {
         self.batches.push(batch);
         match bytes {
             Some((batch, arrival, charge)) => self.resident.push_back(Resident {
-                batch,
+                batch: batch.with_owner(charge),
                 arrival,
-                _charge: charge,
             }),
             // There was no room for it even without all others: they have gone, or they would no longer be a tail.
             None => debug_assert!(self.resident.is_empty()),

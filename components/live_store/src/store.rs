@@ -19,7 +19,7 @@ use std::time::Duration;
 use vivace_boxed::boxed;
 use vivace_messages::{RunRecord, SummaryShare};
 use vivace_model::{SpanBatch, TraceId};
-use vivace_shards::memory::{Pressure, pressure};
+use vivace_shards::memory::{Pressure, pressure, query_refusals};
 use vivace_shards::metrics::Busy;
 use vivace_shards::time::{Instant, sleep};
 
@@ -243,9 +243,13 @@ impl Store {
         }
         if let Some(partition) = self.inner.state.borrow_mut().partitions.get_mut(&partition) {
             partition.next_offset = partition.next_offset.max(offset);
-            partition
-                .seen
-                .release(offset, self.inner.config.remembered_spans());
+            let age = partition
+                .forgot_at
+                .map_or(Duration::ZERO, |at| at.elapsed());
+            let spans = self.inner.config.remembered_spans(age);
+            if partition.seen.release(offset, spans) || partition.forgot_at.is_none() {
+                partition.forgot_at = Some(Instant::now());
+            }
         }
     }
 
@@ -282,10 +286,11 @@ impl Store {
     /// Runs for as long as the store: ends traces that are no longer live, gives memory back under pressure, keeps the gauges right.
     #[boxed]
     pub async fn maintain(self) {
+        let mut refusals = query_refusals();
         loop {
             sleep(MAINTENANCE_PERIOD).await;
             self.sweep(Instant::now()).await;
-            self.relieve();
+            self.relieve(std::mem::replace(&mut refusals, query_refusals()) != refusals);
             if self.inner.config.is_asked_in_parts {
                 self.summarize_new().await;
             }
@@ -328,9 +333,9 @@ impl Store {
         }
     }
 
-    /// Under memory pressure the bytes of the older half go: they can be read back, and requests need the memory more.
-    fn relieve(&self) {
-        if matches!(pressure(), Pressure::Normal) {
+    /// Under memory pressure, or when a query has found no memory, the bytes of the older half go: they can be read back.
+    fn relieve(&self, has_refused: bool) {
+        if pressure() == Pressure::Normal && !has_refused {
             return;
         }
         let mut state = self.inner.state.borrow_mut();

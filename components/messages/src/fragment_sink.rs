@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 
+use vivace_protocol::internal::LiveData;
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::OverBudget;
 
@@ -24,6 +25,21 @@ pub trait FragmentSink {
         origin: Origin,
         fragments: Vec<Fragment>,
     ) -> Pin<Box<dyn Future<Output = Result<(), TraceSourceError>> + '_>>;
+
+    /// From which offset on it wants a live store's records of a partition, whose commit is at `commit`. None: all of them.
+    fn first_offset(&mut self, _live: &LiveData, _commit: u64) -> Option<u64> {
+        None
+    }
+
+    /// A page of these records, which begins at the offset `from`.
+    fn take_records(
+        &mut self,
+        _live: &LiveData,
+        _from: u64,
+        fragments: Vec<Fragment>,
+    ) -> Pin<Box<dyn Future<Output = Result<(), TraceSourceError>> + '_>> {
+        self.take(Origin::Stored, fragments)
+    }
 }
 
 /// The share of a batch that a fragment is, in bytes: by rows.

@@ -71,16 +71,23 @@ pub enum Message {
 }
 
 /// One mailbox for each shard; made before the shards start.
-pub struct Inboxes {
-    senders: Arc<[Sender<Message>]>,
-    receivers: Mutex<Vec<Option<Receiver<Message>>>>,
+pub struct Inboxes<M = Message> {
+    senders: Arc<[Sender<M>]>,
+    receivers: Mutex<Vec<Option<Receiver<M>>>>,
 }
 
 impl Inboxes {
     /// Mailboxes for this many shards.
     pub fn new(shards: usize) -> Self {
+        Self::named("partitions", shards)
+    }
+}
+
+impl<M: Send + 'static> Inboxes<M> {
+    /// The name is their label in metrics.
+    pub fn named(name: &'static str, shards: usize) -> Self {
         let (senders, receivers): (Vec<_>, _) = (0..shards)
-            .map(|_| mailbox::named("partitions", WAITING_MAX))
+            .map(|_| mailbox::named(name, WAITING_MAX))
             .map(|(sender, receiver)| (sender, Some(receiver)))
             .unzip();
         Self {
@@ -90,7 +97,7 @@ impl Inboxes {
     }
 
     /// The receiving end; each shard takes its own once.
-    pub fn take(&self, shard: usize) -> Option<Receiver<Message>> {
+    pub fn take(&self, shard: usize) -> Option<Receiver<M>> {
         // Nothing in here can panic half-way.
         let mut receivers = self
             .receivers
@@ -100,7 +107,7 @@ impl Inboxes {
     }
 
     /// All shards, as one of them asks them. `here` starts what a message to that shard asks for.
-    pub fn peers(&self, here: impl Fn(Message) + 'static) -> Peers<Message> {
+    pub fn peers(&self, here: impl Fn(M) + 'static) -> Peers<M> {
         Peers::new(Arc::clone(&self.senders), here)
     }
 }

@@ -18,7 +18,7 @@ const LAGS: &str = "cannot guarantee complete results";
 const OTHER_LOG: &str = "it has records of another ingest log";
 
 /// Whether a text is that of [`wire::WireError::TooLarge`]. Query frontends of 0.2 ask for pages only after this text.
-pub fn says_too_large(text: &str) -> bool {
+fn says_too_large(text: &str) -> bool {
     text.contains("message of ") && text.contains(" bytes exceeds the limit of ")
 }
 

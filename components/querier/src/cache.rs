@@ -4,6 +4,7 @@
 use std::hash::Hash;
 use std::sync::Arc;
 
+use futures_util::lock::Mutex;
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use uuid::Uuid;
@@ -17,7 +18,7 @@ use crate::limits::{
     CACHE_PART_BYTES, COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ID_HOT_SHARE, ITEM_BYTES,
     PART_EIGHTHS, PART_HOT_SHARE, TIMED_BLOCKS,
 };
-use crate::query::Derived;
+use crate::query::{Derived, OpenChunks};
 use crate::sidecar::{Cached, SidecarPart};
 use crate::skeleton::SkeletonCache;
 
@@ -199,6 +200,9 @@ pub struct QuerierCaches {
     pub(crate) times: Cache<BlockKey, (u64, u64)>,
     /// Not part of `bytes`: each skeleton is charged to a shard while it is there.
     pub(crate) skeletons: SkeletonCache,
+    pub(crate) open_chunks: Arc<OpenChunks>,
+    /// Held while a large row is decoded.
+    pub(crate) large_row: Mutex<()>,
     bytes: u64,
 }
 
@@ -218,6 +222,8 @@ impl QuerierCaches {
             contained: Cache::new(COMPARED_PAIRS),
             times: Cache::new(TIMED_BLOCKS),
             skeletons: SkeletonCache::default(),
+            open_chunks: Arc::default(),
+            large_row: Mutex::new(()),
             bytes,
         })
     }

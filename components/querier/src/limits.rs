@@ -62,7 +62,7 @@ pub const LIVE_UNIT_BYTES: u64 = 16 << 20;
 pub const UNITS_PER_WORKER: u64 = 8;
 pub const SPLIT_BLOCK_BYTES: u64 = 16 << 20;
 
-/// Spans of a block that are looked at together, about: one for each `SHARE_BYTES_PER_SPAN` of a shard's memory within these bounds.
+/// Spans of a block that are looked at together, about: one for each `SHARE_BYTES_PER_SPAN` of the memory budget within these bounds.
 pub const CHUNK_SPANS: u32 = 262_144;
 pub const CHUNK_SPANS_LEAST: u32 = 16_384;
 pub const SHARE_BYTES_PER_SPAN: u64 = 2048;
@@ -73,8 +73,11 @@ pub const QUEUED_CHUNK_SPANS: u64 = 65_536;
 /// What columns of a chunk may take in memory, of a shard that has as much.
 pub const CHUNK_BYTES: usize = 256 << 20;
 
-/// The columns of a row group are not cached if one trace in it has texts of more than one in so many bytes of a shard's memory.
+/// The columns of a row group are not cached if one trace in it has texts of more than one in so many bytes of the memory budget.
 pub const UNSHARED_TRACE_SHARE: u64 = 8;
+
+/// Beyond two, a process runs jobs on one shard for so many bytes of its memory budget.
+pub const BYTES_PER_JOB_SHARD: u64 = 96 << 20;
 
 /// Taken for a chunk, by span, before any chunk has told what it needs.
 pub const BYTES_PER_SPAN_AT_FIRST: u64 = 100;
@@ -98,7 +101,7 @@ pub const ID_RUN_ROWS: usize = 16_384;
 pub const ID_RUNS_AT_ONCE: usize = 32;
 pub const ID_RUNS_PER_BLOCK: usize = 4;
 
-/// Trace ids that a job which looks for split traces reads in one step: one for each `SHARE_BYTES_PER_ID` of a shard's memory, and no
+/// Trace ids that a job which looks for split traces reads in one step: one for each `SHARE_BYTES_PER_ID` of the memory budget, and no
 /// more than `STEP_IDS_PER_PART` for each part that it may return.
 pub const STEP_IDS: u64 = 4 << 20;
 pub const SHARE_BYTES_PER_ID: u64 = 192;
@@ -172,5 +175,5 @@ pub const EXEMPLAR_WINDOWS: usize = 12;
 pub const PART_HOT_SHARE: f64 = 0.5;
 pub const ID_HOT_SHARE: f64 = 0.97;
 
-/// A trace is large if its part in a block takes more than one in so many bytes of a shard's memory.
+/// A trace is large if its part in a block takes more than one in so many bytes of the memory budget.
 pub const LARGE_ROW_SHARE: u64 = 32;

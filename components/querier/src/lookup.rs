@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::lock::{Mutex, MutexGuard};
+use futures_util::lock::MutexGuard;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
@@ -35,7 +35,7 @@ use crate::limits::{
     LISTS_AT_MOST, SIDE_BY_SIDE_READ_BYTES,
 };
 use crate::metrics::Metrics;
-use crate::query::{Gate, Plans, has_inverted_times};
+use crate::query::{Gate, Plans, has_inverted_times, lacks_room};
 use crate::sidecar::{FailedSidecars, Reads, TRACE_INDEX};
 use crate::{BlockSource, ObjectPart, ObjectReadError};
 
@@ -51,7 +51,6 @@ struct Inner {
     metrics: Metrics,
     lines: RefCell<Throttle>,
     gate: Rc<Gate>,
-    large_row: Mutex<()>,
     plans: Plans,
     failed_sidecars: FailedSidecars,
 }
@@ -61,11 +60,10 @@ impl Querier {
         Self {
             inner: Rc::new(Inner {
                 blocks,
+                gate: Rc::new(Gate::new(Arc::clone(&caches.open_chunks))),
                 caches,
                 metrics: Metrics::register(),
                 lines: RefCell::new(Throttle::per_second(BLOCK_LINES_PER_SECOND)),
-                gate: Rc::default(),
-                large_row: Mutex::new(()),
                 plans: Plans::default(),
                 failed_sidecars: FailedSidecars::default(),
             }),
@@ -359,12 +357,12 @@ impl Querier {
 }
 
 impl Inner {
-    /// The dictionaries of a row are decoded without a charge, so a shard decodes only one large row at a time.
+    /// The dictionaries of a row are decoded without a charge, so a process decodes only one large row at a time.
     async fn large_row_guard(&self, meta: &BlockMeta) -> Option<MutexGuard<'_, ()>> {
         if meta.decoded.row_bytes <= vivace_shards::memory::limit() / LARGE_ROW_SHARE {
             return None;
         }
-        Some(self.large_row.lock().await)
+        Some(self.caches.large_row.lock().await)
     }
 
     fn count(&self, role: &str, hit: bool) {
@@ -401,6 +399,8 @@ impl Block<'_> {
     async fn judged<T>(&self, outcome: Result<T, Error>) -> Result<T, Error> {
         let error = match outcome {
             Err(Error::Outdated { .. }) | Ok(_) => return outcome,
+            // The job runs again, or tells its client.
+            Err(ref error) if lacks_room(error) => return outcome,
             Err(error) => error,
         };
         let is_missing = matches!(

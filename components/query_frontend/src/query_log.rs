@@ -97,6 +97,7 @@ impl<'a> QueryLog<'a> {
         let [live, blocks, joins] = stats.phases();
         tracing::info!(
             msg = self.messages.1,
+            slow_query = (!self.slow_after.is_zero()).then_some(true),
             tenant = self.tenant,
             query = self.query,
             duration_seconds = seconds,

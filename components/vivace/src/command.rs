@@ -143,6 +143,7 @@ fn run(invocation: &Invocation) -> ExitCode {
     let given = Given {
         expand_env: invocation.expand_env,
         has_retention: loaded.has_retention,
+        has_block_bytes: loaded.has_block_bytes,
     };
     match serve(Arc::new(loaded.config), given) {
         Ok(()) => {
@@ -301,7 +302,7 @@ pub fn prepare(config: Arc<Config>, given: Given) -> Result<(Process, Plan), Box
 /// Runs until the shutdown signal of the process is set.
 pub fn run_shards(process: Process, plan: Plan) -> Result<(), BoxError> {
     let process = Arc::new(process);
-    let runtime = settings::runtime(&process.config, plan, process.memory.budgets);
+    let runtime = settings::runtime(&process.config, plan, process.memory.budget);
     let all = Arc::clone(&process);
     let outcome = runtime::run(runtime, move || start::run(Arc::clone(&all)));
     if let Some((module, why)) = process.modules.failure() {

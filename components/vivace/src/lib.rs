@@ -12,7 +12,6 @@ mod grpc_over_http;
 mod listeners;
 mod logging;
 mod memory_guard;
-mod memory_plan;
 mod metrics;
 mod modules;
 mod offline;

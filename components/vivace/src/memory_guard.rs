@@ -35,6 +35,8 @@ const LOOKS_WITHOUT_LIMIT: u32 = 12;
 /// And of less than that, now and then: a process with nothing to do should not keep it.
 const SPARE_AT_LAST: u64 = 16 << 20;
 const LOOKS_AT_LAST: u32 = 20 * LOOKS_WITHOUT_LIMIT;
+/// Both grow by what an idle shard has for good. Looking for its unused pages would only wake it.
+const SPARE_PER_SHARD: u64 = 1 << 20;
 
 /// Pages that were needed a moment ago stay, since the next block or query would fault them in again. What counts as needed shrinks
 /// by this part in `LOOKS_WITHOUT_LIMIT` looks, so by half in 10 s.
@@ -61,6 +63,7 @@ pub struct Limit {
     pub set_aside: u64,
     /// It comes from `memory.limit`, not from what the machine has.
     pub is_configured: bool,
+    pub shards: usize,
 }
 
 impl Limit {
@@ -77,7 +80,7 @@ impl Limit {
         let most = match looks {
             0 => SPARE_AT_LAST,
             _ => SPARE_WITHOUT_LIMIT,
-        };
+        } + self.shards as u64 * SPARE_PER_SHARD;
         looks.is_multiple_of(LOOKS_WITHOUT_LIMIT)
             && (self.uncounted(spare) > 0 || (!self.is_configured && garbage > most))
     }
@@ -126,14 +129,14 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         let Some(resident) = resident(&file) else {
             continue;
         };
-        let spare = resident.saturating_sub(memory::process_used());
+        let spare = resident.saturating_sub(memory::used());
         memory::set_uncounted(limit.uncounted(spare));
         looks = (looks + step) % LOOKS_AT_LAST;
         step = match resident + PLENTY < limit.bytes / 100 * COLLECT_PERCENT {
             true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
             false => 1,
         };
-        let taken = memory::process_used().saturating_sub(reserved());
+        let taken = memory::used().saturating_sub(reserved());
         let garbage = resident.saturating_sub(taken);
         let surplus = demand.surplus(looks, resident, taken);
         let is_short = resident > limit.bytes / 100 * COLLECT_PERCENT
@@ -231,6 +234,7 @@ mod tests {
                 bytes: 512 << 20,
                 set_aside: 128 << 20,
                 is_configured,
+                shards: 2,
             };
             limit.should_tidy(looks, mib << 20, mib << 20)
         };

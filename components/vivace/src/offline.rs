@@ -26,6 +26,7 @@ pub fn run(flags: &[String], request: OfflineRequest) -> Result<String, BoxError
     let given = Given {
         expand_env: invocation.expand_env,
         has_retention: loaded.has_retention,
+        has_block_bytes: loaded.has_block_bytes,
     };
     // What is removed is told by policy.
     let level = match (request.work, request.dry_run) {
@@ -37,7 +38,7 @@ pub fn run(flags: &[String], request: OfflineRequest) -> Result<String, BoxError
     loaded.config.target = "all".to_owned();
     let process = Process::new(Arc::new(loaded.config), given, 1, Vec::new(), unix_nanos())?;
     let runtime = Runtime {
-        memory_limit_bytes: process.memory.budgets,
+        memory_limit_bytes: process.memory.budget,
         ..Runtime::default()
     };
     // It outlives the shard, as in a server.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use vivace_config::Config;
+use vivace_config::{Config, MemoryPlan};
 use vivace_gateway::Gateway;
 use vivace_otlp_client::self_tracing;
 use vivace_overrides::Overrides;
@@ -16,8 +16,8 @@ use vivace_tenants::SharedLimits;
 use crate::barrier::Barriers;
 use crate::cluster::Cluster;
 use crate::listeners::Listener;
-use crate::memory_plan::MemoryPlan;
 use crate::modules::Modules;
+use crate::settings;
 use crate::start::{BackendState, DistributorState, LiveStoreState, Store};
 use crate::target::Target;
 
@@ -28,6 +28,8 @@ pub struct Given {
     pub expand_env: bool,
     /// Somebody has said for how long blocks are kept.
     pub has_retention: bool,
+    /// Somebody has set `live_store.max_block_bytes`.
+    pub has_block_bytes: bool,
 }
 
 /// The process, as every shard sees it. Only the start sequence and the routers take all of it: a component starts from a
@@ -84,7 +86,12 @@ impl Process {
         listeners: Vec<Listener>,
         seed: u64,
     ) -> Result<Self, BoxError> {
-        let memory = MemoryPlan::of_process(&config, shards);
+        let memory = MemoryPlan::new(
+            &config,
+            given.has_block_bytes,
+            settings::memory(&config),
+            shards,
+        );
         let host = rustix::system::uname();
         let host = host.nodename().to_string_lossy().into_owned();
         // Its name has been checked with the configuration.

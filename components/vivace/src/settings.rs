@@ -4,19 +4,18 @@ use std::time::Duration;
 
 use ::http::{HeaderName, HeaderValue};
 use vivace_block_builder as block_builder;
-use vivace_config::Config;
 use vivace_config::blocks::distributor::LogSpans;
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_config::blocks::process::{DiskDriver, NetDriver, PinShards};
 use vivace_config::blocks::receivers::HttpReceiver;
 use vivace_config::types::Secret;
+use vivace_config::{Config, MemoryPlan, OwnerMemory};
 use vivace_distributor as distributor;
 use vivace_live_store as live_store;
 use vivace_shards::http::compression::Encoding;
 use vivace_shards::runtime::{self, Cpus, DiskChoice, DriverChoice, Pin, Plan};
 
 use crate::listeners::OtlpHttp;
-use crate::memory_plan::MemoryPlan;
 
 /// Ages of sections are looked at no more often.
 const CHECK_PERIOD_LEAST: Duration = Duration::from_millis(50);
@@ -30,7 +29,12 @@ pub fn shards(config: &Config, cpus: Cpus) -> Plan {
         (PinShards::Never, _) | (PinShards::Auto, Some(false)) => Pin::Never,
         (PinShards::Auto, None) => Pin::Auto,
     };
-    cpus.plan(config.shards, pin)
+    cpus.plan(config.shards, pin, memory(config))
+}
+
+/// What the process may have in all; 0 if nobody knows. Reads files.
+pub fn memory(config: &Config) -> u64 {
+    MemoryPlan::process_bytes(config, vivace_shards::cgroup::available_memory())
 }
 
 /// The runtime.
@@ -55,7 +59,7 @@ pub fn runtime(config: &Config, shards: Plan, memory_limit_bytes: u64) -> runtim
 }
 
 /// The live store of a shard.
-pub fn live_store(config: &Config, memory: &MemoryPlan) -> live_store::Config {
+pub fn live_store(config: &Config, memory: OwnerMemory) -> live_store::Config {
     let live = &config.live_store;
     live_store::Config {
         ages: live_store::Ages {
@@ -65,6 +69,7 @@ pub fn live_store(config: &Config, memory: &MemoryPlan) -> live_store::Config {
         },
         max_live_bytes: memory.live,
         max_index_bytes: memory.index,
+        shards: memory.shards as usize,
         is_asked_in_parts: false,
         zone: live.ring.instance_zone.clone(),
     }
@@ -75,8 +80,12 @@ fn builds_from_kafka(config: &Config) -> bool {
 }
 
 /// The block builder of a shard.
-pub fn block_builder(config: &Config, memory: &MemoryPlan) -> block_builder::Config {
-    let live = &config.live_store;
+pub fn block_builder(
+    config: &Config,
+    memory: &MemoryPlan,
+    partitions: u32,
+) -> block_builder::Config {
+    let (live, memory) = (&config.live_store, memory.of_owner(partitions));
     if builds_from_kafka(config) {
         let own = &config.block_builder;
         return block_builder::Config {
@@ -88,6 +97,7 @@ pub fn block_builder(config: &Config, memory: &MemoryPlan) -> block_builder::Con
             max_trace_live: Duration::ZERO,
             max_block_duration: span(own.consume_cycle_duration),
             max_block_bytes: memory.section.min(own.max_consuming_bytes.max(1)),
+            partitions: 1,
             upload_timeout: span(live.flush_op_timeout),
         };
     }
@@ -98,6 +108,7 @@ pub fn block_builder(config: &Config, memory: &MemoryPlan) -> block_builder::Con
         max_trace_live: span(live.max_trace_live),
         max_block_duration: span(live.max_block_duration),
         max_block_bytes: memory.section,
+        partitions,
         upload_timeout: span(live.flush_op_timeout),
     }
 }

@@ -16,6 +16,7 @@ pub fn demo(arguments: &[String]) -> ExitCode {
         let given = Given {
             expand_env: false,
             has_retention: true,
+            has_block_bytes: false,
         };
         let (mut process, plan) = prepare(Arc::new(config), given)?;
         // The OTEL_* variables of the user's shell may name a real collector.

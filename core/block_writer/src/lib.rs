@@ -18,6 +18,6 @@ mod write;
 
 pub use copy::{BlockCopier, CopiedRow};
 pub use error::{CopyError, EncodeError, WriteError};
-pub use options::{Bounds, Built, Options, Sink};
+pub use options::{ALL_TRACES, Bounds, Built, Options, Sink};
 pub use split::split;
 pub use write::write_block;

@@ -1,6 +1,7 @@
 //! What is asked for, and what came of it.
 
 use std::io;
+use std::ops::RangeInclusive;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
@@ -8,8 +9,12 @@ use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, Format};
 use vivace_block_reader::limits::{MAX_PAGE_BYTES, TRUSTED_PAGE_BYTES};
+use vivace_model::TraceId;
 
 use crate::limits::{DICTIONARY_BYTES, MAX_ROW_BYTES};
+
+/// Every trace ID.
+pub const ALL_TRACES: RangeInclusive<TraceId> = TraceId([0; 16])..=TraceId([u8::MAX; 16]);
 
 /// What block to write.
 #[derive(Clone, Debug)]
@@ -33,6 +38,8 @@ pub struct Options {
     pub sidecar: bool,
     /// A merge is about to replace the block: it is laid out so that an open input takes little memory.
     pub is_short_lived: bool,
+    /// [`crate::write_block`] leaves other traces out.
+    pub traces: RangeInclusive<TraceId>,
     /// Commit that the writing program was built from, for the file's `created_by`.
     pub build: &'static str,
 }
@@ -95,6 +102,7 @@ impl Options {
             bloom_shard_bytes: 102_400,
             sidecar: true,
             is_short_lived: false,
+            traces: ALL_TRACES,
             build: "unknown",
         }
     }

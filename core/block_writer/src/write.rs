@@ -1,8 +1,10 @@
 //! Writing a block from batches.
 
+use std::ops::{Range, RangeInclusive};
+
 use vivace_block::nested::{Child, NestedSets};
 use vivace_boxed::boxed;
-use vivace_model::{SpanBatch, TraceId};
+use vivace_model::{SpanBatch, TraceId, View};
 use vivace_pause::{Pacer, Pause};
 
 use crate::column::PageEnd;
@@ -29,13 +31,15 @@ pub async fn write_block(
     sink: &mut dyn Sink,
     pause: Pause,
 ) -> Result<Built, WriteError> {
-    let traces = batches
+    let views: Vec<_> = batches.iter().map(SpanBatch::view).collect();
+    let runs: Vec<_> = views
         .iter()
-        .map(|batch| batch.view().trace_count() as u64);
+        .map(|view| runs_within(view, &options.traces))
+        .collect();
+    let traces = runs.iter().map(|runs| runs.len() as u64);
     let (mut file, leaves) = DataFile::new(options, traces.sum(), sink)?;
     let keys = Keys::new(options.format, &leaves.assigned);
     let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
-    let views: Vec<_> = batches.iter().map(SpanBatch::view).collect();
     let mut pool = Pool::new();
     let service_name = keys.number(&mut pool);
     let mut sources = Vec::with_capacity(views.len());
@@ -63,7 +67,7 @@ pub async fn write_block(
             / 2
     });
 
-    let mut traces = Ahead::new(&sources, Merge::new(&sources));
+    let mut traces = Ahead::new(&sources, Merge::new(&sources, &runs));
     let mut fragments = Vec::new();
     let mut gathered = Gathered::default();
     let mut groups = Groups::default();
@@ -125,6 +129,22 @@ pub async fn write_block(
         writer.end_row_group(last, &mut pause).await?;
     }
     file.finish(&sums).await
+}
+
+/// The numbers of a batch's traces that are among some IDs.
+fn runs_within(view: &View<'_>, traces: &RangeInclusive<TraceId>) -> Range<usize> {
+    let count_while = |holds: &dyn Fn(TraceId) -> bool| {
+        let (mut low, mut high) = (0, view.trace_count());
+        while low < high {
+            let middle = low.midpoint(high);
+            match holds(view.trace_run(middle).0) {
+                true => low = middle + 1,
+                false => high = middle,
+            }
+        }
+        low
+    };
+    count_while(&|id| id < *traces.start())..count_while(&|id| id <= *traces.end())
 }
 
 /// Row groups under construction.

@@ -35,6 +35,8 @@ pub struct Loaded {
     pub notes: Vec<Warning>,
     /// Whether somebody has set `backend_worker.compaction.block_retention`, to whatever value.
     pub has_retention: bool,
+    /// The same for `live_store.max_block_bytes`.
+    pub has_block_bytes: bool,
 }
 
 /// What an operator has set, and where.
@@ -140,6 +142,7 @@ pub fn load(
     warnings.extend(idle.warnings());
     Ok(Loaded {
         has_retention: given.has("backend_worker.compaction.block_retention"),
+        has_block_bytes: given.has("live_store.max_block_bytes"),
         warnings,
         notes: idle.notes().collect(),
         config,

@@ -74,12 +74,12 @@ fn expr_of(condition: &Condition) -> Expr {
 struct Chosen {
     spans: Bitmap,
     /// Of each filter.
-    events: Vec<MatchedFilters>,
-    links: Vec<MatchedFilters>,
+    events: Vec<Counted>,
+    links: Vec<Counted>,
 }
 
 /// Events or links that count.
-enum MatchedFilters {
+enum Counted {
     /// All of these spans.
     AllOf(Bitmap),
     /// Those that met the filter.
@@ -96,8 +96,8 @@ async fn chosen(
     let Some(filters) = filters else {
         return Ok(among.map(|among| Chosen {
             spans: among.clone(),
-            events: vec![MatchedFilters::AllOf(among.clone())],
-            links: vec![MatchedFilters::AllOf(among.clone())],
+            events: vec![Counted::AllOf(among.clone())],
+            links: vec![Counted::AllOf(among.clone())],
         }));
     };
     let all = match among {
@@ -115,8 +115,8 @@ async fn chosen(
             Passing::Members(domain, rows) => (domain, rows),
             Passing::Spans(spans) => {
                 any.spans.or(&spans);
-                any.events.push(MatchedFilters::AllOf(spans.clone()));
-                any.links.push(MatchedFilters::AllOf(spans));
+                any.events.push(Counted::AllOf(spans.clone()));
+                any.links.push(Counted::AllOf(spans));
                 continue;
             }
         };
@@ -127,12 +127,12 @@ async fn chosen(
         any.spans.or(&spans);
         let (events, links) = domain.has_members();
         any.events.push(match events {
-            true => MatchedFilters::Only(rows.iter().filter_map(|row| domain.event(row)).collect()),
-            false => MatchedFilters::AllOf(spans.clone()),
+            true => Counted::Only(rows.iter().filter_map(|row| domain.event(row)).collect()),
+            false => Counted::AllOf(spans.clone()),
         });
         any.links.push(match links {
-            true => MatchedFilters::Only(rows.iter().filter_map(|row| domain.link(row)).collect()),
-            false => MatchedFilters::AllOf(spans),
+            true => Counted::Only(rows.iter().filter_map(|row| domain.link(row)).collect()),
+            false => Counted::AllOf(spans),
         });
     }
     Ok(Some(any))
@@ -150,14 +150,12 @@ fn owners(chunk: &dyn Chunk, level: Level, chosen: &Chosen) -> Bitmap {
         }
         owners
     };
-    let of_members = |members: Option<&Members>, met: &[MatchedFilters]| {
+    let of_members = |members: Option<&Members>, met: &[Counted]| {
         let mut owners = Bitmap::empty(members.map_or(0, Members::count));
         for met in met {
             match (met, members) {
-                (MatchedFilters::Only(met), Some(_)) => {
-                    met.iter().for_each(|&one| owners.insert(one))
-                }
-                (MatchedFilters::AllOf(spans), Some(members)) => {
+                (Counted::Only(met), Some(_)) => met.iter().for_each(|&one| owners.insert(one)),
+                (Counted::AllOf(spans), Some(members)) => {
                     for span in spans.iter() {
                         owners.insert_range(members.of_span(span));
                     }

@@ -15,11 +15,11 @@ use super::sync::SyncThreads;
 use super::transfer::{Read, Write};
 use super::{OpenOptions, pwrite, uring};
 use crate::context::{self, Shard};
-use crate::limits::DISK_QUEUE;
+use crate::limits::{DISK_QUEUE, MAX_SHARDS, SHARDS_PER_DISK_LANE};
 use crate::metrics::gauge_vec;
 use crate::runtime::DiskChoice;
 
-/// One lane. A process has at most one of each kind, shared by its shards.
+/// One lane, shared by up to [`SHARDS_PER_DISK_LANE`] shards.
 pub(super) struct Lane {
     name: &'static str,
     reads: flume::Sender<Read>,
@@ -201,8 +201,9 @@ pub(super) struct Lanes {
     glommio: OnceLock<Started>,
 }
 
-/// The lanes of this process.
-static SHARED: Lanes = Lanes::new();
+/// The lanes of this process, by group of shards.
+static SHARED: [Lanes; GROUPS] = [const { Lanes::new() }; GROUPS];
+const GROUPS: usize = MAX_SHARDS.div_ceil(SHARDS_PER_DISK_LANE);
 
 impl Lanes {
     pub(super) const fn new() -> Self {
@@ -265,14 +266,15 @@ struct OfShard(Started);
 /// # Errors
 /// What the system said, if the lane chosen cannot be used.
 pub(crate) fn install(shard: &Shard, choice: DiskChoice) -> io::Result<()> {
-    let lane = SHARED.get(choice)?;
+    // Neighbours get different lanes, since the owners of partitions are neighbours.
+    let lane = SHARED[shard.id % shard.count.div_ceil(SHARDS_PER_DISK_LANE)].get(choice)?;
     shard.local(|| OfShard(Ok(lane)));
     Ok(())
 }
 
 /// The lane of the current shard; outside of shards the one that suits the system.
 pub(super) fn current() -> io::Result<Arc<Lane>> {
-    let suitable = || SHARED.get(DiskChoice::Auto);
+    let suitable = || SHARED[0].get(DiskChoice::Auto);
     let lane = match context::try_current() {
         Some(shard) => shard.local(|| OfShard(suitable())).0.clone(),
         None => suitable(),

@@ -3,6 +3,7 @@
 mod breathe;
 mod inbox;
 mod line;
+mod load;
 mod lull;
 mod queues;
 mod registry;
@@ -14,6 +15,8 @@ mod tests;
 pub use breathe::{breathe, breathe_short, yield_now};
 pub(crate) use inbox::{Inbox, wake_by};
 pub(crate) use line::Place;
+pub(crate) use load::Load;
+pub use load::{is_avoided, next_shard};
 pub(crate) use lull::Lulls;
 pub use lull::lull;
 pub use queues::Class;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use async_task::Runnable;
 
-use super::Meta;
+use super::{Class, Meta};
 use crate::context::Shard;
 use crate::limits;
 
@@ -22,6 +22,9 @@ pub(crate) fn run_one(shard: &Rc<Shard>, runnable: Runnable<Meta>, started: u64)
     let ended = shard.clock.now_nanos();
     let nanos = ended.saturating_sub(started);
     shard.queues.borrow_mut().charge(meta.class, nanos);
+    if meta.class == Class::Ingest && !shard.is_sim() {
+        shard.pulse().load.add(nanos, ended);
+    }
     shard.stats.polled(meta, nanos);
     ended
 }

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use crate::limits::SIDE_NICE;
+use crate::limits::{SHARDS_PER_FREE_CPU, SIDE_NICE};
 
 /// CPUs of the set the process was started with, in ascending order; never empty.
 pub(crate) fn allowed_cpus() -> &'static [usize] {
@@ -18,26 +18,42 @@ pub(crate) fn allowed_cpus() -> &'static [usize] {
 }
 
 /// What shards leave to the threads beside them.
+#[derive(Debug, PartialEq, Eq)]
 struct Beside {
-    /// Those that no shard is bound to, or all allowed ones where there are none.
+    shards: usize,
+    /// Those that no shard is bound to, or all allowed ones where these are too few.
     cpus: Vec<usize>,
-    /// Every CPU has a shard.
+    /// The threads compete with shards for CPUs.
     crowded: bool,
+}
+
+impl Beside {
+    /// Pinned shards take the first allowed CPUs.
+    fn new(allowed: &[usize], shards: usize, pinned: bool) -> Self {
+        let free = allowed.get(shards..).unwrap_or_default();
+        let crowded = free.len() < shards.div_ceil(SHARDS_PER_FREE_CPU);
+        let cpus = if pinned && !crowded { free } else { allowed };
+        Self {
+            shards,
+            cpus: cpus.to_vec(),
+            crowded,
+        }
+    }
 }
 
 static BESIDE: OnceLock<Beside> = OnceLock::new();
 
-/// Notes how many shards there are; pinned ones take the first allowed CPUs.
+/// Notes how many shards there are. A second run in the same process keeps the first run's choice.
 pub(crate) fn share(shards: usize, pinned: bool) {
-    let allowed = allowed_cpus();
-    let free = allowed
-        .get(shards..)
-        .filter(|free| pinned && !free.is_empty());
-    // A second run in the same process keeps the first run's choice.
-    let _ = BESIDE.set(Beside {
-        cpus: free.unwrap_or(allowed).to_vec(),
-        crowded: shards >= allowed.len(),
-    });
+    let _ = BESIDE.set(Beside::new(allowed_cpus(), shards, pinned));
+}
+
+/// The shards that the threads beside them work for. Before they start: as many as the process has CPUs for.
+pub(crate) fn served_shards() -> usize {
+    (BESIDE.get()).map_or_else(
+        || super::Cpus::of_process().usable(),
+        |beside| beside.shards,
+    )
 }
 
 /// Moves the calling thread off the CPUs that shards are bound to, if there are others. A thread inherits the
@@ -104,5 +120,23 @@ fn read_affinity() -> Vec<usize> {
         (0..libc::CPU_SETSIZE as usize)
             .filter(|&cpu| libc::CPU_ISSET(cpu, &set))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_threads_get_cpus_of_their_own_only_if_there_are_enough() {
+        let beside = |cpus: usize, shards, pinned| {
+            let beside = Beside::new(&Vec::from_iter(0..cpus), shards, pinned);
+            (beside.cpus.len(), beside.crowded)
+        };
+        assert_eq!(beside(2, 1, true), (1, false));
+        assert_eq!(beside(2, 2, true), (2, true));
+        assert_eq!(beside(64, 63, true), (64, true));
+        assert_eq!(beside(64, 56, true), (8, false));
+        assert_eq!(beside(64, 56, false), (64, false));
     }
 }

@@ -38,7 +38,7 @@ pub struct Config {
     pub driver: DriverChoice,
     /// Driver of files.
     pub disk: DiskChoice,
-    /// Memory for everything that is charged to the budgets, over all shards; 0 means no limit.
+    /// Memory for everything that is charged to the budget, over all shards; 0 means no limit.
     pub memory_limit_bytes: u64,
     /// CPU shares of the classes ingest, query and background while all three have work.
     pub class_shares: [u32; 3],

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use super::affinity;
 use crate::cgroup::{self, Limits, Quota};
-use crate::limits::MAX_SHARDS;
+use crate::limits::{MAX_SHARDS, SHARD_BYTES};
 
 /// When shards are bound to CPUs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,10 +64,14 @@ impl Cpus {
         self.allowed.min(paid).max(1)
     }
 
-    /// What to do with them. `shards` 0: one for each usable CPU.
-    pub fn plan(self, shards: usize, pin: Pin) -> Plan {
+    /// What to do with them. `shards` 0: one for each usable CPU, as far as the process has `memory` for them; 0 bytes mean no limit.
+    pub fn plan(self, shards: usize, pin: Pin, memory: u64) -> Plan {
+        let affordable = match usize::try_from(memory / SHARD_BYTES) {
+            Ok(count) if memory > 0 => count.clamp(2, MAX_SHARDS),
+            _ => MAX_SHARDS,
+        };
         let count = match shards {
-            0 => self.usable().min(MAX_SHARDS),
+            0 => self.usable().min(affordable),
             configured => configured,
         };
         let (pinned, why) = match pin {
@@ -111,11 +115,18 @@ impl fmt::Display for Plan {
             quota,
             ..
         } = self.cpus;
-        let by = match self.is_configured {
-            true => "as configured",
-            false => "one per available CPU",
-        };
-        write!(f, "{by}; it may run on {allowed} of {machine} CPUs")?;
+        match self.is_configured {
+            true => write!(f, "as configured"),
+            false if self.shards < self.cpus.usable().min(MAX_SHARDS) => {
+                let mib = SHARD_BYTES >> 20;
+                write!(
+                    f,
+                    "one per {mib} MiB of memory; raise memory.limit to use more CPUs"
+                )
+            }
+            false => write!(f, "one per available CPU"),
+        }?;
+        write!(f, "; it may run on {allowed} of {machine} CPUs")?;
         if let Some(quota) = quota {
             write!(f, ", with a quota of {quota}")?;
         }
@@ -156,7 +167,7 @@ mod tests {
             quota,
             is_shared_pool: false,
         };
-        let plan = cpus.plan(shards, pin);
+        let plan = cpus.plan(shards, pin, 0);
         (plan.shards, plan.pinned)
     }
 
@@ -202,8 +213,8 @@ mod tests {
             quota: None,
             is_shared_pool: true,
         };
-        assert!(!cpus.plan(0, Pin::Auto).pinned);
-        assert!(cpus.plan(0, Pin::Always).pinned);
+        assert!(!cpus.plan(0, Pin::Auto, 0).pinned);
+        assert!(cpus.plan(0, Pin::Always, 0).pinned);
     }
 
     #[test]
@@ -214,11 +225,30 @@ mod tests {
             quota: Some(Quota(2500)),
             is_shared_pool: false,
         };
-        let text = cpus.plan(0, Pin::Auto).to_string();
+        let text = cpus.plan(0, Pin::Auto, 0).to_string();
         assert_eq!(
             text,
             "one per available CPU; it may run on 64 of 64 CPUs, with a quota of 2.5; \
              not pinned: the process has no dedicated CPU set"
+        );
+        let cpus = Cpus {
+            quota: None,
+            ..cpus
+        };
+        let shards = |shards, mib: u64| cpus.plan(shards, Pin::Auto, mib << 20).shards;
+        assert_eq!(
+            [
+                shards(0, 1),
+                shards(0, 820),
+                shards(0, 4096),
+                shards(64, 820)
+            ],
+            [2, 25, 64, 64]
+        );
+        let text = cpus.plan(0, Pin::Auto, 820 << 20).to_string();
+        assert!(
+            text.starts_with("one per 32 MiB of memory; raise memory.limit"),
+            "{text}"
         );
     }
 

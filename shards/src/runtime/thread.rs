@@ -42,6 +42,7 @@ where
         bells.push(ours);
     }
     let run = Run::new(inboxes);
+    let pool = memory::Pool::new(config.memory_limit_bytes, count);
 
     let mut threads = Vec::with_capacity(count);
     for (id, bell) in bells.into_iter().enumerate() {
@@ -51,6 +52,7 @@ where
             cpu: pin.then(|| cpus[id]),
             config: config.clone(),
             run: Arc::clone(&run),
+            pool: Arc::clone(&pool),
             bell,
         };
         let main = Arc::clone(&main);
@@ -91,6 +93,7 @@ struct Start {
     cpu: Option<usize>,
     config: Config,
     run: Arc<Run>,
+    pool: Arc<memory::Pool>,
     bell: UnixStream,
 }
 
@@ -130,7 +133,7 @@ impl Start {
             #[cfg(feature = "sim")]
             sim: None,
         });
-        memory::install(&shard, self.config.memory_limit_bytes);
+        memory::install(&shard, &self.pool);
         if let Err(source) = disk::install(&shard, self.config.disk) {
             return run.fail(Error::Start {
                 shard: self.id,

@@ -10,11 +10,14 @@ use std::thread;
 use std::time::Duration;
 
 use super::run::Run;
+use crate::exec::Load;
 use crate::limits::{WATCHDOG_PATIENCE, WATCHDOG_PERIOD};
 use crate::metrics;
 
-/// What others can see of a shard at work.
+/// What others can see of a shard at work. It is written at each poll, so it shares no cache line with another shard's.
+#[repr(align(128))]
 pub(crate) struct Pulse {
+    pub(crate) load: Load,
     /// When the shard began the turn it is in; 0 while it waits in its driver.
     turn: AtomicU64,
     /// Where the task that it polls was spawned.
@@ -24,6 +27,7 @@ pub(crate) struct Pulse {
 impl Default for Pulse {
     fn default() -> Self {
         Pulse {
+            load: Load::default(),
             turn: AtomicU64::new(0),
             site: AtomicPtr::new(ptr::null_mut()),
         }

@@ -128,8 +128,13 @@ impl Sim {
 
     /// Sets the number of shards of the main process; counts from its next start.
     pub fn shards(self, shards: usize) -> Sim {
-        self.world.process(Self::MAIN).set_shards(shards);
+        self.set_shards(Self::MAIN, shards);
         self
+    }
+
+    /// The same for any process, between two of its runs.
+    pub fn set_shards(&self, process: ProcessId, shards: usize) {
+        self.world.process(process).set_shards(shards);
     }
 
     /// Sets the memory budget that the main process's shards share; 0 means none. Counts from its

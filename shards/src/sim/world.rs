@@ -134,8 +134,9 @@ impl World {
             run: Arc::clone(&run),
             shards: shards.clone(),
         }));
+        let pool = memory::Pool::new(process.memory_limit(), count);
         for shard in shards {
-            memory::install(&shard, process.memory_limit());
+            memory::install(&shard, &pool);
             let _entered = context::enter(shard.clone());
             spawn_main(&shard, main(), Returned(Arc::clone(&run)));
         }

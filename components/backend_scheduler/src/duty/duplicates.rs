@@ -208,10 +208,13 @@ impl<'i> Comparer<'i> {
         });
         left_out.extend(new.iter().map(|meta| meta.block_id));
         let live = self.inner.deps.blocklist.for_queries(name).live;
+        let start = new.iter().map(|meta| meta.start_time).min();
+        let end = new.iter().map(|meta| meta.end_time).max();
         let mut neighbours = Vec::new();
         for some in live.chunks(BLOCKS_PER_BREATH) {
             let near = some.iter().filter(|other| {
-                new.iter().any(|meta| may_join(meta, other, rules))
+                (Some(other.end_time) >= start && Some(other.start_time) <= end)
+                    && new.iter().any(|meta| may_join(meta, other, rules))
                     && !left_out.contains(&other.block_id)
             });
             neighbours.extend(near.cloned());

@@ -1,4 +1,4 @@
-//! Final blocks: at high rates a span is merged once.
+//! Final blocks: at high rates a span is merged once, or not at all.
 //!
 //! What further merges would do is save blocks and remove duplicates. So final blocks are merged again only if a window has too many, or
 //! if a comparison has found the same span in two of them.
@@ -12,7 +12,9 @@ use vivace_block::BlockMeta;
 use super::CompactionRules;
 use super::job::fit;
 use super::member::{Member, Place};
-use crate::limits::{FINAL_BLOCKS_AN_HOUR, FINAL_BYTES, FINAL_BYTES_A_SECOND, WIDE_BLOCKS};
+use crate::limits::{
+    BYTES_PER_FINAL_BLOCK, FINAL_BLOCKS_AN_HOUR, FINAL_BYTES, FINAL_BYTES_A_SECOND, WIDE_BLOCKS,
+};
 
 /// What comparisons of a tenant's blocks have found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,19 +50,26 @@ impl Rate {
     }
 }
 
-/// Whether a block is final where the rate is high. Tempo's never are, and replicas are merged to remove each other's spans.
-pub(super) fn is_large_merge(meta: &BlockMeta) -> bool {
-    meta.size >= FINAL_BYTES
+/// Whether a block is final where the rate is high: a large merged one, or a first one that its builder has given a level.
+/// Tempo's never are, and replicas are merged to remove each other's spans.
+pub(super) fn is_final(meta: &BlockMeta) -> bool {
+    let is_large_merge = meta.replaces.is_some() && meta.size >= FINAL_BYTES;
+    (is_large_merge || meta.origin.is_some())
         && meta.compaction_level > 0
-        && meta.replaces.is_some()
         && meta.replication_factor == 1
 }
 
 /// Of how many of a window's final blocks full jobs are made, so that few enough are left. None: they are few enough.
-pub(super) fn excess(finals: usize, rules: &CompactionRules) -> Option<usize> {
-    let most = FINAL_BLOCKS_AN_HOUR.saturating_mul(rules.window.as_secs()) / 3600;
+pub(super) fn excess(finals: &[Member<'_>], rules: &CompactionRules) -> Option<usize> {
+    let of_window = |an_hour: u64| an_hour.saturating_mul(rules.window.as_secs()) / 3600;
+    let bytes = finals
+        .iter()
+        .map(|one| one.meta.size)
+        .fold(0, u64::saturating_add);
+    let (least, most) = FINAL_BLOCKS_AN_HOUR;
+    let most = (bytes / BYTES_PER_FINAL_BLOCK).clamp(of_window(least), of_window(most));
     let most = usize::try_from(most).unwrap_or(usize::MAX).max(WIDE_BLOCKS);
-    (finals > most).then(|| finals - most + WIDE_BLOCKS)
+    (finals.len() > most).then(|| finals.len() - most + WIDE_BLOCKS)
 }
 
 /// Whether two blocks can have a span in common, and would be merged if they had.

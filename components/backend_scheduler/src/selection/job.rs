@@ -113,9 +113,9 @@ impl<'r> Jobs<'r> {
             let id = one.meta.block_id;
             (one.level, one.class, one.source, one.offset, one.end, id)
         });
-        let is_final = |one: &mut Member<'_>| is_fast && finality::is_large_merge(one.meta);
+        let is_final = |one: &mut Member<'_>| is_fast && finality::is_final(one.meta);
         let mut finals: Vec<_> = members.extract_if(.., is_final).collect();
-        if let Some(excess) = finality::excess(finals.len(), self.rules) {
+        if let Some(excess) = finality::excess(&finals, self.rules) {
             let lowest = finals.iter().take(excess).copied().collect();
             self.full(place, lowest, |one| (one.level, one.class, None));
         }

@@ -29,7 +29,7 @@ impl ReplicaJobs {
 impl JobSource for ReplicaJobs {
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>> {
         async move {
-            // The first shard has all live data. Beside a merge it would run out of memory, and refuse spans and queries.
+            // The first shard has all live data, and a merge would delay its records and queries.
             if shard_id() == 0 && shard_count() > 1 {
                 return std::future::pending().await;
             }

@@ -12,7 +12,7 @@ pub const QUEUE_WORKERS: usize = 2;
 /// Tenants with requests under way for each shard and forwarder.
 pub const QUEUES: usize = 1024;
 
-/// Bytes of a shard's requests that wait or are being sent, for all forwarders: at most so many, and at most this part of the shard's memory.
+/// Bytes of a shard's requests that wait or are being sent, for all forwarders: at most so many, and at most this part of the memory budget.
 pub const QUEUED_BYTES: u64 = 64 << 20;
 pub const QUEUED_SHARE: u64 = 16;
 

@@ -39,7 +39,8 @@ impl Forwarders {
     /// Has to be called on a shard. Connects with the first request.
     pub fn new(settings: &[ForwarderSettings], limits: Rc<ShardLimits>) -> Self {
         // Equal parts, so that a forwarder that is down takes no room from the others.
-        let room = QUEUED_BYTES.min(memory::limit() / QUEUED_SHARE) / settings.len().max(1) as u64;
+        let of_shard = memory::limit() / QUEUED_SHARE / vivace_shards::shard_count() as u64;
+        let room = QUEUED_BYTES.min(of_shard) / settings.len().max(1) as u64;
         let forwarder = |settings| Rc::new(ForwarderQueue::new(settings, room));
         Self {
             all: settings.iter().map(forwarder).collect(),

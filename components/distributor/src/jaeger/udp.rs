@@ -24,7 +24,7 @@ use vivace_formats::Format;
 use vivace_protocol::access::Grant;
 use vivace_shards::event::Event;
 use vivace_shards::http::{self, charged_bytes};
-use vivace_shards::memory::{Kind, Pressure, pressure, try_charge};
+use vivace_shards::memory::{Kind, admits_ingest, try_charge};
 use vivace_shards::net::UdpSocket;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{sleep, timeout};
@@ -186,7 +186,7 @@ impl Running {
             );
         }
         let charge = try_charge((packet.len() + size_of::<Packet>()) as u64, Kind::Ingest).ok();
-        let Some(charge) = charge.filter(|_| pressure() == Pressure::Normal) else {
+        let Some(charge) = charge.filter(|_| admits_ingest()) else {
             return lost(Loss::Memory, format_args!("{}", Refusal::out_of_memory()));
         };
         let bytes = charged_bytes(packet.to_vec(), charge);

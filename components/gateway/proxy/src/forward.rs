@@ -15,7 +15,7 @@ use vivace_protocol::access::{Endpoint, Form, Grant, Need, Tenants};
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::http::client::{Client, Error};
 use vivace_shards::http::{Body, BodyError, Rejection, RequestContext, Response, ResponseBody};
-use vivace_shards::memory::{Kind, Pressure, pressure};
+use vivace_shards::memory::{Kind, admits_ingest};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::Instant;
 
@@ -252,7 +252,7 @@ pub(crate) fn unavailable(text: impl Into<String>) -> Rejection {
 async fn collect(from: &mut RequestContext, need: Need, limit: usize) -> Result<Bytes, Rejection> {
     let no_memory = || Rejection::unavailable("memory", "the gateway is over its memory limit");
     let kind = match need {
-        Need::TracesWrite if pressure() != Pressure::Normal => return Err(no_memory()),
+        Need::TracesWrite if !admits_ingest() => return Err(no_memory()),
         Need::TracesWrite => Kind::Ingest,
         _ => Kind::Query,
     };

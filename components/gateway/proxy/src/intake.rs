@@ -13,7 +13,7 @@ use vivace_protocol::otlp::{RefusalKind, reports_trace_limit};
 use vivace_protocol::tempopb::ExportTraceServiceResponse;
 use vivace_shards::grpc::{Code, RpcStatus, Status};
 use vivace_shards::http::{Body, charged_bytes};
-use vivace_shards::memory::{Kind, Pressure, pressure, try_charge};
+use vivace_shards::memory::{Kind, admits_ingest, try_charge};
 
 use crate::forward::{ReverseProxy, unavailable};
 use crate::limits::WHOLE_ANSWER_BYTES;
@@ -21,9 +21,9 @@ use crate::routes::FRAME_HEAD_BYTES;
 
 impl Intake for ReverseProxy {
     fn has_room(&self, _: &str) -> Result<(), Refusal> {
-        match pressure() {
-            Pressure::Normal => Ok(()),
-            Pressure::Shedding | Pressure::Full => Err(Refusal::out_of_memory()),
+        match admits_ingest() {
+            true => Ok(()),
+            false => Err(Refusal::out_of_memory()),
         }
     }
 

@@ -24,12 +24,13 @@ use crate::dir;
 use crate::frame::FrameKey;
 use crate::groups::Committed;
 use crate::metrics::Metrics;
+use crate::shared::Claims;
 use crate::survey::Hole;
 use crate::{Config, Tail};
 use vivace_shards::event::{Event, Lock};
 
 use append::Pending;
-use roll::Spare;
+use roll::{Spare, first_capacity};
 pub(crate) use segments::Stretch;
 use segments::{OpenFiles, Segment};
 
@@ -38,8 +39,11 @@ pub(crate) struct Partition {
     pub(crate) config: Rc<Config>,
     /// See [`Config::segment_age`].
     pub(crate) segment_age: Cell<Duration>,
-    /// Partitions of the whole log: each gets an equal part of limits on its size.
+    /// Partitions of the whole log: each gets an equal part of limits on its size, except of `max_bytes`.
     partitions: u32,
+    claims: Claims,
+    /// The size of the next segment. It doubles with each one that is filled, up to `segment_bytes`.
+    capacity: Cell<u64>,
     dir: PathBuf,
     salt: u64,
     metrics: Rc<Metrics>,
@@ -94,13 +98,15 @@ impl Partition {
     pub(crate) fn new(
         id: u32,
         config: Rc<Config>,
-        meta: &crate::meta::Meta,
+        (meta, claims): (&crate::meta::Meta, &Claims),
         metrics: Rc<Metrics>,
     ) -> Partition {
         Partition {
             id,
             dir: dir::partition(&config.path, id),
             partitions: meta.partitions,
+            claims: Claims::clone(claims),
+            capacity: Cell::new(first_capacity(&config, meta.partitions)),
             salt: meta.salt,
             segment_age: Cell::new(config.segment_age),
             config,

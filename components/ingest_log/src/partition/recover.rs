@@ -119,7 +119,7 @@ impl Partition {
             if cut {
                 file.set_len(end).await?;
             }
-            let wanted = self.config.segment_bytes.max(end);
+            let wanted = self.capacity.get().max(end);
             let capacity = if end < wanted && (cut || bytes < wanted) {
                 match reserve(&file, end, wanted).await {
                     Ok(()) => Some(wanted),

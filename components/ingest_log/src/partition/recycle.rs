@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use vivace_shards::disk;
 
-use super::roll::{Spare, reserve};
+use super::roll::{Spare, first_capacity, reserve};
 use super::segments::Segment;
 use super::{Partition, State};
 use crate::dir;
@@ -52,9 +52,10 @@ pub(super) fn spare_tail(segment_bytes: u64) -> u64 {
 impl Partition {
     /// Where the file of a segment goes that is not needed any more; `None` if it should be removed.
     pub(super) fn wanted_back(&self, segment: &Segment) -> Option<PathBuf> {
-        let most = self.config.segment_bytes;
+        let most = self.capacity.get();
         // One that lost much of its space has to get it again, as a fresh one has.
-        let mut fits = (most - spare_tail(most)..=most).contains(&segment.disk_bytes);
+        let mut fits =
+            (most - spare_tail(most)..=self.config.segment_bytes).contains(&segment.disk_bytes);
         // A partition that has ended a segment by age must not lose its second file to `min_free_bytes`.
         fits |=
             self.is_full() && self.state.borrow().segments.len() == 1 && segment.disk_bytes < most;
@@ -90,7 +91,12 @@ impl Partition {
             dir::old_segment(self.dir(), base),
             self.dir().join(dir::SPARE),
         );
-        let capacity = self.config.segment_bytes;
+        // Segments do not grow on a disk that is full.
+        let least = match self.is_full() {
+            true => first_capacity(&self.config, self.partitions),
+            false => self.capacity.get(),
+        };
+        let capacity = bytes.next_multiple_of(least).min(self.config.segment_bytes);
         let options = disk::OpenOptions {
             read: true,
             write: true,

@@ -2,6 +2,7 @@
 //! when the disk has none, appends are refused and the preparer keeps trying.
 
 use std::rc::Rc;
+use std::sync::atomic::Ordering::SeqCst;
 
 use vivace_limits::Backoff;
 use vivace_shards::disk::{self, File};
@@ -10,10 +11,12 @@ use vivace_shards::time::sleep;
 use super::recycle::{Residue, spare_tail};
 use super::segments::Segment;
 use super::{Active, Partition};
-use crate::dir;
 use crate::error::Error;
 use crate::index::SparseIndex;
-use crate::limits::{LEAST_SEGMENTS, PREPARE_BACKOFF_MAX, PREPARE_BACKOFF_MIN};
+use crate::limits::{
+    FIRST_SEGMENT_BYTES, LEAST_SEGMENTS, PREPARE_BACKOFF_MAX, PREPARE_BACKOFF_MIN,
+};
+use crate::{Config, dir};
 
 /// The segment after the current one.
 pub(super) enum Spare {
@@ -28,6 +31,14 @@ pub(super) enum Spare {
     Taken,
     /// The last attempt failed; another follows by itself.
     Failed(Error),
+}
+
+/// The size of a partition's first segments.
+pub(super) fn first_capacity(config: &Config, partitions: u32) -> u64 {
+    let (of_all, least) = FIRST_SEGMENT_BYTES;
+    (of_all / u64::from(partitions.max(1)))
+        .max(least)
+        .min(config.segment_bytes)
 }
 
 impl Partition {
@@ -204,7 +215,7 @@ impl Partition {
         if let Some(spare) = self.reuse_old().await? {
             return Ok(spare);
         }
-        let capacity = self.config.segment_bytes;
+        let capacity = self.capacity.get();
         self.within_max_bytes(capacity)?;
         let needed_bytes = capacity.saturating_add(self.config.min_free_bytes);
         let free_bytes = disk::free_space(self.dir())
@@ -234,19 +245,37 @@ impl Partition {
         }
     }
 
-    /// Whether one more segment fits the partition's part of `max_bytes`.
-    fn within_max_bytes(&self, capacity: u64) -> Result<(), Error> {
-        let used_bytes: u64 = self
+    /// Tells the other partitions what this one has on the disk, and so many bytes more. Returns the former.
+    pub(super) fn claim(&self, more: u64) -> u64 {
+        let used: u64 = self
             .state
             .borrow()
             .segments
             .iter()
-            .map(|segment| segment.disk_bytes)
+            .map(|one| one.disk_bytes)
             .sum();
+        if let Some(own) = self.claims.get(self.id as usize) {
+            own.store(used.saturating_add(more), SeqCst);
+        }
+        used
+    }
+
+    /// Whether one more segment fits into `max_bytes`. Half of that is reserved for the partitions in equal parts, and the rest goes to
+    /// those that need it.
+    fn within_max_bytes(&self, capacity: u64) -> Result<(), Error> {
+        let max_bytes = self.config.max_bytes;
+        // Of two partitions that claim the last room at once, at least one sees the other.
+        let used_bytes = self.claim(capacity);
         // The one that is written, the next one, and one that is being taken over: with fewer nothing would move.
         let least = capacity.saturating_mul(LEAST_SEGMENTS);
-        let limit_bytes = (self.config.max_bytes / u64::from(self.partitions.max(1))).max(least);
-        if self.config.max_bytes > 0 && used_bytes.saturating_add(capacity) > limit_bytes {
+        let floor = (max_bytes / 2 / u64::from(self.partitions.max(1))).max(least);
+        let others = (0..)
+            .zip(self.claims.iter())
+            .filter(|(id, _)| *id != self.id);
+        let others = others.map(|(_, claim)| claim.load(SeqCst).max(floor));
+        let limit_bytes = others.fold(max_bytes, u64::saturating_sub).max(floor);
+        if max_bytes > 0 && used_bytes.saturating_add(capacity) > limit_bytes {
+            self.claim(0);
             return Err(Error::Full {
                 partition: self.id,
                 used_bytes,
@@ -264,7 +293,7 @@ impl Partition {
                 let state = self.state.borrow();
                 let at = state.segments.binary_search_by_key(&base, |s| s.base);
                 // With a little empty space behind its records it can become the next one as it is.
-                let tail = spare_tail(self.config.segment_bytes);
+                let tail = spare_tail(self.capacity.get());
                 let has_tail =
                     |s: &&Segment| s.residue.is_some() || s.readable_bytes + tail < s.disk_bytes;
                 let segment = at.ok().map(|at| &state.segments[at]);

@@ -134,6 +134,7 @@ impl Partition {
         self.metrics.segments.inc();
         self.metrics.disk_bytes.add(segment.disk_bytes as i64);
         self.state.borrow_mut().segments.push_back(segment);
+        self.claim(self.capacity.get());
     }
 
     /// Its file was cut behind its records.
@@ -157,6 +158,7 @@ impl Partition {
                 segments.pop_back()
             }
         }?;
+        self.claim(self.capacity.get());
         self.files.borrow_mut().forget(segment.base);
         self.metrics.segments.dec();
         self.metrics.disk_bytes.sub(segment.disk_bytes as i64);

@@ -105,11 +105,15 @@ impl Partition {
             self.refuse_all(error);
             return;
         }
-        if self.room() < need
-            && let Err(error) = self.roll(need).await
-        {
-            self.refuse_all(error);
-            return;
+        if self.room() < need {
+            let is_filled = self.writable().is_some();
+            if let Err(error) = self.roll(need).await {
+                self.refuse_all(error);
+                return;
+            }
+            if is_filled {
+                (self.capacity).update(|bytes| (2 * bytes).min(self.config.segment_bytes));
+            }
         }
         let group = self.take_group();
         let Some((file, base)) = self.writable() else {

@@ -70,10 +70,8 @@ impl QueryService {
                 Status::new(code, error.to_string())
             })?;
             let timer = match &request {
-                Request::Level => {
-                    return wire::encode_level(PROTOCOL_LEVEL)
-                        .map_err(|error| peer_status(&error.into()));
-                }
+                // It is no query, and is not counted.
+                Request::Level => return level().map_err(|error| peer_status(&error)),
                 Request::Run { job, .. } => metrics.begin(QueryOperation::of(job)),
                 Request::Find { .. } => metrics.begin(QueryOperation::TraceById),
                 Request::RunLive { job, .. } | Request::RunLiveTraces { job, .. } => {
@@ -90,6 +88,10 @@ impl QueryService {
         }
         .boxed_local()
     }
+}
+
+fn level() -> Result<Bytes, TraceSourceError> {
+    Ok(wire::encode_level(PROTOCOL_LEVEL)?)
 }
 
 impl Inner {
@@ -143,7 +145,7 @@ impl Inner {
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
         Ok(match request {
-            Request::Level => wire::encode_level(PROTOCOL_LEVEL)?,
+            Request::Level => level()?,
             Request::Run { job, source } => {
                 let message = |job, reply| Message::Query { job, source, reply };
                 self.run(job, message, timer).await?
@@ -281,7 +283,10 @@ impl Inner {
         message: impl FnOnce(Arc<QueryJob>, Reply<Result<JobAnswer, Error>>) -> Message,
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
-        let shard = self.next_shard.get() % self.shards.count();
+        let shard = vivace_shards::next_shard(
+            self.next_shard.get(),
+            vivace_querier::job_shards(self.shards.count()),
+        );
         self.next_shard.set(shard + 1);
         let tenant = Arc::clone(&job.caller.tenant);
         let answer = self.shards.ask(shard, |reply| message(job, reply));

@@ -130,15 +130,16 @@ impl SeenSpans {
     }
 
     /// Everything below `offset` is in blocks that are listed. Forgets the older half of the spans, if there are enough newer ones and
-    /// none of the older ones is live.
-    pub fn release(&mut self, offset: u64, generation: usize) {
+    /// none of the older ones is live. Returns whether it has.
+    pub fn release(&mut self, offset: u64, generation: usize) -> bool {
         // Who took live data a moment ago still wants to know; that is over by the time that the next section is in blocks.
         self.copies_from = self.released;
         self.copies = self.copies.split_off(&self.copies_from);
         self.copied = self.copies.values().map(Vec::len).sum();
         self.released = self.released.max(offset);
         self.reached.retain(|_, reached| reached.offset >= offset);
-        if self.newer.ids.len() >= generation && self.older.last < offset {
+        let forgets = self.newer.ids.len() >= generation && self.older.last < offset;
+        if forgets {
             std::mem::swap(&mut self.older, &mut self.newer);
             if self.newer.ids.len() > 0 {
                 self.known_from = self.known_from.max(Some(self.newer.last + 1));
@@ -146,6 +147,7 @@ impl SeenSpans {
             self.newer.last = 0;
             self.newer.ids.clear(2 * generation);
         }
+        forgets
     }
 }
 

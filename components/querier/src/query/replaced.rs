@@ -55,7 +55,9 @@ impl Listed {
                 && has_times_of(new, old)
                 && (other.marked, new.block_id) > (self.marked, old.block_id)
         };
-        covers && is_alike && (new.compaction_level > old.compaction_level || is_second_attempt())
+        // A final first block has a level too.
+        let is_merged = new.origin.is_none() && new.compaction_level > old.compaction_level;
+        covers && is_alike && (is_merged || is_second_attempt())
     }
 }
 
@@ -73,7 +75,9 @@ struct Successors {
 impl Successors {
     fn among(mut blocks: Vec<Listed>) -> Self {
         blocks.sort_by_key(|one| one.meta.end_time);
-        let compacted = blocks.iter().filter(|one| one.meta.compaction_level > 0);
+        let compacted = blocks
+            .iter()
+            .filter(|one| one.meta.compaction_level > 0 && one.meta.origin.is_none());
         let lengths = compacted.map(|one| one.meta.end_time - one.meta.start_time);
         Self {
             longest: lengths.max().unwrap_or_default(),

@@ -1,64 +1,87 @@
-//! Memory of the chunks that are looked at on a shard: taken before a chunk is opened, waited for when others have it.
+//! Memory of the chunks that a process looks at: taken before a chunk is opened, waited for when others have it.
 //!
 //! What a chunk needs is known when it has been looked at. What is taken beforehand is what the last ones needed by span; what a chunk
-//! needs beyond that it takes on the way. If there is none, its job runs again while fewer chunks are open, and at last one at a time.
+//! needs beyond that it takes on the way. If there is none, its job runs again while fewer chunks are open, then one at a time, and at
+//! last when a merge, a build or the live store has given memory back.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use vivace_columns::Room;
 use vivace_messages::{LiveStoreError, never_fits};
 use vivace_shards::memory::{self, Charge, Kind, OverBudget, charge, try_charge};
+use vivace_shards::time::{Instant, sleep};
 
 use super::decoding::{Decoder, Decoders};
 use crate::Error;
 use crate::limits::{
-    BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST, QUEUED_CHUNK_SPANS,
-    SHARE_BYTES_PER_SPAN,
+    BYTES_PER_JOB_SHARD, BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST,
+    QUEUED_CHUNK_SPANS, SHARE_BYTES_PER_SPAN,
 };
 
 /// Chunks that may be open while a job runs for the second time, and for the third.
 const OPEN_DURING_RERUN: [usize; 2] = [4, 1];
 
-/// A further chunk must leave one in so many bytes of a shard's memory, up to `HEADROOM_BYTES`, for what grows without waiting: open
-/// chunks, and the results of jobs.
+/// A further chunk must leave one in so many bytes of the budget, up to `HEADROOM_BYTES`, for what grows without waiting: open chunks,
+/// and the results of jobs.
 const HEADROOM_SHARE: u64 = 16;
 const HEADROOM_BYTES: u64 = 64 << 20;
 
-/// A shard counts as idle while one in so many bytes of its memory is in use at most.
+/// One in so many bytes of the budget is too little to wait for.
 const IDLE_SHARE: u64 = 16;
 
-/// Lets chunks in; one for each shard.
-pub(crate) struct Gate {
-    /// Chunks that are open.
-    open: Cell<usize>,
+/// How long a job waits for background work to end, which is less than the default timeouts of queries; how long for the live store to
+/// evict batches, which it does once a second; and how often it looks.
+const BACKGROUND_PATIENCE: Duration = Duration::from_secs(20);
+const LIVE_PATIENCE: Duration = Duration::from_millis(1500);
+const WAIT_STEP: Duration = Duration::from_millis(50);
+
+/// The open chunks of a process. It is locked when a chunk is opened or closed.
+#[derive(Default)]
+pub(crate) struct OpenChunks(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    open: usize,
     /// Who waits, in the order of coming.
-    waiting: RefCell<VecDeque<(u64, Waker)>>,
-    next: Cell<u64>,
-    /// What recent chunks took by span.
-    bytes_per_span: Cell<u64>,
+    waiting: VecDeque<(u64, Waker)>,
+    next: u64,
+    /// What recent chunks took by span. None: no chunk has told yet.
+    bytes_per_span: Option<u64>,
     /// Chunks so far that were let in beside others.
-    crowded: Cell<u64>,
+    crowded: u64,
     /// Jobs that run again, by their place in `OPEN_DURING_RERUN`.
-    reruns: [Cell<usize>; 2],
-    decoders: Rc<Decoders>,
+    reruns: [usize; 2],
 }
 
-impl Default for Gate {
-    fn default() -> Self {
-        Self {
-            open: Cell::new(0),
-            waiting: RefCell::default(),
-            next: Cell::new(0),
-            bytes_per_span: Cell::new(BYTES_PER_SPAN_AT_FIRST),
-            crowded: Cell::new(0),
-            reruns: Default::default(),
-            decoders: Rc::default(),
+impl State {
+    /// Whether as many chunks are open as the jobs that run again allow.
+    fn is_full(&self) -> bool {
+        let mut limits = self.reruns.iter().zip(OPEN_DURING_RERUN);
+        limits.any(|(count, most)| *count > 0 && self.open >= most)
+    }
+
+    fn wake_next(&self) {
+        if let Some((_, waker)) = self.waiting.front() {
+            waker.wake_by_ref();
         }
     }
+
+    fn bytes_per_span(&self) -> u64 {
+        self.bytes_per_span.unwrap_or(BYTES_PER_SPAN_AT_FIRST)
+    }
+}
+
+/// Lets the chunks of one shard in.
+#[derive(Default)]
+pub(crate) struct Gate {
+    chunks: Arc<OpenChunks>,
+    decoders: Rc<Decoders>,
 }
 
 /// A chunk's memory. Given back when this is dropped, which lets the next one in.
@@ -74,15 +97,23 @@ pub(crate) struct ChunkRoom {
 }
 
 impl Gate {
-    /// Waits for memory for a chunk of so many spans. A chunk that is alone gets in whatever there is: nobody else would make room.
+    pub(crate) fn new(chunks: Arc<OpenChunks>) -> Self {
+        let decoders = Rc::default();
+        Self { chunks, decoders }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Nothing can panic half-way while it is locked.
+        self.chunks.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for memory for a chunk of so many spans. A chunk that is alone gets in whatever there is: no other would make room.
     pub(crate) async fn enter(self: &Rc<Self>, spans: u64) -> Rc<ChunkRoom> {
         let mut turn = Turn {
             gate: self,
             number: None,
         };
         let charge = poll_fn(|context| turn.poll(spans, context)).await;
-        let others = self.open.replace(self.open.get() + 1);
-        self.crowded.update(|count| count + u64::from(others > 0));
         Rc::new(ChunkRoom {
             gate: Rc::clone(self),
             spans,
@@ -94,82 +125,95 @@ impl Gate {
         })
     }
 
-    /// Runs a job, and again with fewer open chunks if it has found no memory while several were open.
+    /// Runs a job, and again if it has found no memory and may find more.
     pub(crate) async fn with_room<T>(
         self: &Rc<Self>,
         job: impl AsyncFn() -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let mut reruns = Vec::new();
+        let (mut reruns, mut waiting_since) = (Vec::new(), None);
         loop {
-            let (open, crowded) = (self.open.get(), self.crowded.get());
-            let outcome = job().await;
-            let lacks_room = matches!(
-                outcome,
-                Err(Error::Memory { .. }
-                    | Error::Gather { .. }
-                    | Error::JobOutput { .. }
-                    | Error::Live(LiveStoreError::Memory(_)))
-            );
-            let was_crowded = open > 0 || self.open.get() > 0 || self.crowded.get() > crowded;
-            match self.reruns.get(reruns.len()) {
-                Some(count) if lacks_room && was_crowded => reruns.push(Rerun::new(self, count)),
-                _ => return outcome.map_err(too_large_if_idle),
+            let before = self.crowding();
+            let error = match job().await {
+                Err(error) if lacks_room(&error) => error,
+                outcome => return outcome,
+            };
+            let after = self.crowding();
+            let was_crowded = before.0 > 0 || after.0 > 0 || after.1 > before.1;
+            if was_crowded && reruns.len() < OPEN_DURING_RERUN.len() {
+                reruns.push(Rerun::new(self, reruns.len()));
+            } else {
+                // Other jobs need not take turns meanwhile.
+                reruns.clear();
+                if !memory_returns(*waiting_since.get_or_insert_with(Instant::now)).await {
+                    return Err(too_large_if_idle(error));
+                }
             }
             // What a job reads before its first chunk needs room too.
             drop(self.enter(0).await);
         }
     }
 
-    /// Whether as many chunks are open as the jobs that run again allow.
-    fn is_full(&self) -> bool {
-        let mut limits = self.reruns.iter().zip(OPEN_DURING_RERUN);
-        limits.any(|(count, most)| count.get() > 0 && self.open.get() >= most)
+    /// The chunks that are open, and those so far that were let in beside others.
+    fn crowding(&self) -> (usize, u64) {
+        let state = self.state();
+        (state.open, state.crowded)
     }
+}
 
-    fn wake_next(&self) {
-        if let Some((_, waker)) = self.waiting.borrow().front() {
-            waker.wake_by_ref();
+pub(crate) fn lacks_room(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Memory { .. }
+            | Error::Gather { .. }
+            | Error::JobOutput { .. }
+            | Error::Live(LiveStoreError::Memory(_))
+    )
+}
+
+/// Waits while others have memory that they will give back. False: none has come back in time.
+async fn memory_returns(waiting_since: Instant) -> bool {
+    let (little, before, began) = (memory::limit() / IDLE_SHARE, memory::used(), Instant::now());
+    while waiting_since.elapsed() < BACKGROUND_PATIENCE
+        && (memory::used_for(Kind::Background) > little
+            || (memory::used_for(Kind::LiveData) > little && began.elapsed() < LIVE_PATIENCE))
+    {
+        sleep(WAIT_STEP).await;
+        if memory::used() + little / 2 <= before {
+            return true;
         }
     }
-
-    /// Remembers what a chunk took: more counts at once, less slowly.
-    fn learn(&self, spans: u64, bytes: u64) {
-        let now = bytes / spans.max(1);
-        let before = self.bytes_per_span.get();
-        self.bytes_per_span.set(now.max(before - before / 8).max(1));
-    }
+    false
 }
 
 /// A job that has failed for lack of memory has given its own back. If next to nothing is in use now, no retry will find more.
 fn too_large_if_idle(error: Error) -> Error {
-    match error {
-        Error::Memory { .. } | Error::Gather { .. } | Error::JobOutput { .. }
-            if memory::used() <= memory::limit() / IDLE_SHARE =>
-        {
-            let why = never_fits(&error.to_string());
-            Error::TooLarge { why }
-        }
-        error => error,
+    let used = memory::used().saturating_sub(memory::used_for(Kind::Cache));
+    match used <= memory::limit() / IDLE_SHARE {
+        true => Error::TooLarge {
+            why: never_fits(&error.to_string()),
+        },
+        false => error,
     }
 }
 
 /// Counts a job that runs again.
 struct Rerun<'g> {
     gate: &'g Gate,
-    count: &'g Cell<usize>,
+    place: usize,
 }
 
 impl<'g> Rerun<'g> {
-    fn new(gate: &'g Gate, count: &'g Cell<usize>) -> Self {
-        count.update(|count| count + 1);
-        Self { gate, count }
+    fn new(gate: &'g Gate, place: usize) -> Self {
+        gate.state().reruns[place] += 1;
+        Self { gate, place }
     }
 }
 
 impl Drop for Rerun<'_> {
     fn drop(&mut self) {
-        self.count.update(|count| count - 1);
-        self.gate.wake_next();
+        let mut state = self.gate.state();
+        state.reruns[self.place] -= 1;
+        state.wake_next();
     }
 }
 
@@ -181,38 +225,43 @@ struct Turn<'g> {
 
 impl Turn<'_> {
     fn poll(&mut self, spans: u64, context: &mut Context<'_>) -> Poll<Charge> {
-        let mut waiting = self.gate.waiting.borrow_mut();
-        let first = waiting.front().map(|(number, _)| *number);
-        if (first.is_none() || first == self.number) && !self.gate.is_full() {
-            let wanted = spans.saturating_mul(self.gate.bytes_per_span.get());
-            let headroom = match self.gate.open.get() {
+        let state = &mut *self.gate.state();
+        let first = state.waiting.front().map(|(number, _)| *number);
+        if (first.is_none() || first == self.number) && !state.is_full() {
+            let wanted = spans.saturating_mul(state.bytes_per_span());
+            let headroom = match state.open {
                 0 => 0,
                 _ => (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES),
             };
             let taken = match try_charge(wanted.saturating_add(headroom), Kind::Query) {
-                Err(_) if self.gate.open.get() == 0 => Ok(charge(0, Kind::Query)),
+                Err(_) if state.open == 0 => Ok(charge(0, Kind::Query)),
                 other => other,
             };
             if let Ok(mut taken) = taken {
                 taken.shrink_to(wanted);
                 if self.number.take().is_some() {
-                    waiting.pop_front();
+                    state.waiting.pop_front();
                 }
-                drop(waiting);
+                state.crowded += u64::from(state.open > 0);
+                state.open += 1;
                 // There may be room for more than one.
-                self.gate.wake_next();
+                state.wake_next();
                 return Poll::Ready(taken);
             }
         }
         let number = self.number;
-        let known = waiting.iter_mut().find(|(known, _)| Some(*known) == number);
+        let known = state
+            .waiting
+            .iter_mut()
+            .find(|(known, _)| Some(*known) == number);
         match known {
             Some((_, waker)) => waker.clone_from(context.waker()),
             None => {
-                let number = self.gate.next.get();
-                self.gate.next.set(number + 1);
-                self.number = Some(number);
-                waiting.push_back((number, context.waker().clone()));
+                self.number = Some(state.next);
+                state
+                    .waiting
+                    .push_back((state.next, context.waker().clone()));
+                state.next += 1;
             }
         }
         Poll::Pending
@@ -222,11 +271,9 @@ impl Turn<'_> {
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            self.gate
-                .waiting
-                .borrow_mut()
-                .retain(|(known, _)| *known != number);
-            self.gate.wake_next();
+            let mut state = self.gate.state();
+            state.waiting.retain(|(known, _)| *known != number);
+            state.wake_next();
         }
     }
 }
@@ -280,15 +327,23 @@ impl Room for ChunkRoom {
 
 impl Drop for ChunkRoom {
     fn drop(&mut self) {
-        self.gate.learn(self.spans, self.most.get());
-        let open = self.gate.open.get();
-        self.gate.open.set(open.saturating_sub(1));
         self.charge.get_mut().shrink_to(0);
-        self.gate.wake_next();
+        let mut state = self.gate.state();
+        // More counts at once, less slowly.
+        let (now, before) = (self.most.get() / self.spans.max(1), state.bytes_per_span());
+        state.bytes_per_span = Some(now.max(before - before / 8).max(1));
+        state.open -= 1;
+        state.wake_next();
     }
 }
 
-/// Spans of a block that are looked at together: fewer where a shard has little memory.
+/// On how many of its shards a process runs queries, merges and builds. A shard that decodes or encodes blocks has memory which no charge shows, in buffers and in its heap.
+pub fn job_shards(shards: usize) -> usize {
+    let affordable = usize::try_from(memory::limit() / BYTES_PER_JOB_SHARD).unwrap_or(usize::MAX);
+    affordable.max(2).min(shards)
+}
+
+/// Spans of a block that are looked at together: fewer where the process has little memory.
 pub(crate) fn chunk_spans() -> u32 {
     let share = memory::limit() / SHARE_BYTES_PER_SPAN;
     let spans = u32::try_from(share).unwrap_or(u32::MAX);
@@ -303,6 +358,7 @@ mod tests {
     use futures_util::future::try_join_all;
     use vivace_shards::memory::{Kind, try_charge, used};
     use vivace_shards::runtime::{Config, run};
+    use vivace_shards::sim::{Ended, Sim};
     use vivace_shards::{Class, spawn};
 
     use super::*;
@@ -400,8 +456,27 @@ mod tests {
                 job(1, LIMIT / 2).await,
                 Err(Error::JobOutput { .. })
             ));
-            assert!(gate.reruns.iter().all(|count| count.get() == 0));
+            assert_eq!(gate.state().reruns, [0, 0]);
         });
+    }
+
+    #[test]
+    fn a_job_waits_for_a_merge_to_end_but_not_for_ever() {
+        let ended = Sim::new(1).memory_limit(LIMIT).run(|| async {
+            let gate = Rc::new(Gate::default());
+            let job = async || try_charge(LIMIT / 2, Kind::Query).map_err(Error::of_results);
+            for (merge_seconds, waited, succeeds) in [(12, 12, true), (100, 20, false)] {
+                let (began, merge) = (Instant::now(), charge(LIMIT / 2, Kind::Background));
+                let _merge = spawn(Class::Background, async move {
+                    sleep(Duration::from_secs(merge_seconds)).await;
+                    drop(merge);
+                });
+                assert_eq!(gate.with_room(&job).await.is_ok(), succeeds);
+                assert_eq!(began.elapsed().as_secs(), waited);
+            }
+            Ok(())
+        });
+        assert_eq!(ended.unwrap(), Ended::Finished);
     }
 
     #[test]
@@ -413,11 +488,11 @@ mod tests {
             room.give_back(50_000);
             assert!(room.take(20_000));
             drop(room);
-            assert_eq!(gate.bytes_per_span.get(), 5_000);
+            assert_eq!(gate.state().bytes_per_span(), 5_000);
             for _ in 0..100 {
                 drop(gate.enter(10).await);
             }
-            assert!(gate.bytes_per_span.get() < 10);
+            assert!(gate.state().bytes_per_span() < 10);
             assert_eq!(used(), 0);
         });
     }

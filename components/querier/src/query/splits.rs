@@ -30,7 +30,7 @@ use crate::{Error, FoundMemory, JobAnswer};
 
 const ID_BYTES: usize = size_of::<TraceId>();
 
-/// The IDs that are left over after a step take at most one in so many bytes of a shard's memory, and so do the open blocks.
+/// The IDs that are left over after a step take at most one in so many bytes of the memory budget, and so do the open blocks.
 const HELD_SHARE: u64 = 8;
 
 /// Traces by the position of their block; both ascending.

@@ -15,7 +15,7 @@ use vivace_skeleton::Skeleton;
 use crate::cache::QuerierCaches;
 use crate::lookup::Querier;
 
-/// The cache holds at most so many skeletons, so many bytes, and this share of one shard's memory.
+/// The cache holds at most so many skeletons, so many bytes, and this share of the memory budget.
 const ENTRIES: usize = 256;
 const BYTES: u64 = 1 << 30;
 const MEMORY_SHARE: u64 = 4;

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use vivace_block::Countable;
 use vivace_messages::{
     FragmentSink, Origin, block_error, fragment_bytes, http_status, no_memory_for_trace,
 };
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Request, wire};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps, Request, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Querier, QueryOperation, RequestMetrics};
 use vivace_querier_io::LiveTrace;
@@ -20,7 +21,6 @@ use vivace_redaction::{Redactions, RunningRedaction};
 use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_truncation::TruncatedTraces;
 
-use crate::cluster::LiveStores;
 use crate::live::LiveSource;
 use crate::queries::{BlockReaders, ShardQueries};
 use crate::timeout::JobTimeout;
@@ -39,39 +39,85 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// Everything that live stores have. Queriers may know fewer blocks than this process, so it begins before the commits that are known
-    /// here; what is in blocks as well comes twice.
-    async fn of_live_stores(
+    /// Hands over what samplers and live data have of a trace, in the order in which spans move. In a cluster, also returns the blocks
+    /// that have whatever lies below the commits: live stores keep the records behind these for longer than the list is used.
+    pub(crate) async fn walk_recent(
         &self,
-        stores: &LiveStores,
         caller: &Caller,
-        trace: TraceId,
+        trace_id: TraceId,
         sink: &mut dyn FragmentSink,
-    ) -> Result<Recent, TraceSourceError> {
-        let blocks = self.querier.countable(&caller.tenant);
-        let commits = blocks.map_err(|error| block_error(&error))?.commits;
-        // Whether an outage fails the lookup depends on what blocks have.
-        let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
-        let mut live = stores.live_data(&coverage, RecordExtent::All).await?;
-        for range in live.iter_mut().flat_map(|part| &mut part.ranges) {
-            range.from = self.redactions.floor(&coverage.commits, range.partition);
+    ) -> Result<(Recent, Option<Countable>), TraceSourceError> {
+        caller.whole_tenant()?;
+        let mut recent = Recent::default();
+        // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
+        if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
+            return Ok((recent, None));
         }
-        let first = live.iter().map(|part| {
-            let from = part.ranges.first().map_or(0, |range| range.from);
-            stores.trace_page(&coverage, part, trace, from)
-        });
-        for (part, mut page) in live.iter().zip(try_join_all(first).await?) {
+        recent.gaps = self.scan_samplers(caller, trace_id, sink).await?;
+        let stores = match &self.queries.workers().live {
+            LiveSource::Stores(stores) => stores,
+            LiveSource::Shards(shards) => {
+                let trace = LiveTrace {
+                    shards: shards.peers(),
+                    caller,
+                    trace_id,
+                    known: None,
+                };
+                trace.scan(sink).await?;
+                return Ok((recent, None));
+            }
+        };
+        let blocks = self.blocks(caller)?;
+        // Whether an outage fails the lookup depends on what blocks have.
+        let coverage = Coverage::new(
+            caller.clone(),
+            Arc::clone(&blocks.commits),
+            RequiredCoverage::Nothing,
+        );
+        let mut live = stores.live_data(&coverage, RecordExtent::All).await?;
+        let mut starts = Vec::with_capacity(live.len());
+        for part in &mut live {
+            let (mut floor, mut commit) = (0, 0);
+            // Queriers may know fewer blocks than this process, so a lookup begins before the commits, and gets some spans twice.
+            if let Some(range) = part.ranges.first_mut() {
+                range.from = self.redactions.floor(&coverage.commits, range.partition);
+                (floor, commit) = (range.from, coverage.commits.live_from(range.partition));
+            }
+            starts.push(sink.first_offset(part, commit).unwrap_or(floor));
+        }
+        let parts = live.iter().zip(starts);
+        let first =
+            (parts.clone()).map(|(part, from)| stores.trace_page(&coverage, part, trace_id, from));
+        for ((part, mut from), mut page) in parts.zip(try_join_all(first).await?) {
             loop {
-                sink.take(Origin::Stored, page.0).await?;
-                let Some(from) = page.1 else { break };
-                page = stores.trace_page(&coverage, part, trace, from).await?;
+                sink.take_records(part, from, page.0).await?;
+                let Some(next) = page.1 else { break };
+                (from, page) = (
+                    next,
+                    stores.trace_page(&coverage, part, trace_id, next).await?,
+                );
             }
         }
-        Ok(Recent {
-            gaps: coverage.gaps().get(),
-            outage: coverage.take_outage(),
-            ..Recent::default()
-        })
+        recent.gaps.merge(&coverage.gaps().get());
+        recent.outage = coverage.take_outage();
+        Ok((recent, Some(blocks)))
+    }
+
+    pub(crate) async fn scan_samplers(
+        &self,
+        caller: &Caller,
+        trace_id: TraceId,
+        sink: &mut dyn FragmentSink,
+    ) -> Result<Gaps, TraceSourceError> {
+        match self.queries.samplers() {
+            Some(samplers) => samplers.find(caller, trace_id, sink).await,
+            None => Ok(Gaps::default()),
+        }
+    }
+
+    pub(crate) fn blocks(&self, caller: &Caller) -> Result<Countable, TraceSourceError> {
+        let blocks = self.querier.countable(&caller.tenant);
+        blocks.map_err(|error| block_error(&error))
     }
 
     /// Reads the blocks in this process.
@@ -203,41 +249,13 @@ impl TraceSource for Traces {
         sink: &'a mut dyn FragmentSink,
     ) -> LocalBoxFuture<'a, Result<Recent, TraceSourceError>> {
         async move {
-            caller.whole_tenant()?;
-            // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
-            if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
-                return Ok(Recent::default());
+            let mut lists = 1;
+            loop {
+                match self.walk_recent(caller, trace_id, sink).await {
+                    Err(TraceSourceError::Outdated(_)) if lists < MAX_ATTEMPTS => lists += 1,
+                    found => return Ok(found?.0),
+                }
             }
-            // Spans move from samplers to live data, so samplers are asked first.
-            let gaps = match self.queries.samplers() {
-                Some(samplers) => samplers.find(caller, trace_id, &mut *sink).await?,
-                None => Default::default(),
-            };
-            let mut recent = match &self.queries.workers().live {
-                LiveSource::Shards(shards) => {
-                    let trace = LiveTrace {
-                        shards: shards.peers(),
-                        caller,
-                        trace_id,
-                        known: None,
-                    };
-                    trace.scan(sink).await?;
-                    Recent::default()
-                }
-                LiveSource::Stores(stores) => {
-                    let mut lists = 1;
-                    loop {
-                        match self.of_live_stores(stores, caller, trace_id, sink).await {
-                            Err(TraceSourceError::Outdated(_)) if lists < MAX_ATTEMPTS => {
-                                lists += 1
-                            }
-                            found => break found?,
-                        }
-                    }
-                }
-            };
-            recent.gaps.merge(&gaps);
-            Ok(recent)
         }
         .boxed_local()
     }
@@ -308,7 +326,7 @@ pub(crate) fn hidden(
     found.map_err(|error| TraceSourceError::Unavailable(error.to_string()))
 }
 
-fn is_hidden(
+pub(crate) fn is_hidden(
     redactions: &Redactions,
     tenant: &str,
     trace: TraceId,

@@ -1,4 +1,4 @@
-//! JSON text that is charged to the shard's memory while it grows.
+//! JSON text that is charged to the memory budget while it grows.
 
 use std::fmt::Display;
 use std::io::Write as _;

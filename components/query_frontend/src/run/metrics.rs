@@ -91,7 +91,7 @@ impl MetricsRun {
     }
 }
 
-/// What a query finds does not fit into the shard's memory.
+/// What a query finds does not fit into the memory budget.
 pub fn no_memory(over: OverBudget) -> QueryError {
     vivace_messages::no_memory("the query results", over).into()
 }

@@ -12,7 +12,7 @@ use super::{Picked, Refusal, Trace};
 use crate::mask::Redactor;
 use crate::source::TraceSourceError;
 
-/// Whole spans that are held at once: at least one, and about so many bytes or this share of the shard's memory.
+/// Whole spans that are held at once: at least one, and about so many bytes or this share of the memory budget.
 const HELD_BYTES: u64 = 16 << 20;
 const MEMORY_SHARE: u64 = 32;
 

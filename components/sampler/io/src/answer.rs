@@ -167,7 +167,7 @@ async fn wait_until(is_done: impl AsyncFn() -> bool) -> Result<(), impl std::err
     .await
 }
 
-/// Fails for a trace that is too large for a message.
+/// For query frontends of 0.2, which ask for pages once this has failed for a trace that is too large for a message.
 async fn find(
     partition: &Partition,
     tenant: &str,

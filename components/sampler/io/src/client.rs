@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, join_all, try_join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use vivace_messages::peer_error::says_too_large;
 use vivace_messages::{FragmentSink, Origin};
 use vivace_model::{Partitions, SpanBatch, TraceId};
 use vivace_protocol::internal::{Caller, Gap, Gaps, QueryJob, SearchQuestion};
@@ -98,33 +97,34 @@ impl SamplerClient {
         responses
     }
 
-    /// Hands over what the sampler of a partition has of a large trace. A sampler that does not answer is a gap.
-    async fn find_pages(
+    /// Hands over the first page of what the sampler of a partition has of a trace, and the others. A sampler that does not answer is a gap.
+    async fn take_pages(
         &self,
         (partition, tenant): (u32, &str),
         trace: TraceId,
+        mut response: Result<Response, BoxError>,
         sink: &mut dyn FragmentSink,
         gaps: &mut Gaps,
     ) -> Result<(), TraceSourceError> {
-        let mut next = Some(0);
-        while let Some(from) = next.take() {
-            let question = Question::FindPage(Page {
-                trace: trace.0.to_vec(),
-                from,
-            });
-            let response = self.ask(partition, tenant, question, LOOKUP_TIMEOUT).await;
-            if response.as_ref().is_ok_and(|page| page.is_truncated) {
-                self.shared.truncated.report(tenant, trace, true);
-            }
-            match response.and_then(|page| Ok((page.next, fragments(page)?))) {
-                Ok((then, fragments)) => {
-                    sink.take(Origin::Unsampled, fragments).await?;
-                    next = then.filter(|then| *then > from);
-                }
-                Err(error) => add_gap(gaps, partition, error),
-            }
+        let mut from = 0;
+        loop {
+            let (next, fragments) =
+                match response.and_then(|page| Ok((page.next, fragments(page)?))) {
+                    Ok(page) => page,
+                    Err(error) => {
+                        add_gap(gaps, partition, error);
+                        return Ok(());
+                    }
+                };
+            sink.take(Origin::Unsampled, fragments).await?;
+            let Some(next) = next.filter(|next| *next > from) else {
+                return Ok(());
+            };
+            let trace = trace.0.to_vec();
+            from = next;
+            let question = Question::FindPage(Page { trace, from });
+            response = self.ask(partition, tenant, question, LOOKUP_TIMEOUT).await;
         }
-        Ok(())
     }
 
     /// Also those of a former number, while they have a sampler or spans that one should answer for.
@@ -282,7 +282,9 @@ impl Samplers for SamplerClient {
     ) -> LocalBoxFuture<'a, Result<Gaps, TraceSourceError>> {
         async move {
             let mut gaps = Gaps::default();
-            let asked = self.ask_about(caller, trace, Question::Find);
+            let asked = self.ask_about(caller, trace, |trace| {
+                Question::FindPage(Page { trace, from: 0 })
+            });
             let responses = if self.may_have(&caller.tenant) {
                 asked.await
             } else if self.shared.has_samplers.load(Relaxed) {
@@ -298,14 +300,9 @@ impl Samplers for SamplerClient {
                 (self.shared.truncated).report(&caller.tenant, trace, is_truncated);
             }
             for (partition, response) in responses {
-                match response.and_then(fragments) {
-                    Ok(fragments) => sink.take(Origin::Unsampled, fragments).await?,
-                    Err(error) if says_too_large(&error.to_string()) => {
-                        let sampler = (partition, &*caller.tenant);
-                        self.find_pages(sampler, trace, sink, &mut gaps).await?;
-                    }
-                    Err(error) => add_gap(&mut gaps, partition, error),
-                }
+                let sampler = (partition, &*caller.tenant);
+                self.take_pages(sampler, trace, response, sink, &mut gaps)
+                    .await?;
             }
             Ok(gaps)
         }

@@ -112,6 +112,7 @@ impl EmbeddedLogs {
         };
         let adaptive = start(self.adaptive.clone(), &context.shared.adaptive_log).await?;
         let count = adaptive.partitions();
+        context.owners.update(|shards| shards.min(count as usize));
         let config = log::Config {
             partitions: count,
             ..self.decisions.clone()

@@ -97,7 +97,7 @@ pub const ASKS_AT_ONCE: usize = 8;
 
 /// The records of a tenant that share an entry of the zone map.
 pub const ZONE_BYTES: u64 = 1 << 20;
-/// A job of an unsampled query takes at most so many bytes of records, and at most one part in `RANGES_PER_BUDGET` of the shard's memory.
+/// A job of an unsampled query takes at most so many bytes of records, and at most one part in `RANGES_PER_BUDGET` of the memory budget.
 /// The spans that its traces have in other records may take twice as much again.
 pub const RANGE_BYTES: u64 = 32 << 20;
 pub const RANGES_PER_BUDGET: u64 = 32;
@@ -118,7 +118,7 @@ pub const PIN_PATIENCE: Duration = Duration::from_secs(5);
 pub const PREVIEWS: usize = 4;
 pub const TENANT_PREVIEWS: usize = 2;
 pub const PREVIEW_TIMEOUT: Duration = Duration::from_secs(25);
-/// The sample of a preview takes at most one part in so many of the shard's memory.
+/// The sample of a preview takes at most one part in so many of the memory budget.
 pub const PREVIEWS_PER_BUDGET: u64 = 4;
 /// Defaults and maxima of `lookback` and `max_traces`, and the traces behind recommendations.
 pub const PREVIEW_LOOKBACK: Duration = Duration::from_secs(300);

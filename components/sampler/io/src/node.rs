@@ -50,6 +50,8 @@ pub(crate) struct Context {
     pub copier: RefCell<Copier>,
     /// Those that this shard samples, and of them those that are restored.
     pub assigned: RefCell<BTreeSet<u32>>,
+    /// The shards that divide the samplers' memory.
+    pub owners: Cell<usize>,
     pub partitions: RefCell<BTreeMap<u32, Rc<Partition>>>,
     /// Bounds the memory of unsampled queries.
     pub range_readers: Semaphore,
@@ -60,7 +62,7 @@ pub(crate) struct Context {
 impl Context {
     /// The memory of one partition.
     pub fn memory_bytes(&self) -> u64 {
-        self.deps.memory_bytes / self.assigned.borrow().len().max(1) as u64
+        self.deps.memory_bytes / (self.owners.get() * self.assigned.borrow().len()).max(1) as u64
     }
 
     /// For one of `all` partitions, of which this process samples `own`.
@@ -99,6 +101,7 @@ impl ShardSamplers {
                 deps,
                 copier: RefCell::default(),
                 assigned: RefCell::default(),
+                owners: Cell::new(vivace_shards::shard_count()),
                 partitions: RefCell::default(),
                 range_readers: Semaphore::new(RANGES_AT_ONCE),
                 stop: Signal::new(),

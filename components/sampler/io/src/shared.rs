@@ -142,6 +142,8 @@ impl SamplingState {
     pub(crate) fn shard_of(&self, partition: u32) -> usize {
         let nth = match self.topics {
             Some(_) => partition / self.config.adaptive_traces.replicas.max(1),
+            // Beside the first shard, which has the scheduler, and the last ones, which own the ingest log.
+            None if self.senders.len() > 2 => partition + 1,
             None => partition,
         };
         nth as usize % self.senders.len()

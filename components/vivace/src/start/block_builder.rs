@@ -25,11 +25,16 @@ const MODULE: Module = Module::BlockBuilder;
 /// Ingest must not wait for a store that is down.
 const STORE_CHECK_MAX: Duration = Duration::from_secs(5);
 
-fn writer(shard: &Shard, storage: Storage, health: HealthReporter) -> ShardBlockWriter {
+fn writer(
+    shard: &Shard,
+    storage: Storage,
+    health: HealthReporter,
+    partitions: u32,
+) -> ShardBlockWriter {
     let limits = Rc::clone(&shard.limits);
     let compacted = Rc::clone(&limits);
     ShardBlockWriter::new(
-        settings::block_builder(&shard.config, &shard.memory),
+        settings::block_builder(&shard.config, &shard.memory, partitions),
         storage,
         health,
         move |tenant| limits.block_options(tenant, version::REVISION),
@@ -38,11 +43,11 @@ fn writer(shard: &Shard, storage: Storage, health: HealthReporter) -> ShardBlock
 }
 
 /// Where a single process writes its blocks.
-pub fn embedded(shard: &Shard, store: &Store) -> Result<BlockDeps, BoxError> {
+pub fn embedded(shard: &Shard, store: &Store, partitions: u32) -> Result<BlockDeps, BoxError> {
     let storage = store.storage()?;
     Ok(BlockDeps {
         // A single process stays ready without its bucket: it takes spans and answers from its log.
-        writer: writer(shard, storage.clone(), Rc::new(|_| {})),
+        writer: writer(shard, storage.clone(), Rc::new(|_| {}), partitions),
         storage,
         blocklist: Arc::clone(&store.blocklist),
         redactions: Arc::clone(&store.redactions),
@@ -124,7 +129,7 @@ fn deps(
     let (storage, health) = (store.storage()?, shard.health(MODULE));
     Ok(PartitionBuilderDeps {
         kafka: cluster.kafka()?.clone(),
-        writer: writer(shard, storage.clone(), health.clone()),
+        writer: writer(shard, storage.clone(), health.clone(), shard_count() as u32),
         querier,
         blocklist: Arc::clone(&store.blocklist),
         poller: store.poller(&storage),

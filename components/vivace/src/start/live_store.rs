@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_block_builder::BuildRequest;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_live_store_io::{BlockDeps, Embedded, LiveDeps, LocalLog, ReplicaDeps, Replicated};
 use vivace_messages::{Inboxes, Message};
@@ -28,6 +29,7 @@ pub struct LiveStoreState {
     truncated: Arc<TruncatedTraces>,
     /// The mailboxes of the shards. In a querier they carry jobs only.
     pub inboxes: Arc<Inboxes>,
+    builds: Inboxes<BuildRequest>,
 }
 
 impl LiveStoreState {
@@ -36,6 +38,7 @@ impl LiveStoreState {
         Self {
             truncated: Arc::clone(truncated),
             inboxes: Arc::new(Inboxes::new(shards)),
+            builds: Inboxes::named("builds", shards),
             log: vivace_ingest_log::SharedLogState::new(),
             shared: vivace_live_store::SharedLiveState::new(seed, SINGLE_TENANT),
         }
@@ -43,7 +46,10 @@ impl LiveStoreState {
 }
 
 /// The shard's mailbox, for the one module that serves it.
-pub fn take_inbox(shard: &Shard, inboxes: &Inboxes) -> Result<Receiver<Message>, BoxError> {
+pub fn take_inbox<M: Send + 'static>(
+    shard: &Shard,
+    inboxes: &Inboxes<M>,
+) -> Result<Receiver<M>, BoxError> {
     let inbox = inboxes.take(shard.id);
     inbox.ok_or_else(|| "a shard was started twice".into())
 }
@@ -74,10 +80,11 @@ pub async fn start(
 ) -> Result<(RunningModule, Peers<Message>), BoxError> {
     shard.set(MODULE, State::Starting);
     let (live, inbox) = (
-        deps(shard, state, querier),
+        deps(shard, state, querier, log.handle.partitions()),
         take_inbox(shard, &state.inboxes)?,
     );
-    let store = Embedded::start(live, blocks, log, inbox, shard.all_started()).await?;
+    let builds = (&state.builds, take_inbox(shard, &state.builds)?);
+    let store = Embedded::start(live, blocks, log, inbox, builds, shard.all_started()).await?;
     shard.set(MODULE, State::Running);
     let shards = state.inboxes.peers(store.handler());
     Ok((RunningModule::holding(MODULE, store), shards))
@@ -103,7 +110,7 @@ pub async fn start_microservice(
         catch_up: shard.health(MODULE),
     };
     let inbox = take_inbox(shard, &state.inboxes)?;
-    let store = Replicated::start(deps(shard, state, querier), replica, inbox).await?;
+    let store = Replicated::start(deps(shard, state, querier, 1), replica, inbox).await?;
     shard.set(LOG, State::Running);
     shard.set(MODULE, State::Running);
     let shards = state.inboxes.peers(store.handler());
@@ -114,9 +121,9 @@ pub async fn start_microservice(
     Ok((running, shards))
 }
 
-fn deps(shard: &Shard, state: &LiveStoreState, querier: &Querier) -> LiveDeps {
+fn deps(shard: &Shard, state: &LiveStoreState, querier: &Querier, partitions: u32) -> LiveDeps {
     LiveDeps {
-        store: settings::live_store(&shard.config, &shard.memory),
+        store: settings::live_store(&shard.config, shard.memory.of_owner(partitions)),
         shared: Arc::clone(&state.shared),
         truncated: Arc::clone(&state.truncated),
         limits: Rc::clone(&shard.limits),

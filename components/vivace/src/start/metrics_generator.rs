@@ -29,7 +29,7 @@ pub fn context(
         shared: Arc::clone(shared),
         limits: Rc::clone(&shard.limits),
         policies: policies.clone(),
-        memory_bytes: shard.memory.generator,
+        memory_bytes: shard.memory.of_owner(shard_count() as u32).generator,
         all_started: shard.all_started(),
     };
     if !context.check_enabled() {
@@ -46,9 +46,11 @@ pub fn start(
     log: &LocalLog,
     samplers: ShardSamplers,
 ) -> Result<RunningModule, BoxError> {
-    let Some(context) = context else {
+    let Some(mut context) = context else {
         return Ok(RunningModule::holding(MODULE, ()));
     };
+    // Only the owners of the two logs' partitions count spans.
+    context.memory_bytes = shard.memory.of_owner(2 * log.handle.partitions()).generator;
     let own = samplers.clone();
     let log = EmbeddedLog::new(
         log.handle.clone(),

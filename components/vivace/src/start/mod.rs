@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, LocalBoxFuture, select};
-use vivace_config::Config;
+use vivace_config::{Config, MemoryPlan};
 use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
 use vivace_shards::grpc::health::{Health as GrpcHealth, Serving};
@@ -42,7 +42,6 @@ pub use self::live_store::LiveStoreState;
 pub use self::store::Store;
 use crate::barrier::{Barrier, Barriers};
 use crate::listeners::Listener;
-use crate::memory_plan::MemoryPlan;
 use crate::modules::{Module, Modules, State};
 use crate::process::Process;
 use crate::target::Target;

@@ -34,6 +34,7 @@ pub fn housekeeping(
                 bytes: memory.process,
                 set_aside: memory.set_aside(),
                 is_configured: memory.is_configured,
+                shards: vivace_shards::shard_count(),
             };
             let caches = Arc::clone(caches);
             let reserved = move || caches.bytes().saturating_sub(caches.used());

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_block_builder::limits::SMALL_SECTION_BYTES;
 use vivace_distributor::{KafkaPartitions, ShardPartitions, Spread};
 use vivace_live_store_io::LocalLog;
 use vivace_messages::Message;
@@ -129,7 +130,7 @@ pub fn resources(
         shared: Arc::clone(sampling),
         destination,
         limits: Rc::clone(&shard.limits),
-        store: settings::live_store(&shard.config, &shard.memory),
+        store: settings::live_store(&shard.config, shard.memory.of_owner(shard_count() as u32)),
         live_store: Arc::clone(&live_store.shared),
         querier: querier.clone(),
         memory_bytes: shard.memory.sampler,
@@ -139,12 +140,16 @@ pub fn resources(
 /// The samplers of a single process.
 pub async fn start(
     shard: &Shard,
-    resources: SamplerResources,
+    mut resources: SamplerResources,
     log: &LocalLog,
 ) -> Result<(RunningModule, ShardSamplers), BoxError> {
     shard.set(MODULE, State::Starting);
     let partitions = log.handle.partitions();
-    let block_bytes = shard.memory.section * shard_count() as u64;
+    let memory = shard.memory.of_owner(partitions);
+    resources.store = settings::live_store(&shard.config, memory);
+    // The builder cuts larger sections down where the disk is short.
+    let owners = u64::from(partitions).min(shard_count() as u64);
+    let block_bytes = memory.section.min(SMALL_SECTION_BYTES) * owners;
     let samplers = ShardSamplers::embedded(resources, partitions, block_bytes).await?;
     Ok(running(shard, samplers))
 }

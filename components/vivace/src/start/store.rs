@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use vivace_commits::BuilderCommits;
-use vivace_config::Config;
+use vivace_config::{Config, MemoryPlan};
 use vivace_kafka::Kafka;
 use vivace_policy_store::PolicyStore;
 use vivace_querier::{Querier, QuerierCaches};
@@ -25,7 +25,6 @@ use vivace_truncation::{Retention, TruncatedTraces, Upkeep};
 
 use super::{RunningModule, Shard};
 use crate::cluster::Cluster;
-use crate::memory_plan::MemoryPlan;
 use crate::modules::{Module, State};
 use crate::settings;
 use crate::target::Target;
@@ -278,7 +277,7 @@ pub async fn start(
         // The first shard waits for the first list.
         shard.set(Module::Store, State::Running);
     }
-    let charged = memory::charge(store.caches.bytes() / shard_count() as u64, Kind::Query);
+    let charged = memory::charge(store.caches.bytes() / shard_count() as u64, Kind::Cache);
     let querier = store.querier()?;
     Ok((
         RunningModule::holding(Module::Store, (polls, charged)),

@@ -74,7 +74,8 @@ impl Sequence<'_> {
 
         let log = self.keep(live_store::start_log(shard, live).await?);
         let querier = self.start_store().await?;
-        let blocks = block_builder::embedded(shard, store)?;
+        let (policies, partitions) = (&process.policies, log.handle.partitions());
+        let blocks = block_builder::embedded(shard, store, partitions)?;
         let shards = self.keep(live_store::start(shard, live, blocks, &log, &querier).await?);
         let destination = || sampler::log_destination(sampling, &log, &shards);
         let resources = sampler::resources(shard, sampling, live, destination(), &querier);
@@ -83,7 +84,6 @@ impl Sequence<'_> {
         self.add(metrics_generator::start(shard, context, &log, samplers)?);
         // A single process stops taking queries before its live store stops.
         self.add(listeners);
-        let (policies, partitions) = (&process.policies, log.handle.partitions());
         let route =
             distributor::through_samplers(sampling, policies, destination(), partitions).await;
         self.add(distributor::start(shard, &process.distributor, route)?);

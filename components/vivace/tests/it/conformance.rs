@@ -13,6 +13,7 @@ use prost::Message;
 use vivace_bench::data::Random;
 use vivace_block::BlockMeta;
 use vivace_test_data::conformance;
+use vivace_testkit::{Tool, installed};
 
 use crate::common::{Options, Result, Server, copy_tree};
 use crate::support::recorded::{
@@ -26,26 +27,36 @@ fn options(extra_yaml: &str) -> Options {
     Options::yaml(format!("{extra_yaml}{LIKE_RECORDED}"))
 }
 
+fn with_shards(shards: usize, extra_yaml: &str) -> Options {
+    Options {
+        flags: vec![format!("-shards={shards}")],
+        ..options(extra_yaml)
+    }
+}
+
 #[test]
 fn spans_that_came_a_moment_ago() -> Result {
-    let server = Server::start_with(options(""))?;
+    let server = Server::start_with(with_shards(17, ""))?;
     post_everything(&server)?;
     check_answers(&server, true)?;
     check(&server, "answers-vparquet5.jsonl", &[])
 }
 
-/// The first half of the requests is in blocks, the second is live: many traces have parts in both.
+/// The first half of the requests is in blocks, the second is live: many traces have parts in both. Between them the log is replaced as
+/// the manual says, by one with fewer partitions, and a client sends some requests again.
 #[test]
-fn half_in_blocks_and_half_live() -> Result {
-    let mut first = Server::start_with(options(QUICK_BLOCKS))?;
+fn half_in_blocks_and_half_live_in_a_new_log() -> Result {
+    let yaml = format!("{QUICK_BLOCKS}ingest_log: {{embedded: {{partitions: 16}}}}\n");
+    let mut first = Server::start_with(with_shards(3, &yaml))?;
     post(&first, |number| number < 14)?;
     first.wait_for_published_blocks()?;
-    first.kill()?;
-    let mut second = Server::prepare(options(""))?;
-    copy_tree(&first.data().join("blocks"), &second.data().join("blocks"))?;
+    assert!(first.stop(Duration::from_secs(30))?.success());
+    let mut second = Server::prepare(with_shards(16, ""))?;
+    copy_tree(&first.data(), &second.data())?;
+    fs::remove_dir_all(second.data().join("wal/ingest-log"))?;
     second.launch()?;
     second.wait_ready()?;
-    post(&second, |number| number >= 14)?;
+    post(&second, |number| number >= 10)?;
     check_answers(&second, true)?;
     check(&second, "answers-vparquet5.jsonl", &[])
 }
@@ -71,15 +82,36 @@ fn blocks_of_tempo_version_5() -> Result {
     from_blocks_of_tempo("vParquet5")
 }
 
+/// An independent reader decodes every block of a bucket.
+const READ_ALL: &str = "
+import json, pathlib, sys, pyarrow.parquet as pq
+metas = list(pathlib.Path(sys.argv[1]).glob('*/*/meta.json'))
+assert metas
+for meta in metas:
+    assert pq.ParquetFile(meta.with_name('data.parquet')).read().num_rows == json.loads(meta.read_text())['totalObjects']
+";
+
 /// Everything goes into blocks; then a server that has nothing but the bucket answers from them.
-fn from_blocks_of_our_own(format: &str) -> Result {
+fn from_blocks_of_our_own(format: &str, shards: usize) -> Result {
     // The generated configuration ends within storage.trace.
     let extra = format!("    block:\n      version: {format}\n{QUICK_BLOCKS}");
-    let mut writer = Server::start_with(options(&extra))?;
+    let mut writer = Server::start_with(with_shards(shards, &extra))?;
     post_everything(&writer)?;
     writer.wait_for_published_blocks()?;
     check_answers(&writer, true)?;
     writer.kill()?;
+    if let Some(python) = installed(Tool::Pyarrow) {
+        let blocks = writer.data().join("blocks");
+        let read = Command::new(python)
+            .args(["-c", READ_ALL])
+            .arg(blocks)
+            .output()?;
+        assert!(
+            read.status.success(),
+            "{}",
+            String::from_utf8_lossy(&read.stderr)
+        );
+    }
     let reader = Server::prepare(options(""))?;
     copy_tree(&writer.data().join("blocks"), &reader.data().join("blocks"))?;
     let mut reader = reader;
@@ -90,12 +122,12 @@ fn from_blocks_of_our_own(format: &str) -> Result {
 
 #[test]
 fn blocks_of_our_own_version_4() -> Result {
-    from_blocks_of_our_own("vParquet4")
+    from_blocks_of_our_own("vParquet4", 2)
 }
 
 #[test]
 fn blocks_of_our_own_version_5() -> Result {
-    from_blocks_of_our_own("vParquet5")
+    from_blocks_of_our_own("vParquet5", 16)
 }
 
 /// The requests with their spans dealt out to others at random.

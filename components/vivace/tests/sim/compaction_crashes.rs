@@ -12,7 +12,7 @@ use vivace_testkit::{for_each_seed, seeds_of_part};
 
 use crate::bucket::{TENANT, every_span_is_in_one_block};
 use crate::common::Result;
-use crate::world::{Kept, World};
+use crate::world::{Kept, RESIZED, World};
 
 const CRASHES_PER_SEED: u64 = 5;
 const TESTS: u64 = 4;
@@ -111,6 +111,6 @@ fn one_shard_and_a_failing_store() -> Result {
 }
 
 #[test]
-fn three_shards_and_a_failing_store() -> Result {
-    run_seeds(3, 3, Faults::often())
+fn other_shards_at_each_start_and_a_failing_store() -> Result {
+    run_seeds(3, RESIZED, Faults::often())
 }

@@ -9,7 +9,7 @@ use vivace_shards::sim::Sim;
 use vivace_testkit::{for_each_seed, seeds_of_part};
 
 use crate::common::Result;
-use crate::world::World;
+use crate::world::{RESIZED, World};
 
 const WORLDS: u64 = 400;
 const CRASHES_PER_SEED: u64 = 5;
@@ -61,8 +61,8 @@ fn crashes_of_two_shards() -> Result {
 }
 
 #[test]
-fn crashes_of_three_shards() -> Result {
-    run_seeds(2, 3, |_| {})
+fn crashes_with_other_shards_at_each_start() -> Result {
+    run_seeds(2, RESIZED, |_| {})
 }
 
 /// A disk that is full from time to time: refused requests may not be acknowledged, acknowledged ones may not be lost.

@@ -161,7 +161,8 @@ fn happens(world: &World, trouble: Trouble, shards: u64) -> Result {
 }
 
 fn world(seed: u64, tally: &mut Tally) -> Result {
-    let shards = 1 + seed % 3;
+    // With six, the two logs and the blocks of a partition are on three shards.
+    let shards = [1, 2, 6][seed as usize % 3];
     let settings = Settings {
         is_configured: seed.is_multiple_of(2),
         ..Settings::USUAL

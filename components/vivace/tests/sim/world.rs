@@ -23,6 +23,9 @@ pub const QUERY: &str = "127.0.0.1:3200";
 const AGAIN: u64 = 4;
 const HOUR_NANOS: u64 = 3_600_000_000_000;
 
+/// In the place of a number of shards: the server has another one at each start, and often a smaller limit for sections.
+pub const RESIZED: usize = 0;
+
 /// A server's process, with a configuration of its own.
 pub fn node(config: &str, seed: u64, shards: usize) -> std::result::Result<Arc<Process>, BoxError> {
     let source = Source {
@@ -232,7 +235,16 @@ impl World {
     }
 
     pub fn start_server(&self) -> Result {
-        let node = node(self.config, self.seed, self.shards)?;
+        let (mut config, mut shards) = (self.config.to_owned(), self.shards);
+        if shards == RESIZED {
+            shards = [1, 2, 3, 4, 6, 17][self.sim.below(6) as usize];
+            self.sim.set_shards(Sim::MAIN, shards);
+            // A section that was planned before is then built in several passes.
+            if self.sim.below(2) == 0 {
+                config = config.replace("max_block_bytes: 60000", "max_block_bytes: 9000");
+            }
+        }
+        let node = node(&config, self.seed, shards)?;
         self.sim
             .start(Sim::MAIN, move || run_shard(Arc::clone(&node)));
         Ok(())

@@ -38,16 +38,33 @@ struct Head {
 }
 
 impl Head {
+    fn new(source: &Source<'_>, runs: &Range<usize>) -> Self {
+        let first = runs.clone().next();
+        let mut head = Self {
+            run: runs.start as u32,
+            start: first.map_or(0, |run| source.view.trace_run(run).1.start as u32),
+            runs: runs.end as u32,
+            ..Self::default()
+        };
+        head.read_ahead(source);
+        head
+    }
+
+    fn read_ahead(&mut self, source: &Source<'_>) {
+        let (run, runs) = (self.run as usize, self.runs as usize);
+        for (read, run) in self.read[run % AT_ONCE..].iter_mut().zip(run..runs) {
+            let (id, rows) = source.view.trace_run(run);
+            *read = (id, rows.end as u32);
+        }
+    }
+
     /// Of the next trace.
     fn id(&mut self, source: &Source<'_>) -> Option<TraceId> {
-        let (run, runs) = (self.run as usize, self.runs as usize);
-        if run % AT_ONCE == 0 {
-            for (read, run) in self.read.iter_mut().zip(run..runs) {
-                let (id, rows) = source.view.trace_run(run);
-                *read = (id, rows.end as u32);
-            }
+        let run = self.run as usize;
+        if run.is_multiple_of(AT_ONCE) {
+            self.read_ahead(source);
         }
-        (run < runs).then(|| self.read[run % AT_ONCE].0)
+        (self.run < self.runs).then(|| self.read[run % AT_ONCE].0)
     }
 
     /// Goes past the next trace.
@@ -59,12 +76,13 @@ impl Head {
 }
 
 impl Merge {
-    pub(crate) fn new(sources: &[Source<'_>]) -> Self {
-        let head = |source: &Source<'_>| Head {
-            runs: source.view.trace_count() as u32,
-            ..Head::default()
-        };
-        let mut heads: Vec<Head> = sources.iter().map(head).collect();
+    /// `runs`: by batch, the numbers of the traces that are taken.
+    pub(crate) fn new(sources: &[Source<'_>], runs: &[Range<usize>]) -> Self {
+        let heads = sources
+            .iter()
+            .zip(runs)
+            .map(|(source, runs)| Head::new(source, runs));
+        let mut heads: Vec<Head> = heads.collect();
         let firsts = heads.iter_mut().zip(sources).zip(0..);
         let firsts =
             firsts.filter_map(|((head, source), batch)| Some(Reverse((head.id(source)?, batch))));

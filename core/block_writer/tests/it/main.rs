@@ -12,6 +12,7 @@ mod naive;
 mod pages;
 mod properties;
 mod python;
+mod ranges;
 mod shred;
 #[path = "../../../model/tests/it/support/mod.rs"]
 mod support;

@@ -32,6 +32,15 @@ fn a_large_merged_block_is_final_at_a_high_rate_and_is_compared_instead() {
     let fast = three(60, |_| {});
     assert_eq!(outcome(&fast, &wide(7200)), kept);
     assert_eq!(outcome(&fast, &wide(7200).narrow()), kept);
+    let first = |meta: &mut BlockMeta| {
+        let origin = Origin {
+            log: 1,
+            partition: 0,
+            first_offset: meta.block_id.as_u128() as u64,
+        };
+        (meta.replaces, meta.origin, meta.size) = (None, Some(origin), FINAL_BYTES / 2);
+    };
+    assert_eq!(outcome(&three(60, first), &wide(7200)), kept);
     // More may come.
     assert_eq!(outcome(&fast, &wide(600)), (vec![], vec![]));
     assert_eq!(outcome(&fast, &rules(7200)), joined);
@@ -79,34 +88,51 @@ fn blocks_with_duplicates_are_merged_whatever_their_sizes_and_windows() {
     assert!(!joins(from(-11, 3590), from(0, 3610)) && !joins(from(0, 10), from(0, 7200)));
 }
 
-/// Of an hour in which each partition makes a block of 14 MB so many seconds apart: merges for each span, the blocks that are left, and
-/// the most first blocks that waited. Jobs are done at once.
-fn hour(partitions: u32, apart: i64) -> (f64, usize, usize) {
+/// First blocks of one partition: so many milliseconds apart, of so many bytes and row groups, and their level.
+type Pace = (i64, u64, u32, u32);
+
+/// Of some hours in which each partition makes blocks at a pace: merges for each span, the most blocks that an hour is left with, and the
+/// most first blocks that waited. Jobs are done at once.
+fn simulate(
+    hours: i64,
+    partitions: u32,
+    (apart, size, groups, level): Pace,
+) -> (f64, usize, usize) {
     let mut blocks: Vec<Arc<BlockMeta>> = Vec::new();
-    let (mut id, mut ingested, mut written, mut waiting) = (0, 0, 0, 0);
+    let (mut id, mut ingested, mut written, mut waiting, mut next) = (0, 0, 0, 0, 0);
     let template = with(0, 0, |meta| {
-        (meta.size, meta.total_objects, meta.total_records) = (14_000_000, 8_500, 2);
+        // Traces of 20 spans, at 86 bytes a span.
+        (meta.size, meta.total_objects, meta.total_records) = (size, size / 1720, groups);
+        meta.compaction_level = level;
     });
-    for now in (30..=5400_i64).step_by(30) {
-        for end in (now - 30..now).filter(|end| end % apart == 0 && *end < 3600) {
+    for now in (60..=hours * 3600 + 1800).step_by(60) {
+        while next / 1000 < now.min(hours * 3600) {
             for partition in 0..partitions {
-                (id, ingested) = (id + 1, ingested + template.size);
+                (id, ingested) = (id + 1, ingested + size);
                 blocks.push(Arc::new(BlockMeta {
                     block_id: Uuid::from_u128(id),
-                    start_time: at(end - apart - 10),
-                    end_time: at(end),
+                    start_time: at((next - apart) / 1000 - 10),
+                    end_time: at(next / 1000),
                     origin: Some(Origin {
                         log: 1,
                         partition,
-                        first_offset: end as u64,
+                        first_offset: next as u64,
                     }),
                     ..template.clone()
                 }));
             }
+            next += apart;
         }
-        for job in select(&blocks, &HashMap::new(), &wide(now)).jobs {
+        // Older windows have settled, as the end shows.
+        let recent = blocks
+            .iter()
+            .filter(|meta| meta.end_time >= at((now / 3600 - 1) * 3600));
+        let recent = Vec::from_iter(recent.cloned());
+        for job in select(&recent, &HashMap::new(), &wide(now)).jobs {
             let is_input = |meta: &mut Arc<BlockMeta>| job.inputs.contains(&meta.block_id);
-            let gone: Vec<_> = blocks.extract_if(.., is_input).collect();
+            let first = blocks.len().saturating_sub(recent.len() + WIDE_BLOCKS);
+            let gone: Vec<_> = blocks.extract_if(first.., is_input).collect();
+            assert_eq!(gone.len(), job.inputs.len());
             id += 1;
             let mut output = merged(id, 0, gone.iter().map(|meta| meta.size).sum());
             output.total_objects = gone.iter().map(|meta| meta.total_objects).sum();
@@ -116,28 +142,43 @@ fn hour(partitions: u32, apart: i64) -> (f64, usize, usize) {
             written += output.size;
             blocks.push(Arc::new(output));
         }
+        blocks.sort_by_key(|meta| meta.end_time);
         let first = blocks.iter().filter(|meta| meta.compaction_level == 0);
         waiting = first.count().max(waiting);
     }
-    (written as f64 / ingested as f64, blocks.len(), waiting)
+    assert_eq!(
+        select(&blocks, &HashMap::new(), &wide(hours * 3600 + 1800)).jobs,
+        []
+    );
+    let hour = |meta: &Arc<BlockMeta>| meta.end_time.timestamp() / 3600;
+    let most = blocks
+        .chunk_by(|a, b| hour(a) == hour(b))
+        .map(<[_]>::len)
+        .max();
+    (written as f64 / ingested as f64, most.unwrap(), waiting)
 }
 
 #[test]
-fn a_span_is_merged_once_at_high_rates_unless_the_blocks_get_too_many() {
-    let most = FINAL_BLOCKS_AN_HOUR as usize;
-    // 1,400 spans/s; 28,000 for each partition.
-    for (partitions, apart, merges, blocks) in [
-        (1, 120, 1.8..2.01, 1..2),
-        (1, 6, 1.0..1.01, 19..20),
-        (12, 6, 1.0..1.01, 220..most),
-        (32, 6, 1.5..1.9, 200..most + 1),
+fn a_span_is_merged_at_most_once_at_high_rates_unless_the_blocks_get_too_many() {
+    let most = FINAL_BLOCKS_AN_HOUR.1 as usize;
+    for (hours, partitions, pace, merges, blocks) in [
+        // 1,400 spans/s; then 28,000 for each partition.
+        (1, 1, (120_000, 14_000_000, 2, 0), 1.8..2.01, 1..2),
+        (1, 1, (6_000, 14_000_000, 2, 0), 1.0..1.01, 19..20),
+        (1, 32, (6_000, 14_000_000, 2, 0), 1.0..1.01, 590..620),
+        (1, 64, (6_000, 14_000_000, 2, 0), 1.1..1.4, 900..most + 1),
+        // 50,000 spans/s in first blocks that are final.
+        (2, 2, (60_000, 129_000_000, 7, 1), 0.0..0.01, 120..121),
+        // A day at 2,000,000 spans/s, in sections of 192 MiB in two parts, as without `memory.limit`, and of 320 MiB in three.
+        (24, 8, (1_300, 27_950_000, 4, 0), 0.99..1.001, 300..most + 1),
+        (2, 8, (1_443, 31_030_000, 5, 0), 0.99..1.001, 200..most + 1),
     ] {
-        let seen = hour(partitions, apart);
-        println!("{partitions} partitions, a block every {apart} s: {seen:?}");
+        let seen = simulate(hours, partitions, pace);
+        println!("{partitions} partitions, {pace:?}: {seen:?}");
         assert!(
             merges.contains(&seen.0) && blocks.contains(&seen.1),
             "{seen:?}"
         );
-        assert!(seen.2 < WIDE_BLOCKS * partitions as usize);
+        assert!(seen.2 < 2 * WIDE_BLOCKS * partitions as usize);
     }
 }

@@ -153,7 +153,13 @@ impl<'s> Blocks<'s> {
         let mut random = [0; 16];
         rand::fill(&mut random);
         let new = NewBlock {
-            tenant: &tenant,
+            tenant: (*tenant).into(),
+            lifetime: (deps.writer)
+                .lifetime(&tenant, &batches, std::time::Duration::ZERO, MetaBy::Caller)
+                .await,
+            parts: 0,
+            is_last: true,
+            traces: None,
             id: uuid::Builder::from_random_bytes(random).into_uuid(),
             origin,
             meta_by: MetaBy::Caller,

@@ -12,5 +12,5 @@ fn shards(config: &Config, cpus: Cpus) -> Plan {
         PinShards::Always => Pin::Always,
         _ => Pin::Auto,
     };
-    cpus.plan(config.shards, pin)
+    cpus.plan(config.shards, pin, 0)
 }

@@ -7,12 +7,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_builder::partition::ReadFailures;
-use vivace_block_builder::{BlockBuilder, BlockBuilderDeps, ShardBlockWriter};
+use vivace_block_builder::{BlockBuilder, BlockBuilderDeps, BuildRequest, ShardBlockWriter};
 use vivace_live_store::Store;
+use vivace_messages::Inboxes;
 use vivace_querier::dedup::StoredSpans;
+use vivace_querier::job_shards;
 use vivace_redaction::Redactions;
-use vivace_shards::BoxError;
+use vivace_shards::mailbox::Receiver;
 use vivace_shards::memory::{self, Pressure};
+use vivace_shards::{BoxError, Class, Task, shard_count, spawn};
 use vivace_storage::{Blocklist, Storage};
 
 use self::border::Border;
@@ -29,14 +32,23 @@ pub struct BlockDeps {
 }
 
 /// A builder that knows how far the partitions of the process's own log are in blocks, and does not run yet.
+/// The task builds blocks for the owners of partitions.
 pub fn builder(
     target: BlockDeps,
+    (shards, requests): (&Inboxes<BuildRequest>, Receiver<BuildRequest>),
     log: &LocalLog,
     store: &Store,
     stored: &StoredSpans,
-) -> Result<BlockBuilder, BoxError> {
+) -> Result<(BlockBuilder, Task<()>), BoxError> {
     let border = Border(log.clone());
-    let live = store.clone();
+    let (live, placement, writer) = (store.clone(), log.placement(), Rc::new(target.writer));
+    let most_builders = job_shards(shard_count()).div_ceil(log.handle.partitions().max(1) as usize);
+    let (own, for_others) = (Rc::clone(&writer), Rc::clone(&writer));
+    let serving = spawn(Class::Background, async move {
+        while let Some(request) = requests.recv().await {
+            request.start(&for_others);
+        }
+    });
     let deps = BlockBuilderDeps {
         source: Rc::new(LogSections::new(
             log.clone(),
@@ -48,9 +60,15 @@ pub fn builder(
         )),
         storage: target.storage,
         blocklist: Arc::clone(&target.blocklist),
+        shards: shards.peers(move |request| request.start(&own)),
+        builders: Box::new(move |partition| {
+            let mut shards = placement.builders(partition);
+            shards.truncate(most_builders);
+            shards
+        }),
         crowded: Box::new(move || memory::pressure() != Pressure::Normal || live.is_crowded()),
     };
-    let blocks = BlockBuilder::new(target.writer, deps);
+    let blocks = BlockBuilder::new(writer, deps);
     for partition in log.handle.owned() {
         let reached = border.reached(partition)?;
         let former = reached.former_plan.unwrap_or(0);
@@ -59,5 +77,5 @@ pub fn builder(
         let planned = reached.planned.unwrap_or(0).max(former);
         blocks.own(partition, reached.committed, planned);
     }
-    Ok(blocks)
+    Ok((blocks, serving))
 }

@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use vivace_messages::Message;
+use vivace_block_builder::BuildRequest;
+use vivace_messages::{Inboxes, Message};
 use vivace_querier::dedup::StoredSpans;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::{BoxError, Class, Task, spawn};
@@ -16,7 +17,7 @@ use crate::log::follow_retention;
 /// Serves a shard's partitions of the embedded log until it is dropped.
 pub struct Embedded {
     owner: Owner,
-    _tasks: [Task<()>; 4],
+    _tasks: [Task<()>; 5],
 }
 
 impl Embedded {
@@ -26,6 +27,7 @@ impl Embedded {
         target: BlockDeps,
         log: &LocalLog,
         inbox: Receiver<Message>,
+        builds: (&Inboxes<BuildRequest>, Receiver<BuildRequest>),
         all_started: impl Future<Output = ()> + 'static,
     ) -> Result<Self, BoxError> {
         let store = live.store(log, false);
@@ -33,7 +35,7 @@ impl Embedded {
             querier: live.querier.clone(),
             log_id: Some(log.id),
         };
-        let blocks = blocks::builder(target, log, &store, &stored)?;
+        let (blocks, building) = blocks::builder(target, builds, log, &store, &stored)?;
         replay(log, &store, Some(&blocks)).await?;
         let owner = Owner::new(
             log.clone(),
@@ -45,6 +47,7 @@ impl Embedded {
             Lag::new(&live.limits.config().live_store),
         )?;
         let tasks = [
+            building,
             spawn(Class::Ingest, owner.clone().serve(inbox)),
             spawn(Class::Background, store.clone().maintain()),
             spawn(

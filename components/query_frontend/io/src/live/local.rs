@@ -17,7 +17,7 @@ pub async fn parts(
     shards: &Shards,
     coverage: &Coverage,
 ) -> Result<Vec<LivePart>, TraceSourceError> {
-    let asked = (0..shards.count()).map(async |shard| {
+    let asked = (0..shards.peers().count()).map(async |shard| {
         let taken = shards.peers().ask(shard, |reply| Message::Snapshot {
             tenant: Arc::clone(&coverage.caller.tenant),
             commits: Arc::clone(&coverage.commits),

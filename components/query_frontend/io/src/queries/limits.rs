@@ -3,7 +3,7 @@
 use vivace_querier::Querier;
 use vivace_shards::memory;
 
-/// A small view has at most so many traces, and one for each `SHARE_BYTES_PER_TRACE` of a shard's memory.
+/// A small view has at most so many traces, and one for each `SHARE_BYTES_PER_TRACE` of the memory budget.
 const SMALL_VIEW: u64 = 1 << 20;
 const SHARE_BYTES_PER_TRACE: u64 = 256;
 
@@ -12,7 +12,7 @@ const SHARE_BYTES_PER_TRACE: u64 = 256;
 const LISTED_VIEW: u64 = 4 << 20;
 const SHARE_BYTES_PER_LISTED_TRACE: u64 = 128;
 
-/// A round has at most so many parts of split traces, and one for each `SHARE_BYTES_PER_PART` of a shard's memory.
+/// A round has at most so many parts of split traces, and one for each `SHARE_BYTES_PER_PART` of the memory budget.
 const ROUND_PARTS: u64 = 2 << 20;
 const SHARE_BYTES_PER_PART: u64 = 512;
 
@@ -22,10 +22,12 @@ const RANGES_AT_ONCE: usize = 32;
 /// Items of a list that are gone through between two pauses.
 pub(super) const ITEMS_PER_BREATH: usize = 4096;
 
+pub(super) const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
 /// What a trace takes in a set.
 pub(super) const SET_BYTES: usize = 32;
 
-/// The limits follow from a shard's memory. Tests lower them, so that little data takes every strategy.
+/// The limits follow from the memory budget. Tests lower them, so that little data takes every strategy.
 #[derive(Clone, Copy, Debug)]
 pub struct WholeTraceLimits {
     /// With no more traces in blocks, a query begins with the split traces: they are cheap to find.

@@ -11,10 +11,9 @@ use vivace_protocol::internal::{Cost, QueryJob, Question, Source, wire};
 use vivace_querier::JobAnswer;
 use vivace_query_frontend::TraceSourceError;
 
+use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
 use super::workers::partial;
-
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 impl Inner {
     /// Runs a job on a unit of a view, or finds what it has found before.

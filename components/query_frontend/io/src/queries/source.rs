@@ -58,7 +58,7 @@ pub(super) struct Inner {
     /// Where this process is the querier too.
     requests: Option<RequestMetrics>,
     timeout: JobTimeout,
-    /// None: they follow from the shard's memory.
+    /// None: they follow from the memory budget.
     pub(super) whole_trace_limits: Cell<Option<WholeTraceLimits>>,
 }
 
@@ -115,7 +115,7 @@ impl ShardQueries {
         }
     }
 
-    /// For the queries that begin from now on. None: by the shard's memory.
+    /// For the queries that begin from now on. None: by the memory budget.
     pub fn set_whole_trace_limits(&self, limits: Option<WholeTraceLimits>) {
         self.inner.whole_trace_limits.set(limits);
     }

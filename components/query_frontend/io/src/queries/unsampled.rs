@@ -19,11 +19,10 @@ use vivace_shards::trace::Span;
 use vivace_traceql::parse;
 
 use super::jobs::{Take, taken};
+use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
 use super::workers::partial;
 use crate::samplers::{RecentRange, Samplers};
-
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// Remembered of a search whose jobs return whole traces.
 pub(super) struct WholeTraces;

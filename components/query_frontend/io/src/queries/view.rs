@@ -17,11 +17,10 @@ use vivace_query_frontend::{Coverage, Phase, PhaseTimer, RequiredCoverage, Trace
 use vivace_redaction::RunningRedaction;
 
 use super::deferred::TraceMap;
+use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
 use crate::live::LivePart;
 use crate::traces::hidden;
-
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// The live spans that travel with one job, of all partitions together. Gathering overshoots by a record, and the job has more in it.
 const GATHERED_BYTES: usize = MESSAGE_BYTES / 4;

@@ -11,12 +11,12 @@ use vivace_boxed::boxed;
 use vivace_messages::peer_error::{is_of_other_release, remote_error};
 use vivace_messages::{Message, ask_error};
 use vivace_protocol::internal::{Gaps, QueryJob, Request, Source, wire};
-use vivace_querier::{Error, FoundMemory, JobAnswer, Querier};
+use vivace_querier::{Error, FoundMemory, JobAnswer, Querier, job_shards};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::mailbox::Reply;
 use vivace_shards::peer::{Peers, RemoteError};
-use vivace_shards::shard_id;
 use vivace_shards::time::{Instant, sleep};
+use vivace_shards::{next_shard, shard_id};
 
 use super::jobs::failed;
 use crate::cluster::{Connections, Joined, LiveStores};
@@ -59,8 +59,9 @@ impl Shards {
         &self.0.0
     }
 
+    /// Those that run jobs: the first ones.
     pub fn count(&self) -> usize {
-        self.peers().count()
+        job_shards(self.peers().count())
     }
 
     /// Sends a job to the next shard. Dropping the future ends the work.
@@ -68,7 +69,7 @@ impl Shards {
         &self,
         message: impl FnOnce(Reply<Result<JobAnswer, Error>>) -> Message,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let shard = self.0.1.get() % self.count();
+        let shard = next_shard(self.0.1.get(), self.count());
         self.0.1.set(shard + 1);
         let answer = self.peers().ask(shard, message).await;
         answer.map_err(ask_error)?.map_err(failed)

@@ -19,7 +19,7 @@ use vivace_skeleton::{Skeleton, SpanKey};
 
 use self::survey::SourceState;
 use crate::deferred::DeferredSources;
-use crate::traces::{Traces, hidden};
+use crate::traces::{Traces, is_hidden};
 
 /// One request's trace.
 struct Lookup {
@@ -95,8 +95,11 @@ impl Lookup {
     }
 
     fn is_hidden(&self, caller: &Caller) -> Result<bool, TraceSourceError> {
-        let hidden = hidden(&self.traces.redactions, &caller.tenant)?;
-        Ok(hidden.is_some_and(|hidden| hidden.traces.contains(&self.params.trace_id)))
+        is_hidden(
+            &self.traces.redactions,
+            &caller.tenant,
+            self.params.trace_id,
+        )
     }
 
     /// After a read: the request begins again if a redaction has hidden the trace meanwhile.
@@ -126,18 +129,18 @@ impl Lookup {
             Place::External => add(picker, &self.external[number]).await?,
             Place::Samplers => {
                 let mut sink = Picking(Origin::Unsampled, picker);
-                self.scan_samplers(&caller, &mut sink).await?;
+                self.traces.scan_samplers(&caller, trace, &mut sink).await?;
             }
             Place::Live => {
                 let mut sink = Picking(Origin::Stored, picker);
-                self.scan_recent(&caller, &mut sink).await?;
+                self.traces.walk_recent(&caller, trace, &mut sink).await?;
             }
             Place::Records(live, from) => {
-                let commits = self.blocks(&caller)?.commits;
+                let commits = self.traces.blocks(&caller)?.commits;
                 let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
-                let mut next = Some(*from);
-                while let Some(from) = next.filter(|_| !picker.is_done()) {
-                    let (fragments, then) = self.live_page(&coverage, live, from).await?;
+                let (stores, mut next) = (self.traces.queries.workers().live.stores(), Some(*from));
+                while let Some((stores, from)) = stores.zip(next).filter(|_| !picker.is_done()) {
+                    let (fragments, then) = stores.trace_page(&coverage, live, trace, from).await?;
                     add(picker, &fragments).await?;
                     next = then;
                 }

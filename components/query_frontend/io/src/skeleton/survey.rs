@@ -5,21 +5,17 @@ use std::hash::{BuildHasher as _, Hash};
 use std::sync::Arc;
 
 use foldhash::quality::FixedState;
-use futures_util::future::{LocalBoxFuture, try_join_all};
+use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::{BlockMeta, Countable};
 use vivace_messages::{FragmentSink, Origin, block_error};
-use vivace_protocol::internal::{BlockLookup, Caller, Gaps, LiveData};
+use vivace_protocol::internal::{BlockLookup, Gaps, LiveData};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{BuiltSkeleton, Collector, Place};
-use vivace_query_frontend::{
-    Coverage, LookupMode, Recent, RecordExtent, RequiredCoverage, TraceSource as _,
-    TraceSourceError,
-};
+use vivace_query_frontend::{LookupMode, Recent, TraceSourceError};
 use vivace_shards::breathe;
 
 use super::Lookup;
-use crate::cluster::LiveStores;
 
 /// Blocks whose columns are in memory at once.
 const BLOCKS_AT_ONCE: usize = 4;
@@ -117,6 +113,47 @@ impl FragmentSink for FingerprintSink<'_> {
         };
         async move { self.add(place, &fragments).await }.boxed_local()
     }
+
+    /// Records are known by their offsets, so a cached skeleton needs only those behind what it has read.
+    fn first_offset(&mut self, live: &LiveData, commit: u64) -> Option<u64> {
+        let (number, partition) = (self.caller, end_of(live).0);
+        self.survey.note((number, partition, live.log));
+        self.survey.logs[number].push(live.clone());
+        let Purpose::Confirm(cached) = self.purpose else {
+            return Some(commit);
+        };
+        // Records below a commit are in blocks, or have been redacted.
+        self.survey.has_other_records |= cached.places.iter().any(|(caller, place)| {
+            matches!(place, Place::Records(live, from) if (*caller, end_of(live).0) == (number, partition) && *from < commit)
+        });
+        let mut ends = cached.logs[number].iter().map(end_of);
+        Some(
+            ends.find(|end| end.0 == partition)
+                .map_or(commit, |end| end.1.max(commit)),
+        )
+    }
+
+    fn take_records(
+        &mut self,
+        live: &LiveData,
+        from: u64,
+        fragments: Vec<Fragment>,
+    ) -> LocalBoxFuture<'_, Result<(), TraceSourceError>> {
+        let place = Place::Records(live.clone(), from);
+        async move {
+            match self.purpose {
+                _ if fragments.is_empty() => {}
+                Purpose::Confirm(_) => self.survey.has_other_records = true,
+                Purpose::Build(collector) => {
+                    let place = self.survey.add_place(self.caller, place)?;
+                    let added = collector.add_fragments(&fragments, place, false).await;
+                    added.map_err(|error| block_error(&error))?;
+                }
+            }
+            Ok(())
+        }
+        .boxed_local()
+    }
 }
 
 /// The partition and the end of the one range that live stores are asked for.
@@ -188,23 +225,15 @@ impl Lookup {
             places: [None; 3],
         };
         sink.add(Place::External, &self.external[number]).await?;
-        // Live stores are asked for the records behind the commits.
-        let (mut recent, by_offsets) = (Recent::default(), self.live_stores().is_some());
-        if has_recent && by_offsets {
-            recent.gaps = self.scan_samplers(&caller, &mut sink).await?;
-        } else if has_recent {
-            recent = self.scan_recent(&caller, &mut sink).await?;
-        }
-        // Live stores keep the records behind these commits for longer than the list is used.
-        let blocks = self.blocks(&caller)?;
-        if has_recent && by_offsets {
-            let commits = Arc::clone(&blocks.commits);
-            let coverage = Coverage::new(caller.clone(), commits, RequiredCoverage::Nothing);
-            self.survey_live_stores(number, purpose, &coverage, survey)
-                .await?;
-            recent.gaps.merge(&coverage.gaps().get());
-            recent.outage = coverage.take_outage();
-        }
+        let (mut recent, blocks) = match has_recent {
+            true => {
+                (self.traces)
+                    .walk_recent(&caller, self.params.trace_id, &mut sink)
+                    .await?
+            }
+            false => (Recent::default(), None),
+        };
+        let blocks = blocks.map_or_else(|| self.traces.blocks(&caller), Ok)?;
         if self.callers[number].policy.is_restricted() {
             recent.gaps.forget_limited();
         }
@@ -257,106 +286,5 @@ impl Lookup {
             .try_collect::<()>()
             .await;
         read.map_err(|error| block_error(&error))
-    }
-
-    async fn survey_live_stores(
-        &self,
-        number: usize,
-        purpose: Purpose<'_>,
-        coverage: &Coverage,
-        survey: &mut SourceState,
-    ) -> Result<(), TraceSourceError> {
-        let Some(stores) = self.live_stores() else {
-            return Ok(());
-        };
-        let logs = stores.live_data(coverage, RecordExtent::All).await?;
-        logs.iter()
-            .for_each(|live| survey.note((number, end_of(live).0, live.log)));
-        let commit = |live: &LiveData| coverage.commits.live_from(end_of(live).0);
-        match purpose {
-            Purpose::Build(collector) => {
-                let survey = RefCell::new(&mut *survey);
-                let reads = logs.iter().map(async |live| {
-                    let mut next = Some(commit(live));
-                    while let Some(from) = next {
-                        let (fragments, then) = self.live_page(coverage, live, from).await?;
-                        next = then;
-                        if !fragments.is_empty() {
-                            let place = Place::Records(live.clone(), from);
-                            let place = survey.borrow_mut().add_place(number, place)?;
-                            let added = collector.add_fragments(&fragments, place, false).await;
-                            added.map_err(|error| block_error(&error))?;
-                        }
-                    }
-                    Ok::<_, TraceSourceError>(())
-                });
-                try_join_all(reads).await?;
-            }
-            Purpose::Confirm(cached) => {
-                // Records below a commit are in blocks, or have been redacted.
-                survey.has_other_records |= cached.places.iter().any(|(caller, place)| {
-                    matches!(place, Place::Records(live, from) if *caller == number && *from < commit(live))
-                });
-                let read = cached.logs[number].iter();
-                let ends: Vec<_> = read.map(end_of).collect();
-                let reads = logs.iter().map(async |live| {
-                    let end = ends.iter().find(|end| end.0 == end_of(live).0);
-                    let from = commit(live).max(end.map_or(0, |end| end.1));
-                    let (fragments, next) = self.live_page(coverage, live, from).await?;
-                    Ok::<_, TraceSourceError>(!fragments.is_empty() || next.is_some())
-                });
-                survey.has_other_records |= try_join_all(reads).await?.contains(&true);
-            }
-        }
-        survey.logs[number] = logs;
-        Ok(())
-    }
-
-    pub(super) fn live_stores(&self) -> Option<&LiveStores> {
-        self.traces.queries.workers().live.stores()
-    }
-
-    pub(super) fn blocks(&self, caller: &Caller) -> Result<Countable, TraceSourceError> {
-        let blocks = self.traces.querier.countable(&caller.tenant);
-        blocks.map_err(|error| block_error(&error))
-    }
-
-    /// Some spans from an offset on, and the offset of the next page. Nothing if the partition is a gap.
-    pub(super) async fn live_page(
-        &self,
-        coverage: &Coverage,
-        live: &LiveData,
-        from: u64,
-    ) -> Result<(Vec<Fragment>, Option<u64>), TraceSourceError> {
-        match self.live_stores() {
-            Some(stores) => {
-                stores
-                    .trace_page(coverage, live, self.params.trace_id, from)
-                    .await
-            }
-            None => Ok(Default::default()),
-        }
-    }
-
-    pub(super) async fn scan_samplers(
-        &self,
-        caller: &Caller,
-        sink: &mut dyn FragmentSink,
-    ) -> Result<Gaps, TraceSourceError> {
-        match self.traces.queries.samplers() {
-            Some(samplers) => samplers.find(caller, self.params.trace_id, sink).await,
-            None => Ok(Gaps::default()),
-        }
-    }
-
-    /// Samplers, then all live data.
-    pub(super) async fn scan_recent(
-        &self,
-        caller: &Caller,
-        sink: &mut dyn FragmentSink,
-    ) -> Result<Recent, TraceSourceError> {
-        self.traces
-            .scan_recent(caller, self.params.trace_id, sink)
-            .await
     }
 }

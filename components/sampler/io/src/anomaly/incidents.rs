@@ -19,7 +19,7 @@ use crate::message::Message;
 use crate::shared::SamplingState;
 use crate::unsampled::sample::Sample;
 
-/// The samples of all tenants take about one part in so many of the shard's memory.
+/// The samples of all tenants take about one part in so many of the memory budget.
 const HISTORIES_PER_BUDGET: u64 = 32;
 /// How much larger summaries are while they are compared.
 const DECODED: u64 = 8;

@@ -123,7 +123,19 @@ overrides: {{defaults: {{metrics_generator: {{processors: [span-metrics, service
     }
 
     fn one_process(&self, seed: u64) -> (Cluster, Vec<Ports>) {
-        let mut cluster = Cluster::new(seed, Self::size(seed));
+        // With five, other shards than the owners build the blocks.
+        let shards = if seed % 5 == 3 {
+            5
+        } else {
+            Self::size(seed).shards
+        };
+        let mut cluster = Cluster::new(
+            seed,
+            Size {
+                shards,
+                ..Self::size(seed)
+            },
+        );
         let server = cluster.member("vivace", "all", 0);
         let (section, poll) = (self.section.as_secs(), self.blocklist_poll.as_secs());
         let (partitions, sampling) = (self.partitions, SAMPLING.config(""));

@@ -1,0 +1,64 @@
+//! Which shards ingest keeps busy, so that other work can avoid them. In the simulator a task takes no time, and no shard is busy.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::context;
+use crate::limits::{BUSY_MARGIN, BUSY_MEMORY, BUSY_PART};
+
+/// With fewer shards, the work of one that is avoided would be too much for the others.
+const LEAST_SHARDS: usize = 4;
+
+/// A leaky bucket, as the time when it will be empty. Only its shard writes it.
+#[derive(Default)]
+pub(crate) struct Load(AtomicU64);
+
+impl Load {
+    /// Ingest has run for `nanos`, until `now`.
+    pub(crate) fn add(&self, nanos: u64, now: u64) {
+        let empty = self.0.load(Relaxed).max(now - nanos) + nanos * BUSY_PART;
+        self.0
+            .store(empty.min(now + BUSY_MEMORY.as_nanos() as u64), Relaxed);
+    }
+
+    fn is_busy(&self, now: u64) -> bool {
+        self.0.load(Relaxed) > now + BUSY_MARGIN.as_nanos() as u64
+    }
+}
+
+/// Whether work that can run on any shard should go to another one: ingest keeps this one busy, and at most half of all.
+pub fn is_avoided(shard: usize) -> bool {
+    context::with(|here| {
+        let (all, now) = (here.run.pulses(), here.clock.now_nanos());
+        all.len() >= LEAST_SHARDS
+            && all.get(shard).is_some_and(|one| one.load.is_busy(now))
+            && all.iter().filter(|one| one.load.is_busy(now)).count() <= all.len() / 2
+    })
+}
+
+/// The shard whose turn it is, of `count`, from `next` on.
+pub fn next_shard(next: usize, count: usize) -> usize {
+    let mut turns = (next..next + count).map(|shard| shard % count);
+    turns
+        .find(|shard| !is_avoided(*shard))
+        .unwrap_or(next % count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MILLI: u64 = 1_000_000;
+
+    #[test]
+    fn a_shard_is_busy_under_sustained_ingest_and_not_for_long_after() {
+        let after_ten_seconds = |percent: u64| {
+            let load = Load::default();
+            (1..=10_000).for_each(|milli| load.add(MILLI * percent / 100, milli * MILLI));
+            [10_000, 11_000].map(|milli| load.is_busy(milli * MILLI))
+        };
+        assert_eq!(after_ten_seconds(20), [false, false]);
+        assert_eq!(after_ten_seconds(30), [true, false]);
+        assert_eq!(after_ten_seconds(100), [true, false]);
+    }
+}
