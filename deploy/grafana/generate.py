@@ -93,7 +93,7 @@ NOT_IN_BLOCKS = Panel(
     )],
 )
 MEMORY = Panel(
-    "Memory budget used", "percentunit", "The fullest processes. A shard refuses queries from 75% of its budget, and writes from 80%.",
+    "Memory budget used", "percentunit", "The fullest processes. A process refuses queries from 75% of its budget, and writes from 80%.",
     [top(ratio(gauge("vivace_memory_used_bytes", PROCESS), gauge(MARKER, PROCESS)))], limit=0.75,
 )
 
@@ -331,7 +331,7 @@ SHARDS = Dashboard("Shards", "CPU, memory and I/O of processes and their shards.
     ],
     "Memory and files": [
         MEMORY,
-        Panel("Memory by use", "bytes", "What is charged to the shards' budgets.", [gauge("vivace_memory_used_bytes", "kind")], stacked=True),
+        Panel("Memory by use", "bytes", "What is charged to the memory budget.", [gauge("vivace_memory_used_bytes", "kind")], stacked=True),
         Panel("Resident memory", "bytes", "Compare with the container's limit.", [top(gauge("process_resident_memory_bytes", PROCESS))]),
         Panel("File descriptors used", "percentunit", "Of the process's limit.", [top(ratio(gauge("process_open_fds", PROCESS), gauge("process_max_fds", PROCESS)))], limit=0.8),
     ],
