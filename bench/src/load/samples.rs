@@ -47,6 +47,16 @@ impl Samples {
         self.of(metric).map(|(_, value)| value).sum()
     }
 
+    /// The metric's sums by one label.
+    pub fn by(&self, metric: &str, name: &str) -> BTreeMap<String, f64> {
+        let mut sums = BTreeMap::new();
+        for (labels, value) in self.of(metric) {
+            let key = label(labels, name).unwrap_or_default();
+            *sums.entry(key.to_owned()).or_default() += value;
+        }
+        sums
+    }
+
     /// Labels (without brackets) and values of a metric.
     fn of<'a>(&'a self, metric: &'a str) -> impl Iterator<Item = (&'a str, f64)> + 'a {
         let from = self.0.range(metric.to_owned()..);

@@ -79,7 +79,7 @@ fn measure(options: &Options, variant: &Variant, server: &Server) -> Result<Run,
     let (cores, pid) = (&options.cores, server.at().pid);
     let disk = || server.folder().map_or(0, allocated) as f64 / MIB;
     let (before, idle_disk) = (used(pid)?, disk());
-    let address = std::iter::once(server.at().otlp_http.to_string());
+    let address = std::iter::once(vec![server.at().otlp_http.to_string()]);
     let mut traffic = Traffic::new(cores.cores_rate, AGE, address);
     traffic.senders = Senders {
         connections: options.connections.next_multiple_of(options.shards),

@@ -145,6 +145,7 @@ impl<'a> Meter<'a> {
         let mut figures = self.cpu(spans);
         figures.extend(stages(self.deployment, spans)?);
         figures.extend(memory(self.deployment)?);
+        figures.extend(received(self.deployment, spans)?);
         figures.extend(stored(self.deployment, spans)?);
         let waited = began.elapsed().as_secs_f64();
         figures.push(Measured::new("waited for compaction", "s", waited));
@@ -207,11 +208,29 @@ fn memory(deployment: &Deployment) -> Result<Vec<Measured>, Error> {
     Ok(figures.collect())
 }
 
+/// The size of a span as it arrives, and as a record.
+fn received(deployment: &Deployment, spans: u64) -> Result<Vec<Measured>, Error> {
+    let metrics = [
+        "tempo_distributor_bytes_received_total",
+        "tempo_distributor_kafka_write_bytes_total",
+    ];
+    let [otlp, log] = deployment.sums("distributor", metrics)?;
+    let known = [("OTLP", otlp), ("log", log)]
+        .into_iter()
+        .filter(|(_, bytes)| *bytes > 0.0);
+    Ok(known
+        .map(|(name, bytes)| Measured::new(name, "B/span", bytes / spans as f64))
+        .collect())
+}
+
 fn stored(deployment: &Deployment, spans: u64) -> Result<Vec<Measured>, Error> {
     let bucket = Bucket::read(&deployment.bucket()?)?;
     let mut unmerged = 0;
     for data in &bucket.data {
-        let meta = fs::read(data.with_file_name("meta.json")).unwrap_or_default();
+        let read = |name: &str| fs::read(data.with_file_name(name));
+        let meta = read("meta.json")
+            .or_else(|_| read("meta.fresh.json"))
+            .unwrap_or_default();
         let meta: serde_json::Value = serde_json::from_slice(&meta).unwrap_or_default();
         if meta["compactionLevel"].as_u64().unwrap_or(0) == 0 {
             unmerged += data.metadata().map_err(Error::at(data))?.len();

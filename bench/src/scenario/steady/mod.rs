@@ -1,11 +1,13 @@
 //! Live traffic until every span is in its final block, and searches over recent data: this binary side by side with a baseline.
 
 mod broker;
+mod cluster;
 mod cost;
 mod deployment;
 mod options;
 pub(super) mod processes;
 mod searches;
+mod serial;
 pub(super) mod traffic;
 mod whole_traces;
 
@@ -57,10 +59,12 @@ pub fn steady(options: &Options) -> Result<Vec<Summary>, Error> {
         let (name, brokers, aims) = match layout {
             Layout::Process => ("process", 0, PROCESS_AIMS),
             Layout::Cluster => ("cluster", programs.len(), CLUSTER_AIMS),
+            Layout::Replicas => ("replicas", programs.len(), &[][..]),
         };
         let brokers = (0..brokers).map(|_| Broker::start(options));
         let run = Run {
             options,
+            layout,
             rate: steady.rate(layout),
             programs: &programs,
             brokers: brokers.collect::<Result<_, _>>()?,
@@ -92,6 +96,7 @@ fn joined<T>(thread: ScopedJoinHandle<'_, Result<T, Error>>) -> Result<T, Error>
 /// One layout. Its lists have an entry for each program.
 struct Run<'a> {
     options: &'a Options,
+    layout: Layout,
     rate: u64,
     programs: &'a [PathBuf],
     /// Empty for single processes.
@@ -123,13 +128,15 @@ impl Run<'_> {
         for (at, program) in self.programs.iter().enumerate() {
             deployments.push(match self.brokers.get(at) {
                 None => Deployment::process(self.options, program)?,
-                Some(broker) => Deployment::cluster(self.options, program, broker, phase)?,
+                Some(broker) => {
+                    Deployment::cluster(self.options, self.layout, program, broker, phase)?
+                }
             });
         }
         let is_late = phase == Phase::Ingest && self.options.steady.steady_late;
         let age = if is_late { LATE_AGE } else { AGE };
         for deployment in &deployments {
-            taken_in(&deployment.otlp, age)
+            taken_in(&deployment.otlp[0], age)
                 .map_err(|error| deployment.failure(&error.to_string()))?;
         }
         let addresses = deployments.iter().map(|one| one.otlp.clone());
@@ -168,7 +175,7 @@ impl Run<'_> {
     }
 
     fn ingest(&self) -> Result<Vec<Vec<Measured>>, Error> {
-        let (deployments, traffic) = self.start(Phase::Ingest)?;
+        let (mut deployments, traffic) = self.start(Phase::Ingest)?;
         let steady = &self.options.steady;
         let meters: Result<Vec<_>, _> = deployments.iter().map(Meter::start).collect();
         let before: Result<Vec<_>, _> = self.brokers.iter().map(Broker::cpu).collect();
@@ -199,10 +206,21 @@ impl Run<'_> {
             }
             threads.into_iter().map(joined).collect()
         });
+        let copies = match self.layout {
+            Layout::Replicas => 3,
+            Layout::Process | Layout::Cluster => steady.steady_zones,
+        };
         for (at, (deployment, cost)) in deployments.iter().zip(costs).enumerate() {
             figures[at].extend(cost?);
             let mut connection = Connection::new(&deployment.query)?;
+            figures[at].extend(serial::stages(deployment, spans, copies)?);
             count(&mut connection, &traffic, at, PROBE_SPANS)?;
+        }
+        if self.layout == Layout::Cluster {
+            let each = spans / steady.steady_partitions;
+            for (at, deployment) in deployments.iter_mut().enumerate() {
+                figures[at].extend(serial::catch_up(deployment, &self.programs[at], each)?);
+            }
         }
         Ok(figures)
     }
@@ -214,7 +232,7 @@ fn send_to_found(deployments: &[Deployment], length: Duration) -> Result<Vec<Vec
     let outcomes: Vec<Result<Vec<f64>, Error>> = std::thread::scope(|scope| {
         let mut threads = Vec::new();
         for one in deployments {
-            threads.push(scope.spawn(move || look(&one.otlp, &one.query, stop)));
+            threads.push(scope.spawn(move || look(&one.otlp[0], &one.query, stop)));
         }
         std::thread::sleep(length);
         stop.store(true, Ordering::Relaxed);

@@ -12,6 +12,8 @@ pub enum Layout {
     Process,
     /// A process for each component, around one Kafka broker.
     Cluster,
+    /// Three processes of `scalable-single-binary` around one Kafka broker.
+    Replicas,
 }
 
 /// Options of the `steady` scenario.
@@ -44,12 +46,18 @@ pub struct SteadyOptions {
     #[arg(long, conflicts_with = "steady_wait")]
     pub steady_late: bool,
     /// Partitions of its cluster, each with a block builder.
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=16))]
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=32))]
     pub steady_partitions: u64,
     /// Live stores of each partition.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(1..=3))]
     pub steady_zones: u64,
-    /// `memory.limit` of its single process, such as 4GiB [default: none].
+    /// Its cluster or replicas generate span metrics and service graphs, without remote write.
+    #[arg(long)]
+    pub steady_generator: bool,
+    /// Its cluster or replicas sample, with a policy that keeps every trace.
+    #[arg(long)]
+    pub steady_sampling: bool,
+    /// `memory.limit` of the processes that build blocks, such as 4GiB [default: none].
     #[arg(long)]
     pub steady_memory: Option<String>,
     /// `memory.limit` of each live store, such as 512MiB [default: none].
@@ -62,7 +70,14 @@ impl SteadyOptions {
     pub(super) fn rate(&self, layout: Layout) -> u64 {
         self.steady_rate.unwrap_or(match layout {
             Layout::Process => 50_000,
-            Layout::Cluster => 30_000 * self.steady_partitions,
+            Layout::Cluster | Layout::Replicas => 30_000 * self.partitions(layout),
         })
+    }
+
+    pub(super) fn partitions(&self, layout: Layout) -> u64 {
+        match layout {
+            Layout::Cluster => self.steady_partitions,
+            Layout::Process | Layout::Replicas => 1,
+        }
     }
 }

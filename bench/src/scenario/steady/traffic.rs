@@ -90,13 +90,13 @@ pub struct Traffic {
     /// Chunks of which a request may have been sent.
     begun: AtomicU64,
     is_stopped: AtomicBool,
-    /// With the address for OTLP/HTTP.
-    receivers: Vec<(String, Mutex<Acknowledged>)>,
+    /// With the addresses for OTLP/HTTP, which get the connections in turn.
+    receivers: Vec<(Vec<String>, Mutex<Acknowledged>)>,
 }
 
 impl Traffic {
     /// `rate` is in spans per second. A trace has started `age` before it is sent.
-    pub fn new(rate: u64, age: Duration, addresses: impl Iterator<Item = String>) -> Self {
+    pub fn new(rate: u64, age: Duration, addresses: impl Iterator<Item = Vec<String>>) -> Self {
         let receivers = addresses.map(|address| (address, Mutex::default()));
         Self {
             senders: Senders {
@@ -148,12 +148,13 @@ impl Traffic {
     pub fn send(&self, length: Duration) -> Result<(), Error> {
         std::thread::scope(|scope| {
             let (mut queues, mut senders) = (Vec::new(), Vec::new());
-            for deployment in 0..self.receivers.len() {
+            for (deployment, (addresses, _)) in self.receivers.iter().enumerate() {
                 let (queue, requests) = flume::bounded(WAITING);
                 queues.push(queue);
-                for requests in std::iter::repeat_n(requests, self.senders.connections) {
+                for address in addresses.iter().cycle().take(self.senders.connections) {
+                    let requests = requests.clone();
                     senders.push(scope.spawn(move || {
-                        let delivered = self.deliver(deployment, &requests);
+                        let delivered = self.deliver(deployment, address, &requests);
                         delivered.inspect_err(|_| self.stop())
                     }));
                 }
@@ -203,8 +204,12 @@ impl Traffic {
         }
     }
 
-    fn deliver(&self, deployment: usize, requests: &flume::Receiver<Request>) -> Result<(), Error> {
-        let (address, _) = &self.receivers[deployment];
+    fn deliver(
+        &self,
+        deployment: usize,
+        address: &str,
+        requests: &flume::Receiver<Request>,
+    ) -> Result<(), Error> {
         let mut connection = Connection::new(address)?;
         if self.senders.gzip {
             connection.set_gzip();
