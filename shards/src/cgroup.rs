@@ -258,16 +258,27 @@ fn folders(groups: &str, mounts: &[Mount], tree: Tree) -> Vec<PathBuf> {
         .collect()
 }
 
+fn machine_memory() -> Option<u64> {
+    let text = system_file("/proc/meminfo".as_ref())?;
+    let line = text
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
+    Some(kib * 1024)
+}
+
 /// Bytes that the control groups and the machine leave to this process. None: neither tells.
 pub fn available_memory() -> Option<u64> {
-    let machine = system_file("/proc/meminfo".as_ref()).and_then(|text| {
-        let line = text
-            .lines()
-            .find_map(|line| line.strip_prefix("MemTotal:"))?;
-        let kib: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
-        Some(kib * 1024)
-    });
-    Limits::of_process().memory.into_iter().chain(machine).min()
+    Limits::of_process()
+        .memory
+        .into_iter()
+        .chain(machine_memory())
+        .min()
+}
+
+/// Whether a control group leaves this process less memory than the machine has.
+pub fn has_memory_limit() -> bool {
+    available_memory() != machine_memory()
 }
 
 #[cfg(test)]

@@ -24,6 +24,8 @@ pub(crate) struct Stats {
     meters: Option<Meters>,
     /// Nanoseconds that each class has used in the current slice.
     in_slice: [Cell<u64>; 3],
+    /// And in all earlier ones.
+    total: [Cell<u64>; 3],
 }
 
 struct Meters {
@@ -41,7 +43,12 @@ impl Stats {
             shard,
             meters,
             in_slice: Default::default(),
+            total: Default::default(),
         }
+    }
+
+    pub(crate) fn total(&self, class: Class) -> Duration {
+        Duration::from_nanos(self.total[class.index()].get())
     }
 
     pub(crate) fn spawned(&self, class: Class) {
@@ -65,9 +72,11 @@ impl Stats {
         let Some(meters) = &self.meters else { return };
         meters.slices.inc();
         meters.live.set(i64::try_from(live).unwrap_or(i64::MAX));
-        for (used, histogram) in self.in_slice.iter().zip(&meters.slice_seconds) {
+        let classes = self.in_slice.iter().zip(&self.total);
+        for ((used, total), histogram) in classes.zip(&meters.slice_seconds) {
             let nanos = used.take();
             if nanos > 0 {
+                total.update(|total| total + nanos);
                 histogram.record(nanos);
             }
         }

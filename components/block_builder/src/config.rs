@@ -18,7 +18,7 @@ pub struct Config {
     pub max_block_duration: Duration,
     /// A section is cut before its records would be larger (`live_store.max_block_bytes`, or less by memory).
     pub max_block_bytes: u64,
-    /// Of the embedded log; 1 in a cluster. A tenant has about the same spans in each.
+    /// Those that this process builds. A tenant has about the same spans in each.
     pub partitions: u32,
     /// Longest time of one attempt to upload a block (`live_store.flush_op_timeout`).
     pub upload_timeout: Duration,

@@ -20,7 +20,7 @@ mod writer;
 
 pub use config::Config;
 pub use error::Error;
-pub use request::BuildRequest;
+pub use request::{BuildRequest, BuildShards};
 pub use sections::{CutReason, LogSection};
 pub use service::{BlockBuilder, BlockBuilderDeps, clean_folder};
 pub use source::{LogSource, Records, SourceRecord};

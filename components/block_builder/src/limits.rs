@@ -53,8 +53,8 @@ pub const MERGED_PARTITIONS: u32 = 4;
 /// The zstd level of such a block, whatever is configured.
 pub const SHORT_LIVED_ZSTD_LEVEL: i32 = 1;
 
-/// A short-lived block is divided by trace IDs among several shards: one for so many bytes of records a second, while each gets so many
-/// bytes. With smaller parts, one merge of them would not give a block that is large enough to stay.
+/// A block is divided by trace IDs among several shards: one for so many bytes of records a second, while each part of a short-lived one
+/// gets so many bytes. With smaller parts, one merge of them would not give a block that is large enough to stay.
 pub const RANGE_BYTES_A_SECOND: u64 = 16 << 20;
 pub const RANGE_BYTES: u64 = 90 << 20;
 

@@ -5,15 +5,20 @@ use std::time::Duration;
 
 use vivace_model::{SpanBatch, TraceId};
 
-use crate::limits::{MAX_RANGES, RANGE_BYTES, RANGE_BYTES_A_SECOND};
+use crate::limits::{FINAL_RECORD_BYTES, MAX_RANGES, RANGE_BYTES, RANGE_BYTES_A_SECOND};
+use crate::writer::Lifetime;
 
 /// Batches that the borders are drawn from.
 const SAMPLED_BATCHES: usize = 1024;
 
 /// Among how many shards to divide so many bytes of records, which have arrived within `age`.
-pub(crate) fn wanted(bytes: u64, age: Duration) -> usize {
+pub(crate) fn wanted(lifetime: Lifetime, bytes: u64, age: Duration) -> usize {
+    let least = match lifetime {
+        Lifetime::Short => RANGE_BYTES,
+        Lifetime::Ordinary | Lifetime::Final => FINAL_RECORD_BYTES,
+    };
     let of_shard = RANGE_BYTES_A_SECOND.saturating_mul(age.as_secs().max(1));
-    let count = bytes.div_ceil(of_shard).min(bytes / RANGE_BYTES);
+    let count = bytes.div_ceil(of_shard).min(bytes / least);
     count.clamp(1, MAX_RANGES.into()) as usize
 }
 
@@ -49,7 +54,10 @@ mod tests {
 
     #[test]
     fn only_large_blocks_of_fast_partitions_are_divided() {
-        let wanted = |mib: u64, seconds| wanted(mib << 20, Duration::from_secs(seconds));
+        let of_final = |mib: u64| wanted(Lifetime::Final, mib << 20, Duration::from_secs(20));
+        assert_eq!([500, 600, 1024].map(of_final), [1, 2, 3]);
+        let wanted =
+            |mib: u64, seconds| wanted(Lifetime::Short, mib << 20, Duration::from_secs(seconds));
         assert_eq!([wanted(50, 0), wanted(192, 12), wanted(192, 3)], [1, 1, 2]);
         assert_eq!(
             [wanted(320, 4), wanted(1024, 40), wanted(1024, 0)],

@@ -3,36 +3,75 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use vivace_block::BlockMeta;
 use vivace_block::keys::{BlockObject, block_object};
+use vivace_messages::Inboxes;
 use vivace_model::SpanBatch;
-use vivace_shards::mailbox::Reply;
+use vivace_querier::job_shards;
+use vivace_shards::mailbox::{Receiver, Reply};
 use vivace_shards::peer::{AskError, Peers};
-use vivace_shards::{Class, is_avoided, shutdown, spawn};
+use vivace_shards::{Class, Task, is_avoided, shard_count, shutdown, spawn};
 use vivace_storage::Storage;
 
 use crate::error::Error;
 use crate::ranges;
-use crate::writer::{MetaBy, NewBlock, ShardBlockWriter, working_bytes};
+use crate::writer::{MetaBy, NewBlock, ShardBlockWriter, Written, working_bytes};
 
 /// Build and upload one tenant's block. Its batches are deduplicated and redacted already.
 pub struct BuildRequest {
     new: NewBlock,
     batches: Vec<SpanBatch>,
-    reply: Reply<Result<Vec<BlockMeta>, Error>>,
+    reply: Reply<Result<Written, Error>>,
 }
 
 impl BuildRequest {
     /// Starts the work on this shard. It ends when the owner does not wait any more.
-    pub fn start(self, writer: &Rc<ShardBlockWriter>) {
+    fn start(self, writer: &Rc<ShardBlockWriter>) {
         let (writer, mut reply) = (Rc::clone(writer), self.reply);
         spawn(Class::Background, async move {
             if let Some(written) = reply.work(writer.write(self.new, self.batches)).await {
                 // The owner may have stopped this very moment.
-                let _ = reply.send(written.map(|written| written.metas));
+                let _ = reply.send(written);
             }
         })
         .detach();
+    }
+}
+
+/// The shards that build the blocks of a process's partitions.
+pub struct BuildShards {
+    pub(crate) peers: Peers<BuildRequest>,
+    of_partition: Box<dyn Fn(u32) -> Vec<usize>>,
+    /// So many of a partition's shards are used.
+    most: usize,
+}
+
+impl BuildShards {
+    /// The task builds on this shard for the others. The process builds so many `partitions`.
+    pub fn start(
+        writer: &Rc<ShardBlockWriter>,
+        (inboxes, requests): (&Inboxes<BuildRequest>, Receiver<BuildRequest>),
+        partitions: usize,
+        of_partition: impl Fn(u32) -> Vec<usize> + 'static,
+    ) -> (Self, Task<()>) {
+        let (own, for_others) = (Rc::clone(writer), Rc::clone(writer));
+        let serving = spawn(Class::Background, async move {
+            while let Some(request) = requests.recv().await {
+                request.start(&for_others);
+            }
+        });
+        let shards = Self {
+            peers: inboxes.peers(move |request| request.start(&own)),
+            of_partition: Box::new(of_partition),
+            most: job_shards(shard_count()).div_ceil(partitions.max(1)),
+        };
+        (shards, serving)
+    }
+
+    /// For one section of a partition.
+    pub(crate) fn of(&self, partition: u32) -> Builders {
+        let mut shards = (self.of_partition)(partition);
+        shards.truncate(self.most);
+        Builders::new(&shards)
     }
 }
 
@@ -42,7 +81,7 @@ pub(crate) async fn build_on(
     shard: usize,
     new: NewBlock,
     batches: Vec<SpanBatch>,
-) -> Result<Vec<BlockMeta>, Error> {
+) -> Result<Written, Error> {
     match peers
         .ask(shard, |reply| BuildRequest {
             new,
@@ -57,14 +96,14 @@ pub(crate) async fn build_on(
     }
 }
 
-/// Has each of some shards build a range of the block's traces, as a part. Their metas are written here, in order: a retry looks for
-/// parts only up to the first that has none.
+/// Has each of some shards build a range of the block's traces, as a part. Unless the caller does it, their metas are written here,
+/// in order: a retry looks for parts only up to the first that has none.
 pub(crate) async fn build_in_ranges(
     peers: &Peers<BuildRequest>,
     shards: &[usize],
     storage: &Storage,
     (new, batches): (&NewBlock, &[SpanBatch]),
-) -> Result<Vec<BlockMeta>, Error> {
+) -> Result<Written, Error> {
     let ranges = ranges::divide(batches, shards.len());
     let last = ranges.len() as u32 - 1;
     let builds = (0..)
@@ -82,13 +121,17 @@ pub(crate) async fn build_in_ranges(
         });
     // After a failure, no shard may still be writing when the next attempt begins.
     let built: Result<Vec<_>, Error> = join_all(builds).await.into_iter().collect();
-    let metas = built?.concat();
-    for meta in &metas {
+    let mut all = Written::default();
+    for part in built? {
+        all.metas.extend(part.metas);
+        all.duplicates += part.duplicates;
+    }
+    for meta in all.metas.iter().filter(|_| new.meta_by == MetaBy::Writer) {
         let key = block_object(&meta.tenant_id, meta.block_id, BlockObject::FreshMeta);
         let written = storage.put(&key, meta.to_json()).await;
         written.map_err(|error| new.upload_error(error))?;
     }
-    Ok(metas)
+    Ok(all)
 }
 
 /// Deals the blocks of a section out to shards. A few blocks always go to the same ones, whose heaps have the memory for it.
@@ -103,7 +146,7 @@ struct Builder {
 }
 
 impl Builders {
-    pub fn new(shards: &[usize]) -> Self {
+    fn new(shards: &[usize]) -> Self {
         let has_free = shards.iter().any(|shard| !is_avoided(*shard));
         let free = shards
             .iter()

@@ -15,7 +15,7 @@ use vivace_boxed::boxed;
 use vivace_limits::Backoff;
 use vivace_model::SpanBatch;
 use vivace_shards::event::Event;
-use vivace_shards::peer::Peers;
+use vivace_shards::metrics::PartitionBusy;
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{disk, memory, shard_id};
 use vivace_storage::{Blocklist, Storage};
@@ -26,11 +26,11 @@ use crate::limits::{
     RETRY_MOST, SMALL_SECTION_BYTES,
 };
 use crate::ranges;
-use crate::request::{BuildRequest, Builders, build_in_ranges, build_on};
+use crate::request::{BuildShards, build_in_ranges, build_on};
 use crate::retry::EarlierBlocks;
 use crate::sections::{LogSection, Sections};
 use crate::source::{LogSource, SourceRecord};
-use crate::writer::{Lifetime, MetaBy, NewBlock, ShardBlockWriter, bytes_of};
+use crate::writer::{MetaBy, NewBlock, ShardBlockWriter, bytes_of};
 
 /// By tenant: the blocks that a section has so far, and whether an earlier attempt has completed them.
 type Written = BTreeMap<Box<str>, (Vec<BlockMeta>, bool)>;
@@ -41,9 +41,7 @@ pub struct BlockBuilderDeps {
     pub storage: Storage,
     /// Queries of this process see a block as soon as it is committed here.
     pub blocklist: Arc<Blocklist>,
-    /// All shards, and those that build the blocks of a partition.
-    pub shards: Peers<BuildRequest>,
-    pub builders: Box<dyn Fn(u32) -> Vec<usize>>,
+    pub shards: BuildShards,
     /// Whether live data takes so much room that sections should not wait for their age.
     pub crowded: Box<dyn Fn() -> bool>,
 }
@@ -104,6 +102,7 @@ impl BlockBuilder {
     /// Takes a partition on. Offsets below `committed` are in blocks; `planned` is the end of the section that an earlier
     /// process began, if it did.
     pub fn own(&self, partition: u32, committed: u64, planned: u64) {
+        PartitionBusy::new("build", partition);
         let sections = Sections::new(committed, planned);
         if sections.oldest().is_some() {
             self.inner.cut.set();
@@ -154,7 +153,8 @@ impl BlockBuilder {
             }
             while let Some((partition, section)) = inner.oldest() {
                 inner.report();
-                inner.finish(partition, section).await;
+                let busy = PartitionBusy::new("build", partition);
+                busy.during(inner.finish(partition, section)).await;
             }
             inner.report();
         }
@@ -283,7 +283,7 @@ impl Inner {
             .cleared
             .with_label_values(&["wal"])
             .inc();
-        self.publish(&metas, (self.deps.builders)(partition).len())
+        self.publish(&metas, self.deps.shards.of(partition).count())
             .await;
         Ok(())
     }
@@ -323,7 +323,7 @@ impl Inner {
         });
         let mut tenants = Vec::from_iter(tenants);
         tenants.sort_by_cached_key(|(_, batches)| Reverse(bytes_of(batches)));
-        let mut builders = Builders::new(&(self.deps.builders)(partition));
+        let mut builders = self.deps.shards.of(partition);
         let origin = Origin {
             log: source.log_id(),
             partition,
@@ -343,11 +343,7 @@ impl Inner {
                 is_last,
             };
             let bytes = bytes_of(&batches);
-            let ranges = match new.lifetime {
-                Lifetime::Short => ranges::wanted(bytes, age),
-                Lifetime::Ordinary | Lifetime::Final => 1,
-            };
-            let shards = builders.choose(bytes, ranges);
+            let shards = builders.choose(bytes, ranges::wanted(new.lifetime, bytes, age));
             let block = self.block((new, batches), shards, again && earlier.is_none());
             blocks.push(async move { (tenant, block.await) });
         }
@@ -380,7 +376,7 @@ impl Inner {
             tracing::warn!(tenant = meta.tenant_id, block = %meta.block_id, why, "failed to publish a block; only Vivace can query it for now; retrying later");
         });
         stream::iter(published)
-            .buffer_unordered(BLOCKS_AT_ONCE * builders.max(1))
+            .buffer_unordered(BLOCKS_AT_ONCE * builders)
             .collect()
             .await
     }
@@ -430,18 +426,18 @@ impl Inner {
         if batches.is_empty() {
             return Ok((Vec::new(), false));
         }
-        let (peers, storage) = (&self.deps.shards, &self.deps.storage);
+        let (peers, storage) = (&self.deps.shards.peers, &self.deps.storage);
         if shards.len() > 1 {
             match build_in_ranges(peers, &shards, storage, (&new, &batches)).await {
                 Err(Error::TraceTooLarge(_)) => {
                     let deleted = earlier.delete_unfinished(&new.tenant, new.id, new.parts);
                     deleted.await.map_err(|error| new.upload_error(error))?;
                 }
-                built => return Ok((built?, false)),
+                built => return Ok((built?.metas, false)),
             }
         }
         let shard = shards.first().copied().unwrap_or_else(shard_id);
-        Ok((build_on(peers, shard, new, batches).await?, false))
+        Ok((build_on(peers, shard, new, batches).await?.metas, false))
     }
 
     fn report(&self) {

@@ -10,6 +10,7 @@ use vivace_block::keys::{BlockObject, block_object};
 use vivace_block_reader::OpenBlock;
 use vivace_block_writer::Options;
 use vivace_config::{Invocation, Source, load};
+use vivace_messages::Inboxes;
 use vivace_model::{SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
 use vivace_shards::sim::{Ended, Sim};
 use vivace_shards::{BoxError, breathe};
@@ -123,15 +124,14 @@ async fn builder(
         options,
         |_| None,
     ));
-    let (own, (mailbox, _unused)) = (Rc::clone(&writer), vivace_shards::mailbox::bounded(1));
+    let inboxes = Inboxes::named("builds", 1);
+    let builds = (&inboxes, inboxes.take(0).unwrap());
+    let (shards, _) = BuildShards::start(&writer, builds, 1, |_| vec![0]);
     let deps = BlockBuilderDeps {
         source: Rc::new(log),
         storage: storage.clone(),
         blocklist: Arc::new(Blocklist::new()),
-        shards: Peers::new([mailbox].into(), move |request: BuildRequest| {
-            request.start(&own)
-        }),
-        builders: Box::new(|_| vec![0]),
+        shards,
         crowded: Box::new(|| false),
     };
     Ok((BlockBuilder::new(writer, deps), storage))
@@ -237,7 +237,7 @@ fn ranges_on_several_shards_have_each_span_once_and_a_retry_adopts_all_or_none()
                     first_offset: 0,
                 },
                 meta_by: MetaBy::Writer,
-                lifetime: Lifetime::Short,
+                lifetime: crate::Lifetime::Short,
                 parts: 0,
                 is_last: true,
                 traces: None,

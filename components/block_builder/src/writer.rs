@@ -15,7 +15,6 @@ use vivace_follower::HealthReporter;
 use vivace_limits::Backoff;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_shards::event::Lock;
-use vivace_shards::memory::{self, Reservation};
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
 use vivace_storage::Storage;
@@ -25,8 +24,8 @@ use crate::build::{LocalBlock, build};
 use crate::config::Config;
 use crate::error::Error;
 use crate::limits::{
-    FINAL_RECORD_BYTES, FINAL_SECTION_AGE, LARGE_BLOCK_MEMORY, MEMORY_FACTOR, MEMORY_PATIENCE,
-    MERGED_PARTITIONS, RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ROW_GROUP_BYTES, SHORT_LIVED_SPANS,
+    FINAL_RECORD_BYTES, FINAL_SECTION_AGE, LARGE_BLOCK_MEMORY, MEMORY_FACTOR, MERGED_PARTITIONS,
+    RETRY_FIRST, RETRY_MOST, SHORT_LIVED_ROW_GROUP_BYTES, SHORT_LIVED_SPANS,
     SHORT_LIVED_ZSTD_LEVEL, SMALL_SECTION_BYTES,
 };
 use crate::metrics::Metrics;
@@ -115,6 +114,15 @@ pub(crate) fn working_bytes(record_bytes: u64) -> u64 {
         .min(fixed + record_bytes / part)
 }
 
+/// Takes back what an upload has reported, however it ends.
+struct Recovery<'h>(&'h HealthReporter);
+
+impl Drop for Recovery<'_> {
+    fn drop(&mut self) {
+        (self.0)(None);
+    }
+}
+
 type ByTenant<T> = Box<dyn Fn(&str) -> T>;
 
 /// Builds and uploads the blocks of one shard.
@@ -154,13 +162,6 @@ impl ShardBlockWriter {
 
     pub fn config(&self) -> &Config {
         &self.config
-    }
-
-    /// Charges the memory that building blocks of so many bytes of records takes, with the records.
-    #[boxed]
-    pub async fn memory(&self, record_bytes: u64) -> Reservation {
-        let bytes = record_bytes.saturating_add(working_bytes(record_bytes));
-        memory::reserve(bytes, MEMORY_PATIENCE).await
     }
 
     /// Of a tenant's next block, whose section has grown for `age`.
@@ -319,6 +320,7 @@ impl ShardBlockWriter {
     async fn upload(&self, local: &LocalBlock, meta_by: MetaBy) {
         let meta = &local.built.meta;
         let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
+        let _recovery = Recovery(&self.health);
         loop {
             let started = Instant::now();
             let bound = self.config.upload_timeout;

@@ -11,7 +11,6 @@ use vivace_messages::{LiveRun, ReadBack, RunRecord, Snapshot};
 use vivace_model::SpanBatch;
 use vivace_protocol::record;
 use vivace_querier::dedup::{NothingStored, Stored};
-use vivace_querier::runs::summarize;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{Class, breathe, mailbox, spawn};
 
@@ -68,7 +67,7 @@ impl Store {
     }
 
     /// Summarizes the full runs that have arrived, while they are in memory. For a store that finds duplicates as they come.
-    pub(crate) async fn summarize_new(&self) {
+    pub(crate) async fn summarize_new(&self, summarize: &impl AsyncFn(LiveRun)) {
         let mut due: Vec<(Box<str>, u32, u64)> = Vec::new();
         for tenant in self.inner.state.borrow().tenants.iter().flatten() {
             for runs in &tenant.runs {
@@ -82,7 +81,7 @@ impl Store {
             let _ = sealed.await;
             for live in self.runs(&tenant, partition, &(first..u64::MAX)) {
                 if !needs_log(&live) && live.run.may_keep_summary() {
-                    let _ = summarize(&live).await;
+                    summarize(live).await;
                 }
             }
         }

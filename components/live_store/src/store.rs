@@ -17,8 +17,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use vivace_boxed::boxed;
+use vivace_messages::LiveRun;
 use vivace_messages::{RunRecord, SummaryShare};
 use vivace_model::{SpanBatch, TraceId};
+use vivace_querier::runs::summarize;
 use vivace_shards::memory::{Pressure, pressure, query_refusals};
 use vivace_shards::metrics::Busy;
 use vivace_shards::time::{Instant, sleep};
@@ -286,13 +288,18 @@ impl Store {
     /// Runs for as long as the store: ends traces that are no longer live, gives memory back under pressure, keeps the gauges right.
     #[boxed]
     pub async fn maintain(self) {
+        self.maintain_with(summarize).await;
+    }
+
+    /// The same, with another way to summarize new runs.
+    pub async fn maintain_with(self, summarize: impl AsyncFn(LiveRun)) {
         let mut refusals = query_refusals();
         loop {
             sleep(MAINTENANCE_PERIOD).await;
             self.sweep(Instant::now()).await;
             self.relieve(std::mem::replace(&mut refusals, query_refusals()) != refusals);
             if self.inner.config.is_asked_in_parts {
-                self.summarize_new().await;
+                self.summarize_new(&summarize).await;
             }
             self.report();
         }

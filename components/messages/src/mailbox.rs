@@ -54,6 +54,8 @@ pub enum Message {
     Cut { reply: Reply<Vec<(u32, u64)>> },
     /// Overwrite what the files of the ingest log have now, where `begin` says so. Tells whether all that had to be overwritten is.
     Erase { begin: bool, reply: Reply<bool> },
+    /// Make the summary of a run of another shard.
+    Summarize { run: LiveRun, reply: Reply<()> },
     /// Run a job of a query.
     Query {
         job: Arc<QueryJob>,

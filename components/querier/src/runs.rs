@@ -157,10 +157,10 @@ pub async fn read(live: &LiveRun) -> Result<Vec<(u64, SpanBatch)>, Error> {
     load(live, &Vec::from_iter(live.records.clone())).await
 }
 
-/// Makes the summary of a run before a query needs it.
+/// Makes the summary of a run before a query needs it. What fails is left to that query.
 #[boxed]
-pub async fn summarize(live: &LiveRun) -> Result<(), Error> {
-    RunReader::new(live).summary().await.map(drop)
+pub async fn summarize(live: LiveRun) {
+    let _ = RunReader::new(&live).summary().await;
 }
 
 /// The traces of some runs from an ID on, ascending and each once; at most `most`. The memory is that of the list.

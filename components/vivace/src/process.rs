@@ -86,12 +86,7 @@ impl Process {
         listeners: Vec<Listener>,
         seed: u64,
     ) -> Result<Self, BoxError> {
-        let memory = MemoryPlan::new(
-            &config,
-            given.has_block_bytes,
-            settings::memory(&config),
-            shards,
-        );
+        let memory = settings::memory_plan(&config, given.has_block_bytes, shards);
         let host = rustix::system::uname();
         let host = host.nodename().to_string_lossy().into_owned();
         // Its name has been checked with the configuration.

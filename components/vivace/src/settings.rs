@@ -37,6 +37,15 @@ pub fn memory(config: &Config) -> u64 {
     MemoryPlan::process_bytes(config, vivace_shards::cgroup::available_memory())
 }
 
+/// How that is divided. Reads files.
+pub fn memory_plan(config: &Config, has_block_bytes: bool, shards: usize) -> MemoryPlan {
+    let plan = MemoryPlan::new(config, has_block_bytes, memory(config), shards);
+    match vivace_shards::cgroup::has_memory_limit() {
+        true => plan.in_container(),
+        false => plan,
+    }
+}
+
 /// The runtime.
 pub fn runtime(config: &Config, shards: Plan, memory_limit_bytes: u64) -> runtime::Config {
     runtime::Config {
@@ -97,7 +106,7 @@ pub fn block_builder(
             max_trace_live: Duration::ZERO,
             max_block_duration: span(own.consume_cycle_duration),
             max_block_bytes: memory.section.min(own.max_consuming_bytes.max(1)),
-            partitions: 1,
+            partitions,
             upload_timeout: span(live.flush_op_timeout),
         };
     }

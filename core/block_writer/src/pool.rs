@@ -12,6 +12,8 @@ use vivace_pause::Pacer;
 /// Looking up some strings takes as long as writing a span.
 const STRINGS_PER_STEP: u32 = 16;
 
+const TABLES: usize = 16;
+
 /// A text of the pool. 0 is the empty one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Text(pub(crate) u32);
@@ -29,7 +31,8 @@ struct Slot {
 /// Numbers texts in the order in which they are first seen. The hash is seeded per process; no number depends on it.
 pub(crate) struct Pool<'b> {
     texts: Vec<&'b str>,
-    slots: HashTable<Slot>,
+    /// By the top bits of a hash. One table would hold a shard up while it grows.
+    tables: [HashTable<Slot>; TABLES],
     state: RandomState,
     stored: Cell<u64>,
 }
@@ -38,7 +41,7 @@ impl<'b> Pool<'b> {
     pub(crate) fn new() -> Self {
         let mut pool = Self {
             texts: Vec::new(),
-            slots: HashTable::new(),
+            tables: std::array::from_fn(|_| HashTable::new()),
             state: RandomState::default(),
             stored: Cell::new(0),
         };
@@ -51,9 +54,7 @@ impl<'b> Pool<'b> {
         let texts = &self.texts;
         let same = |slot: &Slot| slot.hash == hash as u32 && texts[slot.text as usize] == text;
         // The table takes its places from the upper bits, so that the lower ones tell something new.
-        match self
-            .slots
-            .entry(spread(hash as u32), same, |slot| spread(slot.hash))
+        match self.tables[table_of(hash)].entry(spread(hash as u32), same, |slot| spread(slot.hash))
         {
             Entry::Occupied(slot) => Text(slot.get().text),
             Entry::Vacant(place) => {
@@ -75,9 +76,10 @@ impl<'b> Pool<'b> {
 
     /// The number of a text that is known to be there; that of the empty one otherwise.
     pub(crate) fn find(&self, text: &str) -> Text {
-        let hash = self.state.hash_one(text) as u32;
+        let hash = self.state.hash_one(text);
+        let (table, hash) = (&self.tables[table_of(hash)], hash as u32);
         let same = |slot: &Slot| slot.hash == hash && self.texts[slot.text as usize] == text;
-        let found = self.slots.find(spread(hash), same);
+        let found = table.find(spread(hash), same);
         found.map_or(Text::EMPTY, |slot| Text(slot.text))
     }
 
@@ -97,6 +99,10 @@ impl<'b> Pool<'b> {
     pub(crate) fn text(&self, text: Text) -> &'b str {
         self.texts.get(text.0 as usize).copied().unwrap_or_default()
     }
+}
+
+fn table_of(hash: u64) -> usize {
+    (hash >> 56) as usize % TABLES
 }
 
 /// 64 bits from the 32 that a slot keeps.

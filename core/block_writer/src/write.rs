@@ -31,15 +31,19 @@ pub async fn write_block(
     sink: &mut dyn Sink,
     pause: Pause,
 ) -> Result<Built, WriteError> {
-    let views: Vec<_> = batches.iter().map(SpanBatch::view).collect();
-    let runs: Vec<_> = views
-        .iter()
-        .map(|view| runs_within(view, &options.traces))
-        .collect();
+    let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
+    let (mut views, mut runs) = (
+        Vec::with_capacity(batches.len()),
+        Vec::with_capacity(batches.len()),
+    );
+    for view in batches.iter().map(SpanBatch::view) {
+        runs.push(runs_within(&view, &options.traces));
+        views.push(view);
+        pause.step().await;
+    }
     let traces = runs.iter().map(|runs| runs.len() as u64);
     let (mut file, leaves) = DataFile::new(options, traces.sum(), sink)?;
     let keys = Keys::new(options.format, &leaves.assigned);
-    let mut pause = Pacer::new(pause, SPANS_PER_PAUSE);
     let mut pool = Pool::new();
     let service_name = keys.number(&mut pool);
     let mut sources = Vec::with_capacity(views.len());

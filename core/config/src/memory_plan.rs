@@ -3,11 +3,11 @@
 //! | share | for |
 //! |---|---|
 //! | 1/8 of the process, at least 48 MiB and 4 for each shard, at most half | what the budget does not count: code, stacks, tables, what the allocator keeps |
-//! | the rest | the budget. The shares below are parts of it, and shards that own partitions divide the first five equally |
+//! | the rest | the budget. The shares below are parts of it, and shards that own partitions divide the first four equally |
 //! | 3/8; 40 MiB for each shard at most without `memory.limit` | live batches; older ones are read back from the log |
 //! | 1/8 | the index of live traces; when it is full, ingest is refused. Summaries of runs take up to half as much |
 //! | 1/4 and 1/4 | those two in a replica of `scalable-single-binary` |
-//! | 1/32, or 3/4 of the live batches' share if that gives final blocks | sections that become blocks. Their batches count as live ones |
+//! | 1/32, or 9/32 if that gives final blocks; 9/64 in a replica | sections that become blocks. In a single process their batches count as live ones |
 //! | 1/16 | series of the metrics generator; then new labels share one series |
 //! | 1/8; 1/2 in a sampler | summaries of recent traces, the decision index and the index of the recent store |
 //! | 1/16, and 256 MiB for each shard or 512 MiB at most; or `memory.block_cache` | bloom filters, footers and columns of blocks |
@@ -28,6 +28,8 @@ const LIVE_WITHOUT_LIMIT: u64 = 40 * MIB;
 const SECTION_WITHOUT_LIMIT: u64 = 24 * MIB;
 /// Sections get the larger share if it has at least so many bytes, and take no more than the second number.
 const LARGE_SECTION: (u64, u64) = (384 * MIB, 1024 * MIB);
+/// The most with Kafka, where no later start has to build a section alike.
+const SECTION_OF_KAFKA: u64 = 2048 * MIB;
 /// A partition's equal part of the ingest log holds so many sections that have grown.
 const SECTIONS_IN_LOG: u64 = 4;
 const ANOMALIES_MOST: u64 = 512 * MIB;
@@ -46,6 +48,7 @@ pub struct MemoryPlan {
     /// What the shards may charge together; 0: there is no limit.
     pub budget: u64,
     pub sampler: u64,
+    pub generator: u64,
     pub anomalies: u64,
     /// What is kept of blocks.
     pub block_cache: u64,
@@ -53,6 +56,9 @@ pub struct MemoryPlan {
     planned: u64,
     shards: u64,
     is_replica: bool,
+    is_builder: bool,
+    /// Sections may take the larger share.
+    has_large_sections: bool,
     /// `live_store.max_block_bytes`, and whether an operator has set it.
     max_block_bytes: (u64, bool),
     /// The size of the embedded log. None: blocks are built from Kafka.
@@ -66,7 +72,6 @@ pub struct OwnerMemory {
     pub index: u64,
     /// One section of a partition.
     pub section: u64,
-    pub generator: u64,
     /// The number of shards whose spans it gets.
     pub shards: u64,
 }
@@ -101,6 +106,7 @@ impl MemoryPlan {
             is_configured: config.memory.limit.0 > 0,
             budget,
             sampler: planned / if config.target == "sampler" { 2 } else { 8 },
+            generator: planned / 16,
             anomalies: (planned / 16).min(ANOMALIES_MOST),
             block_cache: match (config.memory.block_cache.0, budget) {
                 (0, 0) => BLOCK_CACHE_PER_SHARD * 2,
@@ -112,9 +118,17 @@ impl MemoryPlan {
             planned,
             shards,
             is_replica: config.is_scalable_single_binary(),
+            is_builder: config.target == "block-builder",
+            has_large_sections: config.memory.limit.0 > 0,
             max_block_bytes: (config.live_store.max_block_bytes, has_block_bytes),
             log_bytes: (config.target == "all").then_some(log_bytes),
         }
+    }
+
+    /// For a process whose control group limits its memory. A block builder has no other use for it than large sections.
+    pub fn in_container(mut self) -> Self {
+        self.has_large_sections |= self.is_builder;
+        self
     }
 
     /// What of the process the budget does not count.
@@ -137,7 +151,6 @@ impl MemoryPlan {
             },
             index,
             section: self.section(part, shards, partitions),
-            generator: part / 16,
             shards,
         }
     }
@@ -154,21 +167,21 @@ impl MemoryPlan {
             0 => u64::MAX,
             _ => (part / 32).max(1),
         };
-        let Some(log_bytes) = self.log_bytes else {
-            return small.min(of_shard);
-        };
-        let grown = match (part / 32 * 9, self.is_configured) {
+        let large = part / if self.is_replica { 64 } else { 32 } * 9;
+        let grown = match (large, self.has_large_sections) {
             (large, _) if large < LARGE_SECTION.0 => small.min(of_shard.saturating_mul(shards)),
             (large, true) => large,
             (large, false) => large.min(of_shard.saturating_mul(shards)),
         };
-        let in_log = log_bytes / u64::from(partitions.max(1)) / SECTIONS_IN_LOG;
+        let in_log = self.log_bytes.map_or(SECTION_OF_KAFKA, |bytes| {
+            (bytes / u64::from(partitions.max(1)) / SECTIONS_IN_LOG).min(LARGE_SECTION.1)
+        });
         let most = if is_given || is_changed {
             configured
         } else {
             u64::MAX
         };
-        (grown.min(in_log).min(LARGE_SECTION.1).min(most)).max(small.min(of_shard))
+        (grown.min(in_log).min(most)).max(small.min(of_shard))
     }
 }
 
@@ -211,6 +224,37 @@ mod tests {
     }
 
     #[test]
+    fn more_shards_do_not_shrink_the_sections_of_kafka() {
+        for (target, limit, mib) in [
+            ("block-builder", 1024, 28),
+            ("block-builder", 4096, 1008),
+            ("block-builder", 65_536, 2048),
+            ("scalable-single-binary", 2048, 56),
+            ("scalable-single-binary", 8192, 1008),
+        ] {
+            let mut config = Config::default();
+            (config.target, config.memory.limit.0) = (target.into(), limit * MIB);
+            for shards in [2, 4, 16] {
+                let plan = MemoryPlan::new(&config, false, limit * MIB, shards);
+                assert_eq!(plan.of_owner(1).section / MIB, mib, "{target} {shards}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_block_builder_fills_its_container_without_being_told() {
+        for (target, on_host, in_container) in [("block-builder", 48, 1008), ("all", 48, 48)] {
+            let config = Config {
+                target: target.into(),
+                ..Config::default()
+            };
+            let plan = MemoryPlan::new(&config, false, 4096 * MIB, 2);
+            let mib = [plan, plan.in_container()].map(|plan| plan.of_owner(1).section / MIB);
+            assert_eq!(mib, [on_host, in_container]);
+        }
+    }
+
+    #[test]
     fn shares_fit_into_the_whole_whatever_the_shards_and_partitions() {
         for limit in [64, 256, 2048, 4096, 65_536] {
             for (shards, partitions) in [(1, 1), (2, 2), (2, 16), (16, 2), (64, 8), (64, 1)] {
@@ -218,8 +262,9 @@ mod tests {
                 let one = plan.of_owner(partitions);
                 assert!(one.section <= one.live / 4 * 3 + 8);
                 let owners = u64::from(partitions).min(shards as u64);
-                let of_owners = (one.live + one.index + one.generator) * owners;
-                let all = plan.block_cache + plan.anomalies + plan.sampler + of_owners;
+                let of_owners = (one.live + one.index) * owners;
+                let all =
+                    plan.block_cache + plan.anomalies + plan.sampler + plan.generator + of_owners;
                 assert!(all <= plan.budget / 8 * 7, "{limit}: {plan:?}");
                 assert!(one.live * owners > plan.budget / 3);
                 assert_eq!(plan.budget + plan.set_aside(), limit * MIB);

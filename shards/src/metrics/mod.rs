@@ -12,12 +12,14 @@ mod busy;
 pub mod computed;
 mod cpu;
 mod local;
+mod partition;
 mod process;
 
 pub use bounded::{BoundedLabel, OVERFLOW};
 pub use busy::Busy;
 pub use cpu::CpuCollector;
 pub use local::{LocalHistogram, Unit, local_histogram, quantiles};
+pub use partition::PartitionBusy;
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};

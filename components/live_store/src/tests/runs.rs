@@ -110,7 +110,7 @@ fn run_steps(config: Config, steps: Vec<Step>) -> LocalBoxFuture<'static, ()> {
                     released = end.min(released + number);
                     store.forget_before(0, released).await;
                 }
-                7 => store.summarize_new().await,
+                7 => store.summarize_new(&vivace_querier::runs::summarize).await,
                 _ => {
                     let offsets = released + trace..end.saturating_sub(number % 3);
                     let own = stored.iter().filter(|one| offsets.contains(&one.0));
@@ -181,7 +181,7 @@ fn a_replica_summarizes_runs_before_they_leave_memory() {
         let (store, log) = &both;
         for trace in 0..100 {
             append(&both, "a", &[(trace, 1, 100_000)]);
-            store.summarize_new().await;
+            store.summarize_new(&vivace_querier::runs::summarize).await;
         }
         let taken = snapshot(store, "a", ALL, &NothingStored).await.unwrap();
         let found = runs::gather(&taken.runs, &[trace_id(3)]).await.unwrap();
@@ -198,7 +198,7 @@ fn a_record_that_is_damaged_or_deleted_fails_the_query() {
             append(&both, "a", &[(trace, 1, 0)]);
         }
         let taken = snapshot(store, "a", ALL, &NothingStored).await.unwrap();
-        runs::summarize(&taken.runs[0]).await.unwrap();
+        runs::summarize(taken.runs[0].clone()).await;
         let error = async |trace| match runs::gather(&taken.runs, &[trace_id(trace)]).await {
             Err(QuerierError::Live(error)) => error,
             other => panic!("{other:?}"),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use vivace_protocol::record::{self, Header};
 use vivace_shards::BoxError;
+use vivace_shards::metrics::PartitionBusy;
 use vivace_shards::time::Instant;
 
 use super::backoff::RetryTimer;
@@ -17,6 +18,7 @@ use crate::limits::{ARRIVALS_AHEAD_MS, ARRIVALS_LATE_MS, FIRST_STEP_BACK, STALL_
 /// A partition that is read.
 pub struct Input<R> {
     pub partition: u32,
+    pub busy: PartitionBusy,
     reader: R,
     /// The reader has to be opened again, at `expected`.
     must_reopen: bool,
@@ -123,6 +125,11 @@ impl<R: InputReader> Input<R> {
         });
         let mut input = Self {
             partition,
+            busy: match log.sampled(partition) {
+                // It shares the sampler's shard.
+                Some(number) => PartitionBusy::new("sample", number),
+                None => PartitionBusy::new("generate", partition),
+            },
             reader: log.read(partition, from)?,
             must_reopen: false,
             backoff: RetryTimer::default(),

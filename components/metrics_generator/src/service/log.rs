@@ -32,6 +32,11 @@ pub trait InputLog: 'static {
         Some(partition.to_string())
     }
 
+    /// Its number in the adaptive log, if a partition is of that one.
+    fn sampled(&self, _partition: u32) -> Option<u32> {
+        None
+    }
+
     /// Called before reading begins and before each collection. Acquires the partitions that other processes have released. False: another
     /// one has taken over a partition of this shard, which no longer has it, and what was counted since the last collection is void.
     fn claim(&self) -> impl Future<Output = Result<bool, BoxError>> {

@@ -70,7 +70,7 @@ impl SharedGeneratorState {
     }
 }
 
-/// Reads and counts the partitions of a shard, until the future is dropped. `most_bytes`: memory for all series of this shard.
+/// Reads and counts the partitions of a shard, until the future is dropped. `most_bytes`: memory for the series of all shards.
 pub async fn read<L: InputLog>(
     shared: &SharedGeneratorState,
     shard: usize,

@@ -1,8 +1,8 @@
 //! What the shards share to match consumers with producers in other partitions: how far each one is, and the caches of tenants.
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::{Acquire, Release};
+use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use vivace_shards::time::Instant;
@@ -14,6 +14,8 @@ pub struct Peers {
     /// By shard; see [`Watermark`].
     read_ms: Box<[AtomicI64]>,
     resolved_ms: Box<[AtomicI64]>,
+    /// By shard: the memory of its series.
+    bytes: Box<[AtomicU64]>,
     caches: Mutex<HashMap<String, Weak<MessageCache>>>,
 }
 
@@ -23,6 +25,7 @@ impl Peers {
         Self {
             read_ms: clocks(),
             resolved_ms: clocks(),
+            bytes: (0..shards).map(|_| AtomicU64::new(0)).collect(),
             caches: Mutex::default(),
         }
     }
@@ -74,6 +77,12 @@ impl Pace {
         self.peers.resolved_ms[self.shard].store(resolved_ms, Release);
     }
 
+    /// Tells what the series of this shard take, and returns the sum of all shards.
+    pub fn publish_bytes(&self, bytes: u64) -> u64 {
+        self.peers.bytes[self.shard].store(bytes, Release);
+        self.peers.bytes.iter().map(|one| one.load(Acquire)).sum()
+    }
+
     /// How far all shards are, for one that is at `own_ms`. It does not wait for ever for one that is stuck: then
     /// `read_ms` is no limit.
     pub fn watermark(&mut self, own_ms: i64) -> Watermark {
@@ -95,6 +104,12 @@ impl Pace {
             _ => self.waiting = Some((resolved_ms, Instant::now())),
         }
         watermark
+    }
+}
+
+impl Drop for Pace {
+    fn drop(&mut self) {
+        self.publish_bytes(0);
     }
 }
 

@@ -114,7 +114,8 @@ impl<L: InputLog> Running<L> {
             return WAIT_PAUSE;
         }
         if let Some(record) = self.inputs[index].next.take() {
-            self.count(index, record).await;
+            let busy = self.inputs[index].busy.clone();
+            busy.polls(self.count(index, record)).await;
         }
         breathe().await;
         Duration::ZERO
@@ -222,7 +223,7 @@ impl<L: InputLog> Running<L> {
         tenant.count(&batch, arrived_ms).await;
     }
 
-    /// Hands over what was counted. `most_bytes`: memory that all series of this shard may take.
+    /// Hands over what was counted. `most_bytes`: memory that the series of all shards may take.
     pub async fn take(&mut self, now_ms: i64, orders: &Orders, most_bytes: u64) -> Counted {
         // All tenants are at the same time, which is the one that positions tell.
         // After a clock was put back it has to get there first: until then calls wait by the arrival of others.
@@ -250,7 +251,8 @@ impl<L: InputLog> Running<L> {
         let bytes = self.tenants.heap_bytes();
         self.charge = None;
         self.charge = Some(memory::charge(bytes, Kind::LiveData));
-        self.tenants.set_full(bytes > most_bytes);
+        self.tenants
+            .set_full(self.pace.publish_bytes(bytes) > most_bytes);
         counted
     }
 

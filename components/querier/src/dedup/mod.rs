@@ -37,7 +37,7 @@ pub use self::stored::{NothingStored, StoredSpans};
 const ID_TABLES: usize = 256;
 
 /// Spans of a partition that are remembered beyond those that are live: at least, and (once there were twice as many) at most. Each takes
-/// 10 to 20 bytes.
+/// 10 to 15 bytes.
 pub const REMEMBERED_SPANS: (usize, usize) = (1 << 14, 1 << 18);
 
 /// Spans that are looked at between two breaths, to find those that came twice.

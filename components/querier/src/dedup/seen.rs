@@ -9,6 +9,9 @@ use vivace_model::View;
 use super::SPANS_PER_BREATH;
 use super::ids::Ids;
 
+/// Hashes whose places fit into the first cache of a CPU.
+const TOUCHED_AT_ONCE: usize = 64;
+
 /// Hashes of spans that were looked at one after the other.
 #[derive(Default)]
 struct Generation {
@@ -41,6 +44,8 @@ pub struct SeenSpans {
     copies_from: u64,
     /// Everything below is in blocks.
     released: u64,
+    /// Scratch space, for the rows that are being looked at.
+    hashes: Vec<u64>,
 }
 
 /// What may be looked at in one go.
@@ -90,22 +95,31 @@ impl SeenSpans {
             std::cmp::Ordering::Greater => 0,
         };
         let end = view.span_count().min(first + SPANS_PER_BREATH);
-        let mut copies = Vec::new();
+        let mut hashes = std::mem::take(&mut self.hashes);
+        hashes.clear();
         for run in run_of(view, first)..view.trace_count() {
             let (trace, rows) = view.trace_run(run);
             if rows.start >= end {
                 break;
             }
             let trace = hasher.hash_one((piece.tenant, trace.0));
-            for row in rows.start.max(first)..rows.end.min(end) {
-                let hash = hasher.hash_one((view.identity(row), trace));
+            let rows = rows.start.max(first)..rows.end.min(end);
+            hashes.extend(rows.map(|row| hasher.hash_one((view.identity(row), trace))));
+        }
+        let (mut copies, mut row) = (Vec::new(), first as u32);
+        for hashes in hashes.chunks(TOUCHED_AT_ONCE) {
+            self.newer.ids.touch(hashes);
+            self.older.ids.touch(hashes);
+            for &hash in hashes {
                 // What comes again is remembered anew.
                 let is_new = self.newer.ids.insert(hash) && !self.older.ids.contains(hash);
-                if !is_new || piece.in_blocks.binary_search(&(row as u32)).is_ok() {
-                    copies.push(row as u32);
+                if !is_new || piece.in_blocks.binary_search(&row).is_ok() {
+                    copies.push(row);
                 }
+                row += 1;
             }
         }
+        self.hashes = hashes;
         self.newer.last = self.newer.last.max(offset);
         if !copies.is_empty() {
             self.copied += copies.len();

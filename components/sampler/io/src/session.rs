@@ -14,6 +14,7 @@ use vivace_sampler::{
     ActiveSet, AdaptiveRecord, DueRecords, Joiner, PartitionMetrics, Sampler, Step, StepPosition,
 };
 use vivace_shards::memory::{self, Charge, Kind};
+use vivace_shards::metrics::PartitionBusy;
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe};
@@ -177,6 +178,7 @@ impl<'s, L: Logs> Session<'s, L> {
     /// restored anew.
     pub async fn run(self, last: Step, stop: &Signal) -> Result<(), BoxError> {
         let partition = self.partition;
+        let _busy = PartitionBusy::new("sample", partition.recent.partition).follow_shard();
         let outcome = match select(pin!(self.work(last, stop)), pin!(partition.upkeep())).await {
             Either::Left((outcome, _)) => outcome,
         };

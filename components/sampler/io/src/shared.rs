@@ -141,7 +141,11 @@ impl SamplingState {
     /// The shard that samples a partition of this process.
     pub(crate) fn shard_of(&self, partition: u32) -> usize {
         let nth = match self.topics {
-            Some(_) => partition / self.config.adaptive_traces.replicas.max(1),
+            Some(_) => {
+                // In a replica, the first two shards have the live store and the metrics generator.
+                let first = 2 * u32::from(self.config.is_scalable_single_binary());
+                first + partition / self.config.adaptive_traces.replicas.max(1)
+            }
             // Beside the first shard, which has the scheduler, and the last ones, which own the ingest log.
             None if self.senders.len() > 2 => partition + 1,
             None => partition,

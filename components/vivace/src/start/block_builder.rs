@@ -5,20 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
-use vivace_block_builder::ShardBlockWriter;
 use vivace_block_builder::partition::{
     Builder, PartitionBuilderDeps, build_with_lease, require_conditional_writes,
 };
+use vivace_block_builder::{BuildShards, ShardBlockWriter};
 use vivace_follower::HealthReporter;
 use vivace_live_store_io::{BlockDeps, remove_copies};
 use vivace_querier::Querier;
+use vivace_ring::Placement;
 use vivace_shards::time::timeout;
-use vivace_shards::{BoxError, Class, rand, shard_count, shutdown, spawn};
+use vivace_shards::{BoxError, Class, Task, rand, shard_count, shutdown, spawn};
 use vivace_storage::Storage;
 
+use super::live_store::take_inbox;
 use super::{RunningModule, Shard, Store};
-use crate::cluster::Cluster;
 use crate::modules::{Module, State};
+use crate::process::Process;
 use crate::{settings, version};
 
 const MODULE: Module = Module::BlockBuilder;
@@ -57,28 +59,40 @@ pub fn embedded(shard: &Shard, store: &Store, partitions: u32) -> Result<BlockDe
 /// Begins to make blocks of the shard's share of `all` assigned partitions. Kafka is waited for.
 pub async fn start_microservice(
     shard: &Shard,
-    store: &Store,
-    cluster: &Cluster,
+    process: &Process,
     all: Vec<u32>,
     querier: Querier,
 ) -> Result<RunningModule, BoxError> {
     shard.set(MODULE, State::Starting);
-    cluster.topic(&shard.health(MODULE)).await?;
+    process.cluster()?.topic(&shard.health(MODULE)).await?;
     if shard.id == 0 {
         // Earlier releases kept copies of partitions there.
         remove_copies(shard.config.block_builder.wal.path.clone().into(), None).await?;
     }
-    let lowest = all.iter().copied().min().unwrap_or(0);
-    let deps = deps(shard, store, cluster, querier, lowest)?;
-    let own: Vec<u32> = all
-        .into_iter()
-        .skip(shard.id)
-        .step_by(shard_count())
-        .collect();
+    let placement = Placement::new(all.len() as u32, shard_count());
+    let own = Vec::from_iter(
+        placement
+            .owned_by(shard.id)
+            .filter_map(|nth| all.get(nth as usize).copied()),
+    );
+    let assigned = all.clone();
+    let builders = move |partition: u32| {
+        let nth = assigned
+            .iter()
+            .position(|one| *one == partition)
+            .unwrap_or(0) as u32;
+        // The owner does not consume while its blocks are built.
+        let mut shards = vec![placement.owner(nth)];
+        shards.extend(placement.builders(nth));
+        shards.dedup();
+        shards
+    };
+    let (deps, serving) = deps(shard, process, &process.store, querier, &all, builders)?;
     let builder = Builder::start(deps, &own, shard.id == 0);
     shard.set(MODULE, State::Running);
     Ok(RunningModule::new(MODULE, async move {
         builder.stop().await;
+        drop(serving);
         Ok(())
     }))
 }
@@ -93,17 +107,21 @@ pub async fn check_store(shard: &Shard, store: &Store) -> Result<(), BoxError> {
     Ok(())
 }
 
-/// The builder of a replica. It runs while the process has the lease, on the last shard: the first one has the live store.
+/// The builder of a replica. It runs while the process has the lease, on the last shard, and builds on all but the first, which has the live store.
 pub fn start_in_replica(
     shard: &Shard,
+    process: &Process,
     store: &Store,
-    cluster: &Cluster,
     querier: Querier,
 ) -> Result<RunningModule, BoxError> {
+    let (partition, last) = (
+        process.cluster()?.live_store_partition()?,
+        shard_count() - 1,
+    );
+    let builders = move |_: u32| Vec::from_iter((last.min(1)..=last).rev());
+    let (deps, serving) = deps(shard, process, store, querier, &[partition], builders)?;
     let mut building = None;
-    if shard.id + 1 == shard_count() {
-        let partition = cluster.live_store_partition()?;
-        let deps = deps(shard, store, cluster, querier, partition)?;
+    if shard.id == last {
         building = Some(spawn(Class::Background, async move {
             // The lease is released at the signal, while the process still serves.
             let outcome = build_with_lease(deps, partition, shutdown::signal()).await;
@@ -115,31 +133,46 @@ pub fn start_in_replica(
         if let Some(building) = building {
             building.await?;
         }
+        drop(serving);
         Ok(())
     }))
 }
 
+/// `builders`: the shards that build each of `partitions`. The task builds on this one.
 fn deps(
     shard: &Shard,
+    process: &Process,
     store: &Store,
-    cluster: &Cluster,
     querier: Querier,
-    lowest_partition: u32,
-) -> Result<PartitionBuilderDeps, BoxError> {
-    let (storage, health) = (store.storage()?, shard.health(MODULE));
-    Ok(PartitionBuilderDeps {
+    partitions: &[u32],
+    builders: impl Fn(u32) -> Vec<usize> + 'static,
+) -> Result<(PartitionBuilderDeps, Task<()>), BoxError> {
+    let (cluster, storage) = (process.cluster()?, store.storage()?);
+    let count = partitions.len().max(1);
+    let writer = Rc::new(writer(
+        shard,
+        storage.clone(),
+        shard.health(MODULE),
+        count as u32,
+    ));
+    let builds = &process.live_store.builds;
+    let builds = (builds, take_inbox(shard, builds)?);
+    let (shards, serving) = BuildShards::start(&writer, builds, count, builders);
+    let deps = PartitionBuilderDeps {
         kafka: cluster.kafka()?.clone(),
-        writer: writer(shard, storage.clone(), health.clone(), shard_count() as u32),
+        writer,
+        shards,
         querier,
         blocklist: Arc::clone(&store.blocklist),
         poller: store.poller(&storage),
         storage,
         redactions: Arc::clone(&store.redactions),
-        health,
+        health: shard.health(MODULE),
         skips: Arc::clone(&cluster.skips),
         identity: identity(shard),
-        lowest_partition,
-    })
+        lowest_partition: partitions.iter().copied().min().unwrap_or(0),
+    };
+    Ok((deps, serving))
 }
 
 /// Tells this process from one with the same name, also on the same host.

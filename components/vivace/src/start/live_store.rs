@@ -29,7 +29,7 @@ pub struct LiveStoreState {
     truncated: Arc<TruncatedTraces>,
     /// The mailboxes of the shards. In a querier they carry jobs only.
     pub inboxes: Arc<Inboxes>,
-    builds: Inboxes<BuildRequest>,
+    pub builds: Inboxes<BuildRequest>,
 }
 
 impl LiveStoreState {
@@ -109,7 +109,7 @@ pub async fn start_microservice(
         health: shard.health(MODULE),
         catch_up: shard.health(MODULE),
     };
-    let inbox = take_inbox(shard, &state.inboxes)?;
+    let inbox = (&*state.inboxes, take_inbox(shard, &state.inboxes)?);
     let store = Replicated::start(deps(shard, state, querier, 1), replica, inbox).await?;
     shard.set(LOG, State::Running);
     shard.set(MODULE, State::Running);

@@ -29,7 +29,7 @@ pub fn context(
         shared: Arc::clone(shared),
         limits: Rc::clone(&shard.limits),
         policies: policies.clone(),
-        memory_bytes: shard.memory.of_owner(shard_count() as u32).generator,
+        memory_bytes: shard.memory.generator,
         all_started: shard.all_started(),
     };
     if !context.check_enabled() {
@@ -46,11 +46,9 @@ pub fn start(
     log: &LocalLog,
     samplers: ShardSamplers,
 ) -> Result<RunningModule, BoxError> {
-    let Some(mut context) = context else {
+    let Some(context) = context else {
         return Ok(RunningModule::holding(MODULE, ()));
     };
-    // Only the owners of the two logs' partitions count spans.
-    context.memory_bytes = shard.memory.of_owner(2 * log.handle.partitions()).generator;
     let own = samplers.clone();
     let log = EmbeddedLog::new(
         log.handle.clone(),
@@ -89,8 +87,9 @@ pub async fn start_in_replica(
         return Ok(RunningModule::holding(MODULE, ()));
     };
     let sampled: Box<dyn Fn() -> Vec<u32>> = Box::new(move || samplers.partitions());
-    // The first shard has the live store.
-    let own = Some(cluster.live_store_partition()?).filter(|_| shard.id + 1 == shard_count());
+    // The first shard has the live store, and the last ones build blocks.
+    let is_own = shard.id == 1.min(shard_count() - 1);
+    let own = Some(cluster.live_store_partition()?).filter(|_| is_own);
     let generator = RunningGenerator::in_replica(
         context,
         (open(shard, adaptive).await?, sampled),

@@ -126,11 +126,13 @@ pub fn resources(
     destination: SpanDestination,
     querier: &Querier,
 ) -> SamplerResources {
+    let own = &shard.config.adaptive_traces;
+    let partitions = own.partitions.div_ceil(own.replicas.max(1));
     SamplerResources {
         shared: Arc::clone(sampling),
         destination,
         limits: Rc::clone(&shard.limits),
-        store: settings::live_store(&shard.config, shard.memory.of_owner(shard_count() as u32)),
+        store: settings::live_store(&shard.config, shard.memory.of_owner(partitions)),
         live_store: Arc::clone(&live_store.shared),
         querier: querier.clone(),
         memory_bytes: shard.memory.sampler,

@@ -182,14 +182,13 @@ impl Sequence<'_> {
     }
 
     async fn block_builder(&mut self) -> Result<(), BoxError> {
-        let (store, shard, cluster) = (&self.process.store, self.shard, self.process.cluster()?);
+        let (process, shard) = (self.process, self.shard);
         let partitions = assigned_partitions(&shard.config.block_builder, &shard.host)?;
         self.start_base().await?;
         let querier = self.start_store().await?;
-        self.add(
-            block_builder::start_microservice(shard, store, cluster, partitions, querier).await?,
-        );
+        // The first shard clears the folder that all build in.
         self.wait_for_all_shards().await;
+        self.add(block_builder::start_microservice(shard, process, partitions, querier).await?);
         Ok(())
     }
 

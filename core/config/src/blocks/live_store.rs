@@ -62,7 +62,7 @@ block! {
         /// Age at which a block is due to be cut in monolithic mode.
         max_block_duration: Duration = secs(30);
         /// Bytes of ingested data at which a block is cut, also by block builders. The memory limit may lower it. If it is
-        /// not set, a single process cuts larger blocks where it has the shards or the memory for them.
+        /// not set, a process cuts larger blocks where it has the shards or the memory for them.
         max_block_bytes: u64 = 52_428_800;
         /// The live store becomes ready once its consumer lag is below this. 0 means it does not wait.
         #[effect(unused(why::OWN_LOG).monolithic())]

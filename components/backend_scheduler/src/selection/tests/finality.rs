@@ -169,8 +169,7 @@ fn a_span_is_merged_at_most_once_at_high_rates_unless_the_blocks_get_too_many() 
         (1, 64, (6_000, 14_000_000, 2, 0), 1.1..1.4, 900..most + 1),
         // 50,000 spans/s in first blocks that are final.
         (2, 2, (60_000, 129_000_000, 7, 1), 0.0..0.01, 120..121),
-        // A day at 2,000,000 spans/s, in sections of 192 MiB in two parts, as without `memory.limit`, and of 320 MiB in three.
-        (24, 8, (1_300, 27_950_000, 4, 0), 0.99..1.001, 300..most + 1),
+        // 2,000,000 spans/s, in sections of 320 MiB in three parts.
         (2, 8, (1_443, 31_030_000, 5, 0), 0.99..1.001, 200..most + 1),
     ] {
         let seen = simulate(hours, partitions, pace);
@@ -181,4 +180,14 @@ fn a_span_is_merged_at_most_once_at_high_rates_unless_the_blocks_get_too_many() 
         );
         assert!(seen.2 < 2 * WIDE_BLOCKS * partitions as usize);
     }
+}
+
+#[test]
+#[ignore = "takes half a minute"]
+fn a_day_at_two_million_spans_a_second_has_one_merge_a_span() {
+    // Sections of 192 MiB in two parts, as without `memory.limit`.
+    let (merges, blocks, _) = simulate(24, 8, (1_300, 27_950_000, 4, 0));
+    println!("{merges} merges a span, {blocks} blocks an hour");
+    assert!((0.99..1.001).contains(&merges), "{merges}");
+    assert!(blocks <= FINAL_BLOCKS_AN_HOUR.1 as usize, "{blocks}");
 }

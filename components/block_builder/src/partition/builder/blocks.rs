@@ -1,11 +1,11 @@
 //! From a section to one block for each tenant: deduplicated, redacted, built and uploaded, but without metas.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::limits::BLOCKS_AT_ONCE;
-use crate::{MetaBy, NewBlock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use uuid::Uuid;
 use vivace_block::commit_names::Position;
 use vivace_block::{BlockMeta, LogIds, Origin, id};
 use vivace_follower::{Retrier, TopicPartition};
@@ -13,12 +13,17 @@ use vivace_model::SpanBatch;
 use vivace_querier::dedup::Deduplicator;
 use vivace_querier::dedup::{NothingStored, StoredSpans};
 use vivace_redaction::tombstones;
-use vivace_shards::{BoxError, breathe, rand};
+use vivace_shards::{BoxError, breathe, memory, rand, shard_id};
 
 use super::Shard;
 use super::metrics::Metrics;
 use super::section::BufferedSection;
+use crate::limits::{BLOCKS_AT_ONCE, MEMORY_PATIENCE};
 use crate::partition::read_failures::{READ_TIMEOUT, ReadFailures};
+use crate::request::{build_in_ranges, build_on};
+use crate::retry::EarlierBlocks;
+use crate::writer::bytes_of;
+use crate::{Error, MetaBy, NewBlock, ranges};
 
 /// [`READ_TIMEOUT`] where whole records may be in blocks.
 const OVERLAP_READ_TIMEOUT: Duration = Duration::from_secs(600);
@@ -87,8 +92,7 @@ impl<'s> Blocks<'s> {
             Retrier::new(self.partition).retry(operation, apply).await;
         }
         let _building = self.shard.building.hold().await;
-        section.uncharge();
-        let _charge = deps.writer.memory(section.bytes).await;
+        let (age, covered) = (section.age(), section.covered());
         let mut tenants = Vec::new();
         for (tenant, batches) in std::mem::take(&mut section.batches) {
             let before = spans(&batches);
@@ -113,10 +117,30 @@ impl<'s> Blocks<'s> {
             partition: self.partition,
             first_offset: section.from,
         };
-        let blocks = stream::iter(tenants)
-            .map(|(tenant, batches)| self.block(tenant, batches, origin, is_planned));
-        let blocks: Vec<_> = blocks
-            .buffer_unordered(BLOCKS_AT_ONCE)
+        tenants.sort_by_cached_key(|(_, batches)| Reverse(bytes_of(batches)));
+        let (mut builders, mut blocks) = (deps.shards.of(self.partition), Vec::new());
+        for (tenant, batches) in tenants {
+            let meta_by = MetaBy::Caller;
+            let new = NewBlock {
+                lifetime: deps
+                    .writer
+                    .lifetime(&tenant, &batches, covered, meta_by)
+                    .await,
+                tenant: tenant.into(),
+                parts: 0,
+                is_last: true,
+                traces: None,
+                id: random_id(),
+                origin,
+                meta_by,
+            };
+            let bytes = bytes_of(&batches);
+            let shards = builders.choose(bytes, ranges::wanted(new.lifetime, bytes, age));
+            blocks.push(self.block((new, batches), shards, is_planned));
+        }
+        let _memory = memory::reserve(builders.working_bytes(), MEMORY_PATIENCE).await;
+        let blocks: Vec<_> = stream::iter(blocks)
+            .buffer_unordered(BLOCKS_AT_ONCE * builders.count())
             .try_collect()
             .await?;
         Ok(blocks.into_iter().flatten().collect())
@@ -129,12 +153,11 @@ impl<'s> Blocks<'s> {
 
     async fn block(
         &self,
-        tenant: String,
-        batches: Vec<SpanBatch>,
-        origin: Origin,
+        (mut new, batches): (NewBlock, Vec<SpanBatch>),
+        shards: Vec<usize>,
         is_planned: bool,
     ) -> Result<Vec<BlockMeta>, BoxError> {
-        let deps = &self.shard.deps;
+        let (deps, tenant, origin) = (&self.shard.deps, new.tenant.clone(), new.origin);
         if is_planned {
             let (partition, first) = (u64::from(origin.partition), origin.first_offset);
             let earlier = id::deterministic(&tenant, partition, first, origin.log);
@@ -149,22 +172,27 @@ impl<'s> Blocks<'s> {
         if batches.is_empty() {
             return Ok(Vec::new());
         }
-        // An id has one writer, so no upload can overwrite another.
-        let mut random = [0; 16];
-        rand::fill(&mut random);
-        let new = NewBlock {
-            tenant: (*tenant).into(),
-            lifetime: (deps.writer)
-                .lifetime(&tenant, &batches, std::time::Duration::ZERO, MetaBy::Caller)
-                .await,
-            parts: 0,
-            is_last: true,
-            traces: None,
-            id: uuid::Builder::from_random_bytes(random).into_uuid(),
-            origin,
-            meta_by: MetaBy::Caller,
+        let peers = &deps.shards.peers;
+        let mut written = None;
+        if shards.len() > 1 {
+            match build_in_ranges(peers, &shards, &deps.storage, (&new, &batches)).await {
+                Err(Error::TraceTooLarge(_)) => {
+                    let earlier = EarlierBlocks {
+                        storage: &deps.storage,
+                        blocklist: &deps.blocklist,
+                    };
+                    earlier.delete_unfinished(&tenant, new.id, 0).await?;
+                    deps.storage.delete_block(&tenant, new.id).await?;
+                    new.id = random_id();
+                }
+                built => written = Some(built?),
+            }
+        }
+        let shard = shards.first().copied().unwrap_or_else(shard_id);
+        let written = match written {
+            Some(written) => written,
+            None => build_on(peers, shard, new, batches).await?,
         };
-        let written = deps.writer.write(new, batches).await?;
         self.count_duplicates(&tenant, written.duplicates);
         Ok(written.metas)
     }
@@ -238,6 +266,13 @@ impl<'s> Blocks<'s> {
             .with_label_values(&[tenant])
             .inc_by(spans);
     }
+}
+
+/// An id has one writer, so no upload can overwrite another.
+fn random_id() -> Uuid {
+    let mut random = [0; 16];
+    rand::fill(&mut random);
+    uuid::Builder::from_random_bytes(random).into_uuid()
 }
 
 fn spans(batches: &[(u64, SpanBatch)]) -> u64 {

@@ -1,7 +1,9 @@
 //! The metrics that Tempo's block builders have (observability.md §2.3).
 
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
-use vivace_shards::metrics::{DURATION_BUCKETS, counter_vec, gauge_vec, histogram, histogram_vec};
+use vivace_shards::metrics::{
+    DURATION_BUCKETS, PartitionBusy, counter_vec, gauge_vec, histogram, histogram_vec,
+};
 
 /// 64 KiB to 4 GiB.
 const SIZE_BUCKETS: &[f64] = &[
@@ -26,6 +28,7 @@ pub struct Metrics {
     pub flushed: IntCounterVec,
     pub deduped: IntCounterVec,
     pub conflicts: IntCounter,
+    pub busy: PartitionBusy,
     /// Under the names that a single process has for its own log, unless a live store of the process sets those.
     pub consumed: IntGauge,
     pub committed: IntGauge,
@@ -42,7 +45,10 @@ impl Drop for Metrics {
 
 impl Metrics {
     pub fn new(partition: u32, is_beside_live_store: bool) -> Self {
-        let partition = partition.to_string();
+        let (busy, partition) = (
+            PartitionBusy::new("build", partition),
+            partition.to_string(),
+        );
         let counter =
             |name, help| counter_vec(name, help, &["partition"]).with_label_values(&[&partition]);
         let seconds = |name, help| {
@@ -120,6 +126,7 @@ impl Metrics {
                 "vivace_block_builder_conflicts_total",
                 "Times that another block builder was found consuming the same partition.",
             ),
+            busy,
             owned,
             partition: partition.clone(),
         }

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::ShardBlockWriter;
+use crate::{BuildShards, ShardBlockWriter};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_follower::{HealthReporter, Retrier};
@@ -41,7 +41,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct PartitionBuilderDeps {
     pub kafka: Kafka,
     pub storage: Storage,
-    pub writer: ShardBlockWriter,
+    pub writer: Rc<ShardBlockWriter>,
+    pub shards: BuildShards,
     /// Finds the spans that blocks of `blocklist` have.
     pub querier: Querier,
     pub blocklist: Arc<Blocklist>,

@@ -125,7 +125,7 @@ impl<'s> Session<'s> {
         loop {
             let from = self.reached.position.offset;
             self.metrics.committed.set(from.cast_signed());
-            let mut section = BufferedSection::new(self.shard, self.partition.number, from);
+            let mut section = BufferedSection::new(self.shard, self.partition.number, from).await;
             let ended = self.fill(&mut section).await;
             let is_whole = self.planned.is_none_or(|end| section.to == end);
             // After a divergence too: Kafka may have lost these spans, and here they still are.
@@ -133,7 +133,8 @@ impl<'s> Session<'s> {
                 && !section.is_empty()
                 && is_whole
             {
-                if !self.commit(section).await? {
+                let metrics = self.metrics;
+                if !metrics.busy.during(self.commit(section)).await? {
                     return Ok(End::Reopen);
                 }
                 backoff.reset();
@@ -147,13 +148,15 @@ impl<'s> Session<'s> {
     /// Consumes until the section is to be cut, or the session is over.
     async fn fill(&mut self, section: &mut BufferedSection<'s>) -> Result<Option<End>, BoxError> {
         loop {
-            if self.take_fetched(section).await? {
+            let metrics = self.metrics;
+            if metrics.busy.polls(self.take_fetched(section)).await? {
                 return Ok(None);
             }
             let began = Instant::now();
             if began >= self.renew_at && !self.renew().await {
                 // Another builder has these records.
-                *section = BufferedSection::new(self.shard, self.partition.number, section.from);
+                *section =
+                    BufferedSection::new(self.shard, self.partition.number, section.from).await;
                 return Ok(Some(End::Reopen));
             }
             let due = section.due().filter(|_| self.planned.is_none());

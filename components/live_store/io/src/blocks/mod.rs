@@ -7,15 +7,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_block_builder::partition::ReadFailures;
-use vivace_block_builder::{BlockBuilder, BlockBuilderDeps, BuildRequest, ShardBlockWriter};
+use vivace_block_builder::{
+    BlockBuilder, BlockBuilderDeps, BuildRequest, BuildShards, ShardBlockWriter,
+};
 use vivace_live_store::Store;
 use vivace_messages::Inboxes;
 use vivace_querier::dedup::StoredSpans;
-use vivace_querier::job_shards;
 use vivace_redaction::Redactions;
 use vivace_shards::mailbox::Receiver;
 use vivace_shards::memory::{self, Pressure};
-use vivace_shards::{BoxError, Class, Task, shard_count, spawn};
+use vivace_shards::{BoxError, Task};
 use vivace_storage::{Blocklist, Storage};
 
 use self::border::Border;
@@ -35,19 +36,16 @@ pub struct BlockDeps {
 /// The task builds blocks for the owners of partitions.
 pub fn builder(
     target: BlockDeps,
-    (shards, requests): (&Inboxes<BuildRequest>, Receiver<BuildRequest>),
+    builds: (&Inboxes<BuildRequest>, Receiver<BuildRequest>),
     log: &LocalLog,
     store: &Store,
     stored: &StoredSpans,
 ) -> Result<(BlockBuilder, Task<()>), BoxError> {
     let border = Border(log.clone());
     let (live, placement, writer) = (store.clone(), log.placement(), Rc::new(target.writer));
-    let most_builders = job_shards(shard_count()).div_ceil(log.handle.partitions().max(1) as usize);
-    let (own, for_others) = (Rc::clone(&writer), Rc::clone(&writer));
-    let serving = spawn(Class::Background, async move {
-        while let Some(request) = requests.recv().await {
-            request.start(&for_others);
-        }
+    let partitions = log.handle.partitions() as usize;
+    let (shards, serving) = BuildShards::start(&writer, builds, partitions, move |one| {
+        placement.builders(one)
     });
     let deps = BlockBuilderDeps {
         source: Rc::new(LogSections::new(
@@ -60,12 +58,7 @@ pub fn builder(
         )),
         storage: target.storage,
         blocklist: Arc::clone(&target.blocklist),
-        shards: shards.peers(move |request| request.start(&own)),
-        builders: Box::new(move |partition| {
-            let mut shards = placement.builders(partition);
-            shards.truncate(most_builders);
-            shards
-        }),
+        shards,
         crowded: Box::new(move || memory::pressure() != Pressure::Normal || live.is_crowded()),
     };
     let blocks = BlockBuilder::new(writer, deps);

@@ -6,6 +6,7 @@ use vivace_block_builder::BuildRequest;
 use vivace_messages::{Inboxes, Message};
 use vivace_querier::dedup::StoredSpans;
 use vivace_shards::mailbox::Receiver;
+use vivace_shards::metrics::PartitionBusy;
 use vivace_shards::{BoxError, Class, Task, spawn};
 
 use super::lag::Lag;
@@ -17,7 +18,7 @@ use crate::log::follow_retention;
 /// Serves a shard's partitions of the embedded log until it is dropped.
 pub struct Embedded {
     owner: Owner,
-    _tasks: [Task<()>; 5],
+    _tasks: Vec<Task<()>>,
 }
 
 impl Embedded {
@@ -46,7 +47,7 @@ impl Embedded {
             Some(&blocks),
             Lag::new(&live.limits.config().live_store),
         )?;
-        let tasks = [
+        let mut tasks = vec![
             building,
             spawn(Class::Ingest, owner.clone().serve(inbox)),
             spawn(Class::Background, store.clone().maintain()),
@@ -59,6 +60,8 @@ impl Embedded {
                 blocks.run().await;
             }),
         ];
+        let owned = log.handle.owned().into_iter();
+        tasks.extend(owned.map(|number| PartitionBusy::new("ingest", number).follow_shard()));
         store.caught_up_after(live.began.elapsed());
         store.set_ready(true);
         Ok(Self {

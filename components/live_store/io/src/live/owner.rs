@@ -13,15 +13,16 @@ use vivace_follower::{Follower, Verification};
 use vivace_ingest_log::{Error as LogError, Tail};
 use vivace_live_store::{Admission, DiscardReason, Error as LiveError, Snapshot, Store};
 use vivace_messages::Message;
-use vivace_messages::{PushError, Pushed};
+use vivace_messages::{LiveRun, PushError, Pushed};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::limits::TRACE_PAGE_BYTES;
 use vivace_protocol::internal::{LiveData, TracePage};
 use vivace_protocol::record::{self, Header};
 use vivace_querier::Querier;
 use vivace_querier::dedup::Stored;
+use vivace_querier::runs::summarize;
 use vivace_querier::{run_job, run_live_job};
-use vivace_shards::mailbox::Receiver;
+use vivace_shards::mailbox::{Receiver, Reply};
 use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{Class, spawn};
 use vivace_truncation::TruncatedTraces;
@@ -344,6 +345,7 @@ impl Owner {
                 }
                 let _ = reply.send(self.log.handle.is_erased());
             }
+            Message::Summarize { run, reply } => start_summary(run, reply),
             Message::Query { job, source, reply } => {
                 run_job(owner.querier, job, source, reply);
             }
@@ -454,6 +456,15 @@ impl Owner {
             rejected_traces,
         })
     }
+}
+
+pub(super) fn start_summary(run: LiveRun, reply: Reply<()>) {
+    spawn(Class::Background, async move {
+        summarize(run).await;
+        // The owner may have stopped.
+        let _ = reply.send(());
+    })
+    .detach();
 }
 
 /// The traces of `batch` that are not in `kept`.

@@ -14,19 +14,22 @@ use vivace_commits::Mirror;
 use vivace_follower::{Follower, HealthReporter, Retrier, TopicPartition, needs_operator};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
-use vivace_messages::Message;
 use vivace_messages::Shortfalls;
+use vivace_messages::{Inboxes, LiveRun, Message};
 use vivace_protocol::internal::TracePage;
 use vivace_querier::Querier;
 use vivace_querier::dedup::NothingStored;
 use vivace_querier::{run_job, run_live_job};
 use vivace_ring::Rings;
 use vivace_shards::mailbox::Receiver;
-use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
+use vivace_shards::metrics::PartitionBusy;
+use vivace_shards::peer::Peers;
+use vivace_shards::{BoxError, Class, Task, shard_count, shard_id, spawn};
 
 use super::generations::Generations;
 use super::kept::Kept;
 use super::lag::Lag;
+use super::owner::start_summary;
 use super::{LiveDeps, Owner, copy, replay, routing};
 use crate::log::{Stored, open_copy};
 
@@ -81,6 +84,7 @@ struct Supervisor {
     live: LiveDeps,
     deps: ReplicaDeps,
     served: Served,
+    shards: Peers<Message>,
     /// The last commit that was seen, with the key of its topic: it may be gone from Kafka when it is needed.
     mirror: Option<(u64, Mirror)>,
 }
@@ -100,7 +104,7 @@ impl Replicated {
     pub async fn start(
         live: LiveDeps,
         deps: ReplicaDeps,
-        inbox: Receiver<Message>,
+        (inboxes, inbox): (&Inboxes, Receiver<Message>),
     ) -> Result<Self, BoxError> {
         let served = Served {
             owner: Rc::default(),
@@ -109,7 +113,10 @@ impl Replicated {
         };
         let mut tasks = Vec::new();
         if served.has_partition {
+            tasks.push(PartitionBusy::new("ingest", deps.partition).follow_shard());
+            let own = served.clone();
             let mut supervisor = Supervisor {
+                shards: inboxes.peers(move |message| own.handle(message)),
                 live,
                 deps,
                 served: served.clone(),
@@ -284,6 +291,14 @@ impl Supervisor {
         let follower = Follower::new(MODULE, partition.clone(), next, checkpoints, health);
         let owner = owner.of_replica(Rc::clone(&generations), &follower);
         self.served.owner.replace(Some(owner.clone()));
+        let shards = self.shards.clone();
+        // Summaries need no order, so the second shard makes them.
+        let summarize = async move |run: LiveRun| {
+            let shard = 1.min(shard_count() - 1);
+            let _ = shards
+                .ask(shard, |reply| Message::Summarize { run, reply })
+                .await;
+        };
         Ok(Replica {
             follower,
             kept: Kept::new(
@@ -294,7 +309,7 @@ impl Supervisor {
                 generations,
                 mirror,
             ),
-            _maintenance: spawn(Class::Background, store.maintain()),
+            _maintenance: spawn(Class::Background, store.maintain_with(summarize)),
             owner,
             partition,
         })
@@ -321,6 +336,7 @@ impl Served {
                 traces,
                 reply,
             } => run_live_job(self.querier.clone(), job, (runs, traces), reply),
+            Message::Summarize { run, reply } => start_summary(run, reply),
             Message::LiveData { reply, .. } => {
                 drop(reply.send(nothing.map(|()| Snapshot::default())))
             }

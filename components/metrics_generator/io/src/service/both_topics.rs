@@ -54,6 +54,10 @@ impl InputLog for BothTopics {
         self.adaptive.release().await.and(ingest)
     }
 
+    fn sampled(&self, partition: u32) -> Option<u32> {
+        partition.checked_sub(FIRST_ADAPTIVE)
+    }
+
     fn partitions(&self) -> Vec<u32> {
         let adaptive = self.adaptive.partitions().into_iter();
         let mut all = self.ingest.partitions();

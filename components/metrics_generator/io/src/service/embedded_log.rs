@@ -77,6 +77,10 @@ impl service::InputLog for EmbeddedLog {
         })
     }
 
+    fn sampled(&self, partition: u32) -> Option<u32> {
+        partition.checked_sub(FIRST_ADAPTIVE)
+    }
+
     fn partitions(&self) -> Vec<u32> {
         [self.ingest.owned(), self.added_partitions()].concat()
     }

@@ -85,6 +85,10 @@ impl service::InputLog for TopicLog {
         }
     }
 
+    fn sampled(&self, partition: u32) -> Option<u32> {
+        matches!(self.source, PartitionSource::Sampler(_)).then_some(partition)
+    }
+
     fn partitions(&self) -> Vec<u32> {
         match &self.source {
             PartitionSource::Member(assigned) => assigned.of_shard(shard_id(), shard_count()),

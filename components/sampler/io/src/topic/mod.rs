@@ -12,7 +12,7 @@ use vivace_config::Config;
 use vivace_follower::{HealthReporter, Retrier};
 use vivace_kafka::Kafka;
 use vivace_shards::time::sleep;
-use vivace_shards::{BoxError, Class, Task, shard_id, spawn};
+use vivace_shards::{BoxError, Class, Task, shard_count, shard_id, spawn};
 use vivace_storage::Storage;
 
 use self::copy::Folder;
@@ -108,6 +108,13 @@ pub(crate) fn start(
         move |number: &u32| number % replicas == ordinal && shared.shard_of(*number) == shard_id();
     let own = (0..configured).filter(&is_own).collect();
     let add = move |numbers: Vec<u32>| {
+        let known = numbers
+            .last()
+            .map_or(configured, |last| configured.max(last + 1));
+        let of_process = known.div_ceil(replicas) as usize;
+        if !numbers.is_empty() {
+            context.owners.set(of_process.clamp(1, shard_count()));
+        }
         for number in numbers {
             if !context.stop.is_set() && context.assigned.borrow_mut().insert(number) {
                 let sampling = partition::run(

@@ -70,7 +70,7 @@ impl Sequence<'_> {
         let queries = self.connect_queries(workers, querier);
         let querier = of_builder.querier()?;
         self.add(block_builder::start_in_replica(
-            shard, of_builder, cluster, querier,
+            shard, process, of_builder, querier,
         )?);
         let state = &process.backend;
         self.add(backend::start_scheduler(

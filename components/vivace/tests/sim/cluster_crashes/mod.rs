@@ -36,7 +36,7 @@ const QUIET: Duration = Duration::from_secs(150);
 fn world(seed: u64, happened: &mut Vec<String>) -> Result<usize> {
     let size = Size {
         partitions: if seed % 4 == 3 { 2 } else { 1 },
-        shards: if seed % 5 == 4 { 2 } else { 1 },
+        shards: [1, 1, 4, 1, 2][seed as usize % 5],
     };
     let cluster = Cluster::new(seed, size);
     cluster.bucket.set_quirks(Quirks::of_seed(seed));

@@ -62,7 +62,7 @@ struct Replicas {
 pub fn cluster(seed: u64) -> (Cluster, SimTopics) {
     let size = Size {
         partitions: 1,
-        shards: 1 + seed as usize % 2,
+        shards: [1, 2, 4][seed as usize % 3],
     };
     let mut cluster = Cluster::new(seed, size);
     let names = ["vivace-adaptive", DECISIONS];

@@ -46,7 +46,7 @@ impl SamplingCluster {
     pub fn start(seed: u64, layout: Layout, settings: Settings) -> Result<Self> {
         let size = Size {
             partitions: 1,
-            shards: if seed % 5 == 4 { 2 } else { 1 },
+            shards: [1, 1, 4, 1, 2][seed as usize % 5],
         };
         let mut cluster = Cluster::new(seed, size);
         let needed: &[&str] = match layout {
