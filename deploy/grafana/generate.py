@@ -309,6 +309,9 @@ SLICES = "vivace_shard_slice_duration_seconds"
 SHARDS = Dashboard("Shards", "CPU, memory and I/O of processes and their shards.", by_instance=True, rows={
     "CPU": [
         Panel("Busiest shards", "percentunit", "Time spent on ingestion and queries. Background work takes what is left.", [top(rate(f'{SLICES}_sum{{class!="background"}}', f"{PROCESS}, shard"))], limit=0.85),
+        Panel("Busiest partitions", "percentunit", "The serial stages of each partition. At 100% its consumer lag grows.", [
+            top(rate("vivace_partition_busy_seconds_total", f"{PROCESS}, stage, partition")),
+        ], limit=0.75),
         Panel("Shard time by class", "none", "In CPUs.", [rate(f"{SLICES}_sum", "class")], stacked=True),
         Panel("Shard time by stage", "none", "In CPUs, for the stages of ingestion and compaction.", [rate("vivace_stage_busy_seconds_total", "stage")], stacked=True),
         Panel("Process CPU", "none", "In CPUs, including threads that are not shards.", [top(rate("process_cpu_seconds_total", PROCESS))]),

@@ -427,6 +427,11 @@ CASES = {
         quiet("compaction", 'vivace_shard_slice_duration_seconds_sum{shard="0", class="background"} 0+59x60'),
         quiet("two shards, half busy", *(f'vivace_shard_slice_duration_seconds_sum{{shard="{shard}", class="ingest"}} 0+30x60' for shard in "01")),
     ],
+    "VivacePartitionSaturated": [
+        fires(50, 'stage="build", partition="3"', "a builder that is rarely idle", 'vivace_partition_busy_seconds_total{stage="build", partition="3"} 0+50x60'),
+        quiet("two stages, half busy", *(f'vivace_partition_busy_seconds_total{{stage="{stage}", partition="0"}} 0+30x60' for stage in ("build", "ingest"))),
+        quiet("catching up for twenty minutes", 'vivace_partition_busy_seconds_total{stage="build", partition="0"} 0+60x19 1200+10x40'),
+    ],
     "VivaceCPUThrottled": [
         fires(17, A, "half of the periods", "vivace_cpu_throttled_periods_total 0+300x60", "vivace_cpu_periods_total 0+600x60"),
         quiet("at the start", "vivace_cpu_throttled_periods_total 0+600x5 3000x55", "vivace_cpu_periods_total 0+600x60"),

@@ -678,6 +678,15 @@ groups:
           summary: Ingestion and queries keep shard {{ $labels.shard }} of {{ $labels.instance }} {{ $value | humanizePercentage }} busy.
           description: Latency rises, and background work falls behind. Add CPUs or replicas.
           runbook: docs/operate/troubleshooting.md#vivaceshardsaturated
+      # A builder works in bursts, so the window holds several sections.
+      - alert: VivacePartitionSaturated
+        expr: max by (cluster, namespace, stage, partition) (rate(vivace_partition_busy_seconds_total[15m])) > 0.75
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The stage {{ $labels.stage }} of partition {{ $labels.partition }} is {{ $value | humanizePercentage }} busy.
+          description: At 100% the partition's consumer lag grows. Add CPUs to the process, or add a partition.
+          runbook: docs/operate/troubleshooting.md#vivacepartitionsaturated
       - alert: VivaceCPUThrottled
         expr: rate(vivace_cpu_throttled_periods_total[5m]) / rate(vivace_cpu_periods_total[5m]) > 0.25
         for: 15m
