@@ -1,19 +1,19 @@
 //! A deployment, and how needs become processes.
 
 use serde::Serialize;
-use vivace_config::Config;
+use vivace_config::{Config, MemoryPlan};
 
-use crate::plan::laws::{BUDGET_SHARE, PROCESS_SHARE, SHARD_BYTES};
+use crate::plan::laws::{BUDGET_SHARE, JOB_SHARD_BYTES, PROCESS_SHARE, SHARD_BYTES};
 use crate::plan::requests::Requests;
 use crate::plan::workload::{Mode, Workload};
-use crate::plan::{cluster, scalable, single};
+use crate::plan::{cluster, machines, scalable, single};
 
 pub const GIB: f64 = (1_u64 << 30) as f64;
 
 /// Beyond this `--mode auto` plans a cluster. A choice, not a limit: a restart of one process interrupts everything.
 const MOST_SINGLE_CPUS: u64 = 8;
 /// A component that needs more gets more replicas.
-const MOST_REPLICA_CPUS: u64 = 4;
+const MOST_REPLICA_CPUS: u64 = 16;
 const LEAST_DISK_GIB: u64 = 10;
 
 #[derive(Debug, Serialize)]
@@ -22,6 +22,8 @@ pub struct Plan {
     #[serde(skip)]
     pub mode: Mode,
     pub components: Vec<Component>,
+    /// Of the given size, without Kafka's.
+    pub machines: Option<u64>,
     pub bucket_bytes: u64,
     /// None: blocks are on the disk of one process.
     pub requests_per_day: Option<Requests>,
@@ -58,6 +60,8 @@ pub struct Component {
     pub disk_gib: u64,
     /// Its own cost was not measured: it has that of this one.
     pub sized_like: Option<&'static str>,
+    /// The CPUs that all replicas keep busy, without headroom.
+    pub busy_cpus: f64,
 }
 
 /// Rounded up; at least 1.
@@ -75,13 +79,53 @@ impl Component {
             memory_gib: whole(cpus as f64 * SHARD_BYTES / PROCESS_SHARE / GIB),
             disk_gib: 0,
             sized_like: None,
+            busy_cpus: 0.0,
         }
     }
 
-    /// At least so many replicas, which together have these CPUs.
-    pub fn spread(target: &'static str, least: u64, cpus: f64) -> Self {
-        let each = whole(cpus / least as f64).min(MOST_REPLICA_CPUS);
-        Self::new(target, whole(cpus / each as f64).max(least), each)
+    /// At least so many replicas, which together have the headroom and the `busy` CPUs.
+    pub fn spread(target: &'static str, least: u64, load: &Workload, busy: f64) -> Self {
+        // Each CPU may need the memory of a job.
+        let by_memory = load
+            .machine_memory
+            .map(|gib| (gib as f64 * GIB * PROCESS_SHARE / JOB_SHARD_BYTES) as u64);
+        let most = load
+            .machine_cpus
+            .into_iter()
+            .chain(by_memory)
+            .fold(MOST_REPLICA_CPUS, u64::min);
+        let cpus = load.with_headroom(busy);
+        let replicas = whole(cpus / most as f64).max(least);
+        Self::new(target, replicas, whole(cpus / replicas as f64)).busy(busy)
+    }
+
+    pub fn busy(mut self, cpus: f64) -> Self {
+        self.busy_cpus = cpus;
+        self
+    }
+
+    /// With memory for queries or merges on all its CPUs.
+    pub fn running_jobs(self) -> Self {
+        let gib = whole(self.cpus as f64 * JOB_SHARD_BYTES / PROCESS_SHARE / GIB);
+        self.with_memory_gib(gib.max(2))
+    }
+
+    pub fn fits(&self, load: &Workload) -> bool {
+        load.machine_cpus.is_none_or(|most| self.cpus <= most)
+            && load
+                .machine_memory
+                .is_none_or(|most| self.memory_gib <= most)
+    }
+
+    /// The bytes of a section, if this builds so many partitions in a container.
+    pub fn section_bytes(&self, partitions: u64) -> f64 {
+        let config = Config {
+            target: self.target.to_owned(),
+            ..Config::default()
+        };
+        let process = (self.memory_gib as f64 * GIB * PROCESS_SHARE) as u64;
+        let plan = MemoryPlan::new(&config, false, process, self.cpus as usize);
+        plan.in_container().of_owner(partitions as u32).section as f64
     }
 
     pub fn with_memory_gib(mut self, least: u64) -> Self {
@@ -110,7 +154,9 @@ impl Plan {
     pub fn new(load: &Workload) -> Result<Self, String> {
         let (process, log_gib) = single::plan(load);
         let mode = match load.mode {
-            Mode::Auto if process.cpus <= MOST_SINGLE_CPUS => Mode::Monolithic,
+            Mode::Auto if process.cpus <= MOST_SINGLE_CPUS && process.fits(load) => {
+                Mode::Monolithic
+            }
             Mode::Auto => Mode::Distributed,
             mode => mode,
         };
@@ -137,6 +183,7 @@ impl Plan {
         let has_object_store = kafka.is_some() || load.object_store;
         Ok(Self {
             mode,
+            machines: machines::needed(load, mode, &components)?,
             requests_per_day: has_object_store
                 .then(|| Requests::new(load, &components, kafka.as_ref())),
             components,

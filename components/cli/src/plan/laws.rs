@@ -1,41 +1,56 @@
 //! What was measured. CPU is in microseconds for each span. Sections are those of bench/RESULTS.md.
 
-/// The benchmarks' span, of 15 attributes: its bytes as OTLP protobuf, as `vivace-load` reports them.
+pub const MIB: f64 = 1024.0 * 1024.0;
+
+/// The span of the ingest benchmarks, of 15 attributes: its bytes as OTLP protobuf, as `vivace-load` reports them. A smaller span is
+/// not taken to cost less CPU.
 pub const OTLP_BYTES: f64 = 563.0;
-/// "From OTLP to blocks": that span in the ingest log, or in Kafka before compression.
-pub const LOG_BYTES: f64 = 310.0;
-/// "Storage": a span in the bucket, if values rarely repeat.
-pub const BUCKET_BYTES: f64 = 85.8;
+/// The same of the span of "Steady state".
+pub const STEADY_OTLP_BYTES: f64 = 280.0;
+/// These two spans, the smaller one first, in the ingest log or in Kafka before compression, and in the bucket if values rarely repeat.
+pub const LOG_BYTES: [f64; 2] = [181.0, 310.0];
+pub const BUCKET_BYTES: [f64; 2] = [54.0, 85.8];
+
+/// "Steady state": one process, and the part of that which is compaction.
+pub const SINGLE_CPU: f64 = 11.4;
+pub const COMPACTION_CPU: f64 = 4.83;
 
 /// "Everyday load": one process, by the spans of a request, with the slower protocol where both were run.
-pub const SINGLE_CPU: [(f64, f64); 3] = [(500.0, 7.6), (100.0, 12.5), (10.0, 52.5)];
+pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 7.6), (100.0, 12.5), (10.0, 52.5)];
 
-/// "Cluster". That of live stores is for both zones. Its spans arrive at a sampler gateway without policies, which does a distributor's work.
-pub const DISTRIBUTOR_CPU: f64 = 3.98;
-pub const LIVE_STORES_CPU: f64 = 6.62;
-pub const BLOCK_BUILDER_CPU: f64 = 4.32;
-pub const KAFKA_CPU: f64 = 16.8;
+/// "Steady state": a cluster whose partition is full. That of live stores is for one zone, and the builder writes final blocks.
+pub const DISTRIBUTOR_CPU: f64 = 1.6;
+pub const LIVE_STORE_CPU: f64 = 1.3;
+pub const BLOCK_BUILDER_CPU: f64 = 5.0;
+pub const GENERATOR_CPU: f64 = 1.1;
+/// There: how long the slowest serial stage of a partition is busy, which is the builder's.
+pub const SERIAL_CPU: f64 = 4.0;
 
-/// "Sampling": one process that receives, decides and stores.
-pub const SAMPLING_CPU: f64 = 7.22;
+/// "Steady state", with a policy that keeps every trace, and with span metrics.
+pub const SAMPLER_CPU: f64 = 3.5;
+
+/// "Steady state" at 30,000 spans/s. It is less at higher rates of a distributor and partition, whose batches are larger.
+pub const KAFKA_CPU: f64 = 2.5;
 
 /// "Queries": 83 of them take 1,764 ms over 630,000 spans. For each query and span in its range.
 pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
 
 // The others are those of docs/operate/sizing.md and docs/concepts/sampling.md.
 
-/// A span is compacted once or twice, at up to 2.4 each.
+/// A span that is not in a final block at once is compacted once or twice.
 pub const COMPACTIONS: f64 = 2.0;
-pub const COMPACTION_CPU: f64 = COMPACTIONS * 2.4;
 
-/// Spans a second for one partition: 32 take a million.
-pub const PARTITION_RATE: f64 = 1e6 / 32.0;
+/// A partition's serial stages are planned to be busy for this part of the time. That gives it so many spans a second.
+pub const SERIAL_SHARE: f64 = 0.5;
+pub const PARTITION_RATE: f64 = SERIAL_SHARE * 1e6 / SERIAL_CPU;
+/// A live store with an empty disk is to consume at so many times its partition's rate.
+pub const CATCH_UP: f64 = 5.0;
 pub const MOST_PARTITIONS: u64 = 4096;
 
 /// How long a live store keeps a span, its memory for each, and that of its index for each trace of a request.
 pub const LIVE_SECONDS: f64 = 25.0 * 60.0;
-pub const LIVE_SPAN_BYTES: f64 = 20.0;
-pub const LIVE_INDEX_BYTES: f64 = 25.0;
+pub const LIVE_SPAN_BYTES: f64 = 15.0;
+pub const LIVE_INDEX_BYTES: f64 = 21.0;
 
 /// A sampler's memory for a recent trace that came in two requests, and for a kept trace.
 pub const RECENT_TRACE_BYTES: f64 = 120.0 + 2.0 * 28.0;
@@ -45,14 +60,18 @@ pub const KEPT_TRACE_BYTES: f64 = 64.0;
 pub const LISTED_TRACE_BYTES: f64 = 32.0;
 pub const LISTED_SECONDS: f64 = 5.0 * 60.0;
 
-/// What a shard starts with.
-pub const SHARD_BYTES: f64 = 512.0 * 1024.0 * 1024.0;
+/// The bytes of a tenant's records in a section, and its seconds, from which its first block is final.
+pub const FINAL_SECTION: (f64, f64) = (256.0 * MIB, 30.0);
+
+/// Memory of a shard, and of one that runs queries or merges.
+pub const SHARD_BYTES: f64 = 128.0 * MIB;
+pub const JOB_SHARD_BYTES: f64 = 512.0 * MIB;
 
 /// The part of a container's memory that the process takes, and the part of that which its shards share.
 pub const PROCESS_SHARE: f64 = 0.8;
 pub const BUDGET_SHARE: f64 = PROCESS_SHARE * 7.0 / 8.0;
 
-/// Parts of a shard's budget: for the index of traces, for sampling in one process and in a sampler, and for a query.
+/// Parts of the budget: for the index of traces, for sampling in one process and in a sampler, and what may be used before queries wait.
 pub const INDEX_SHARE: f64 = 1.0 / 8.0;
 pub const SAMPLING_SHARE: f64 = 1.0 / 8.0;
 pub const SAMPLER_SHARE: f64 = 1.0 / 2.0;
@@ -65,27 +84,71 @@ mod tests {
     #[test]
     fn the_figures_are_those_of_the_last_benchmarks() {
         let results = include_str!("../../../../bench/RESULTS.md");
-        for (row, figure) in [
-            ("log written, B/span", LOG_BYTES),
-            ("all objects, B/span", BUCKET_BYTES),
-            ("500 spans, HTTP: server CPU, us/span", SINGLE_CPU[0].1),
-            ("100 spans, gRPC: server CPU, us/span", SINGLE_CPU[1].1),
-            ("10 spans, gRPC: server CPU, us/span", SINGLE_CPU[2].1),
-            ("CPU of sampler-gateway, us/span", DISTRIBUTOR_CPU),
-            ("CPU of live-store, us/span", LIVE_STORES_CPU),
-            ("CPU of block-builder, us/span", BLOCK_BUILDER_CPU),
-            ("CPU of kafka, us/span", KAFKA_CPU),
-            ("with sampling: CPU, us/span", SAMPLING_CPU),
-            ("CPU of one run of all, ms", QUERY_CPU * 83.0 * 630.0),
+        let (process, full) = ("steady-process-50000", "steady-cluster-125000");
+        let of = |component: &str| format!("{component}: component's CPU, us/span");
+        let row = str::to_owned;
+        for (column, row, figure) in [
+            (full, row("OTLP, B/span"), STEADY_OTLP_BYTES),
+            (full, row("log, B/span"), LOG_BYTES[0]),
+            (full, row("bucket, B/span"), BUCKET_BYTES[0]),
+            ("blocks", row("log written, B/span"), LOG_BYTES[1]),
+            ("storage", row("all objects, B/span"), BUCKET_BYTES[1]),
+            (process, row("CPU, us/span"), SINGLE_CPU),
+            (
+                process,
+                row("compact: stage's time, us/span"),
+                COMPACTION_CPU,
+            ),
+            (
+                "everyday",
+                row("500 spans, HTTP: server CPU, us/span"),
+                REQUEST_CPU[0].1,
+            ),
+            (
+                "everyday",
+                row("100 spans, gRPC: server CPU, us/span"),
+                REQUEST_CPU[1].1,
+            ),
+            (
+                "everyday",
+                row("10 spans, gRPC: server CPU, us/span"),
+                REQUEST_CPU[2].1,
+            ),
+            (full, of("distributor"), DISTRIBUTOR_CPU),
+            (full, of("live-store"), LIVE_STORE_CPU),
+            (full, of("block-builder"), BLOCK_BUILDER_CPU),
+            (full, of("metrics-generator"), GENERATOR_CPU),
+            (
+                full,
+                row("build: partitions' busy time, us/span"),
+                SERIAL_CPU,
+            ),
+            ("steady-cluster-60000", of("sampler"), SAMPLER_CPU),
+            (
+                "steady-cluster-30000",
+                row("Kafka's CPU, us/span"),
+                KAFKA_CPU,
+            ),
+            (
+                "queries-600000-3",
+                row("CPU of one run of all, ms"),
+                QUERY_CPU * 83.0 * 630.0,
+            ),
         ] {
-            let start = format!("| {row} | ");
-            let cells = results.lines().find_map(|line| line.strip_prefix(&start));
-            let measured = cells.and_then(|cells| cells.split(' ').next()?.parse::<f64>().ok());
+            let cells = |line: &'static str| line.split('|').map(str::trim).skip(1);
+            let mut lines = results.lines();
+            let at = lines.find_map(|line| {
+                let mut cells = cells(line);
+                (cells.next() == Some("figure")).then(|| cells.position(|name| name == column))?
+            });
+            let line = lines.find(|line| cells(line).next() == Some(&row));
+            let cell = at.zip(line).and_then(|(at, line)| cells(line).nth(at + 1));
+            let measured = cell.and_then(|cell| cell.split(' ').next()?.parse::<f64>().ok());
             // Runs differ by up to 30 %.
             let is_near = measured.is_some_and(|measured| (measured / figure - 1.0).abs() <= 0.3);
             assert!(
                 is_near,
-                "{row}: {measured:?} in bench/RESULTS.md, {figure} in laws.rs"
+                "{column}, {row}: {measured:?} in bench/RESULTS.md, {figure} in laws.rs"
             );
         }
     }

@@ -3,6 +3,7 @@
 mod cluster;
 mod deployment;
 mod laws;
+mod machines;
 mod quantity;
 mod requests;
 mod scalable;

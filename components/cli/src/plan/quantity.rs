@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use vivace_config::types::Size;
+
 /// Beyond any deployment, and small enough that no product overflows.
 const MOST: f64 = 1e12;
 
@@ -58,6 +60,25 @@ pub fn part(text: &str) -> Result<f64, String> {
         .ok()
         .filter(|value| *value > 0.0 && *value <= 1.0);
     value.ok_or_else(|| "must be above 0% and at most 100%, such as 25% or 0.25".to_owned())
+}
+
+/// Whole CPUs of `48`, `7.5` or `7500m`.
+pub fn cpus(text: &str) -> Result<u64, String> {
+    let value = match text.trim().strip_suffix('m') {
+        Some(thousandths) => number(thousandths).map(|value| value / 1000.0),
+        None => number(text),
+    };
+    let value = value.ok().filter(|value| (1.0..=4096.0).contains(value));
+    let cpus = value.map(|value| value as u64);
+    cpus.ok_or_else(|| "expected 1 to 4096 CPUs, such as 48, 7.5 or 7500m".to_owned())
+}
+
+/// Whole GiB of a size such as `128GiB`, `128Gi` or `1.5TB`.
+pub fn gibibytes(text: &str) -> Result<u64, String> {
+    let text = text.trim();
+    let size = text.parse::<Size>().or_else(|_| format!("{text}B").parse());
+    let gib = size.ok().map(|size| size.0 >> 30).filter(|gib| *gib > 0);
+    gib.ok_or_else(|| "expected a size of at least 1GiB, with a unit, such as 128GiB".to_owned())
 }
 
 /// Such as `90m`, `336h`, `14d` or `2w`.

@@ -5,19 +5,17 @@ use serde::Serialize;
 use vivace_config::Config;
 
 use crate::plan::deployment::{Component, Kafka, whole};
-use crate::plan::laws::COMPACTIONS;
+use crate::plan::laws::{COMPACTIONS, MIB};
 use crate::plan::scalable::{POLL_SECONDS, TARGET};
 use crate::plan::workload::Workload;
+use crate::plan::{cluster, single};
 
 const DAY: f64 = 86_400.0;
-const MIB: f64 = 1024.0 * 1024.0;
 
 /// Dollars for 1,000 requests to S3 Standard in us-east-1. Deletes are free.
 pub const WRITE_PRICE: f64 = 0.005;
 pub const READ_PRICE: f64 = 0.0004;
 
-/// Bytes of the log that end a section, in a cluster and in one process.
-const SECTION_BYTES: (f64, f64) = (50.0 * MIB, 24.0 * MIB);
 /// A part of an upload, and the keys of a page of a listing.
 const PART_BYTES: f64 = 8.0 * MIB;
 const PAGE_KEYS: f64 = 1000.0;
@@ -51,28 +49,36 @@ impl Requests {
             let some = some.filter(|one| targets.contains(&one.target));
             some.map(|one| one.replicas as f64).sum()
         };
-        let (partitions, bytes, cycle) = match kafka {
+        let builders = components.iter().find(|one| one.target == "block-builder");
+        let builder = builders.unwrap_or(&components[0]);
+        let (partitions, own, cycle) = match kafka {
             Some(kafka) => (
                 kafka.partitions,
-                SECTION_BYTES.0,
-                config.block_builder.consume_cycle_duration.as_std(),
+                1,
+                config.block_builder.consume_cycle_duration,
             ),
-            None => (
-                components.first().map_or(1, |process| process.cpus),
-                SECTION_BYTES.1,
-                config.live_store.max_block_duration.as_std(),
-            ),
+            None => {
+                let all = single::partitions(builder);
+                (all, all, config.live_store.max_block_duration)
+            }
         };
+        let (bytes, cycle) = (builder.section_bytes(own), cycle.as_std());
+        let is_final = builders.is_some_and(|builders| cluster::writes_once(load, builders));
         let (tenants, kept) = (load.tenants, load.kept_for().as_secs_f64());
         let traces = load.stored() / load.spans_per_trace * DAY;
         let by_time = partitions as f64 * DAY / cycle.as_secs_f64();
         let sections = (load.log_bytes(load.stored()) * DAY / bytes).max(by_time);
         let blocks = (sections * tenants).min(traces);
         let merged = (tenants * DAY / MERGE_WAIT).clamp(blocks / INPUTS.1, blocks / INPUTS.0);
+        let (merged, merges) = if is_final {
+            (0.0, 0.0)
+        } else {
+            (merged, COMPACTIONS)
+        };
         let (full_traces, full_objects, least_objects) = FULL_BLOCK;
         // Parts of uploads, and the further bloom filters and sidecar objects of large blocks.
-        let by_size = load.bucket_bytes() / kept * DAY / PART_BYTES * (1.0 + COMPACTIONS)
-            + traces / full_traces * full_objects * COMPACTIONS;
+        let by_size = load.bucket_bytes() / kept * DAY / PART_BYTES * (1.0 + merges)
+            + traces / full_traces * full_objects * merges.max(1.0);
 
         // A tenant has at least a block for each hour.
         let objects = (traces / DAY * kept / full_traces * full_objects)

@@ -1,10 +1,11 @@
 //! The plan for a person: a table, then all that it rests on.
 
-use crate::plan::cluster::KAFKA_REPLICAS;
+use crate::plan::cluster::{KAFKA_REPLICAS, writes_once};
 use crate::plan::deployment::{Component, Plan};
 use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
 use crate::plan::quantity::{bytes, grouped, percent, time};
 use crate::plan::requests::{READ_PRICE, WRITE_PRICE};
+use crate::plan::single;
 use crate::plan::workload::{Mode, Workload};
 
 pub fn title(load: &Workload, plan: &Plan) -> String {
@@ -41,7 +42,8 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
     }
     if plan.kafka.is_some() {
         lines.push(
-            "Caches, and the processors of the metrics generator, are not included.".to_owned(),
+            "Caches are not included. The metrics generator has span metrics and service graphs."
+                .to_owned(),
         );
     }
     lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. Check it on your hardware with vivace-load.\n".to_owned());
@@ -102,10 +104,22 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
         true => ", on the disk above; with --object-store, in S3, GCS or Azure",
         false => "",
     };
+    let busy: f64 = plan.components.iter().map(|one| one.busy_cpus).sum();
     let mut lines = vec![format!(
+        "Work        {busy:.1} CPUs are busy on average, queries included"
+    )];
+    if let Some(count) = plan.machines {
+        let others = match plan.mode {
+            Mode::Distributed => ", in two zones, and those of Kafka",
+            Mode::ScalableSingleBinary => ", and those of Kafka",
+            Mode::Auto | Mode::Monolithic => "",
+        };
+        lines.push(format!("Machines    {}{others}", grouped(count as f64)));
+    }
+    lines.push(format!(
         "Bucket      {}{place}",
         bytes(plan.bucket_bytes as f64)
-    )];
+    ));
     if let Some(requests) = &plan.requests_per_day {
         let [put, list, get] = [requests.put, requests.list, requests.get];
         let [put, list, get] = [put, list, get].map(|count| grouped(count as f64));
@@ -118,8 +132,9 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
         ));
     }
     if let Some(gib) = plan.ingest_log_gib {
+        let partitions = single::partitions(&plan.components[0]);
         lines.push(format!(
-            "Ingest log  {gib} GiB of that disk, one partition for each CPU; no Kafka"
+            "Ingest log  {gib} GiB of that disk; partitions: {partitions}; no Kafka"
         ));
     }
     if let Some(kafka) = &plan.kafka {
@@ -155,12 +170,20 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
         true => "tail sampling stores",
         false => "no sampling; stores",
     };
+    let mut builders = plan
+        .components
+        .iter()
+        .filter(|one| one.target == "block-builder");
+    let compacted = match builders.any(|builders| writes_once(load, builders)) {
+        true => "written once, into a final block".to_owned(),
+        false => format!("compacted at {COMPACTION_CPU:.1} us in all"),
+    };
     let mut all = vec![
         (
             format!("--span-bytes {}", load.span_bytes),
             format!(
                 "as OTLP; {:.0} in the bucket. Costs are scaled from spans of {OTLP_BYTES}",
-                BUCKET_BYTES * load.size()
+                load.scaled(BUCKET_BYTES)
             ),
         ),
         (
@@ -174,7 +197,7 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
         (
             format!("--keep {}", percent(load.keep)),
             format!(
-                "{sampling} {} spans/s, each compacted at {COMPACTION_CPU:.1} us in all",
+                "{sampling} {} spans/s, each {compacted}",
                 grouped(load.stored())
             ),
         ),
@@ -193,6 +216,15 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
             "on CPU, memory, disk and limits; not on the bucket or Kafka".to_owned(),
         ),
     ];
+    let cpus = load
+        .machine_cpus
+        .map(|cpus| format!("--machine-cpus {cpus}"));
+    let memory = load
+        .machine_memory
+        .map(|gib| format!("--machine-memory {gib}GiB"));
+    for flag in cpus.into_iter().chain(memory) {
+        all.push((flag, "for Vivace, without what the system takes".to_owned()));
+    }
     if plan.requests_per_day.is_some() {
         all.push((
             format!("--tenants {}", load.tenants),

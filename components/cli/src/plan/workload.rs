@@ -7,7 +7,7 @@ use vivace_config::Config;
 
 use crate::plan::laws::{
     BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_SECONDS, LISTED_TRACE_BYTES, LOG_BYTES,
-    OTLP_BYTES, QUERY_CPU, RECENT_TRACE_BYTES, SINGLE_CPU,
+    OTLP_BYTES, QUERY_CPU, RECENT_TRACE_BYTES, REQUEST_CPU, STEADY_OTLP_BYTES,
 };
 use crate::plan::quantity;
 
@@ -65,6 +65,12 @@ pub struct Workload {
     /// Added to CPU, memory, disk and rate limits, for peaks and for catching up.
     #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = quantity::share)]
     pub headroom: f64,
+    /// The CPUs that Vivace may use on each of your machines. No process gets more, and the plan says how many machines it needs.
+    #[arg(long, value_name = "N", value_parser = quantity::cpus)]
+    pub machine_cpus: Option<u64>,
+    /// The same for their memory, such as 128GiB.
+    #[arg(long, value_name = "SIZE", value_parser = quantity::gibibytes)]
+    pub machine_memory: Option<u64>,
     /// One process: its blocks are in an object store, not on its own disk.
     #[arg(long)]
     pub object_store: bool,
@@ -95,19 +101,28 @@ impl Workload {
         self.spans_per_second * self.keep
     }
 
-    /// A span, in spans of the benchmarks.
+    /// The work of a span, in spans of the benchmarks. A smaller span is not taken for cheaper: part of its cost is fixed.
     pub fn size(&self) -> f64 {
-        self.span_bytes / OTLP_BYTES
+        (self.span_bytes / OTLP_BYTES).max(1.0)
     }
 
-    /// For a cost in microseconds for each span. A smaller span is not taken for cheaper: part of its cost is fixed.
+    /// The bytes of a span, from those of the two measured ones: linear between them, and in proportion beyond.
+    pub fn scaled(&self, [small, large]: [f64; 2]) -> f64 {
+        match (self.span_bytes - STEADY_OTLP_BYTES) / (OTLP_BYTES - STEADY_OTLP_BYTES) {
+            ..0.0 => small * self.span_bytes / STEADY_OTLP_BYTES,
+            1.0.. => large * self.span_bytes / OTLP_BYTES,
+            along => small + along * (large - small),
+        }
+    }
+
+    /// For a cost in microseconds for each span.
     pub fn cpus(&self, rate: f64, micros: f64) -> f64 {
-        rate * micros * self.size().max(1.0) / 1e6
+        rate * micros * self.size() / 1e6
     }
 
     /// What requests of fewer than 500 spans cost more. Between the measured sizes it is linear in the requests.
     pub fn request_cpus(&self) -> f64 {
-        let [large, middle, small] = SINGLE_CPU;
+        let [large, middle, small] = REQUEST_CPU;
         let spans = self.spans_per_request.min(large.0);
         let (from, to) = if spans >= middle.0 {
             (large, middle)
@@ -138,11 +153,11 @@ impl Workload {
 
     /// Bytes per second in a log, of spans at this rate.
     pub fn log_bytes(&self, rate: f64) -> f64 {
-        rate * LOG_BYTES * self.size()
+        rate * self.scaled(LOG_BYTES)
     }
 
     pub fn bucket_bytes(&self) -> f64 {
-        self.stored() * self.kept_for().as_secs_f64() * BUCKET_BYTES * self.size()
+        self.stored() * self.kept_for().as_secs_f64() * self.scaled(BUCKET_BYTES)
     }
 
     /// Disk and memory of sampling, with its default settings.

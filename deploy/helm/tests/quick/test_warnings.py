@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, SCALABLE, load, notes
+from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, SCALABLE, load, notes, render
 
 IMAGE = "image: {registry: registry.example}"
 PLAIN = [EXTERNAL, "mode: distributed"]
@@ -77,3 +77,9 @@ def test_no_warning(layout, values):
 
 def test_an_idle_metrics_generator_is_mentioned():
     assert re.search("metrics generator has no effect without .*remote_write.* and .*processors", notes(*CLUSTER))
+
+
+def test_the_sizes_for_a_million_spans():
+    large = (CHART / "values-large.yaml").read_text()
+    release = render(*LAYOUTS["distributed-pinned"], large).verify()
+    assert release.workloads["vivace-block-builder"]["spec"]["replicas"] == 8

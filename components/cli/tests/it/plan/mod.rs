@@ -36,7 +36,7 @@ fn a_million_spans_are_sized_as_in_the_manual() {
             &kafka["bytes_per_second"],
             &kafka["cpus"]
         ],
-        [32, 310_000_000, 17]
+        [8, 310_000_000, 3]
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
@@ -44,18 +44,54 @@ fn a_million_spans_are_sized_as_in_the_manual() {
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));
-    assert_eq!(live, [64, 1, 2, 14]);
+    assert_eq!(live, [16, 1, 7, 55]);
     assert_eq!(
         (cpus(&plan, "distributor"), cpus(&plan, "compactor")),
-        (4, 8)
+        (2, 1)
     );
+    let builder = ["replicas", "cpus", "memory_gib"].map(|key| of(&plan, "block-builder", key));
+    assert_eq!(builder, [8, 2, 6]);
     assert_eq!(cpus(&plan, "sampler"), 0);
 }
 
 #[test]
+fn a_million_spans_need_few_processes_and_small_tenants_need_compactors() {
+    for (tenants, builder_gib, compacting) in [(1, 9, 1), (50, 2, 8)] {
+        let plan = plan(&format!("--spans-per-second 1M --tenants {tenants}"));
+        let components = plan["components"].as_array().unwrap().iter();
+        let processes: u64 = components
+            .map(|one| one["replicas"].as_u64().unwrap())
+            .sum();
+        assert_eq!((processes, &plan["kafka"]["partitions"]), (37, &8.into()));
+        assert_eq!(of(&plan, "block-builder", "memory_gib"), builder_gib);
+        assert_eq!(cpus(&plan, "compactor"), compacting);
+    }
+}
+
+#[test]
+fn every_process_fits_on_the_given_machines_and_they_hold_all() {
+    assert!(plan("--spans-per-second 1M")["machines"].is_null());
+    for (cpus, gib, keep) in [(48, 192, 100), (16, 64, 100), (4, 8, 100), (1, 4, 10)] {
+        let size = format!("--machine-cpus {cpus} --machine-memory {gib}Gi");
+        let plan = plan(&format!("--spans-per-second 1M --keep {keep}% {size}"));
+        let machines = plan["machines"].as_u64().unwrap();
+        for (key, most) in [("cpus", cpus), ("memory_gib", gib)] {
+            let mut all = 0;
+            for one in plan["components"].as_array().unwrap() {
+                assert!(one[key].as_u64().unwrap() <= most, "{size}: {one}");
+                all += one[key].as_u64().unwrap() * one["replicas"].as_u64().unwrap();
+            }
+            assert!(all <= machines * most, "{size}: {machines}");
+        }
+        assert!(cpus < 48 || machines == 2, "{machines}");
+    }
+    let three = plan("--spans-per-second 20k --mode scalable --machine-cpus 7500m");
+    assert_eq!(three["machines"], 3);
+}
+
+#[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
-    // Each has 4.8 for compaction beside its measured cost.
-    for (spans, expected) in [(2000, 13), (500, 13), (100, 18), (10, 58)] {
+    for (spans, expected) in [(2000, 12), (500, 12), (100, 17), (10, 57)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
@@ -83,10 +119,12 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
+    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 4, 6]);
+
     // What is stored has to fit into one partition.
     let (code, text) = run(&format!("{line} 200k"));
     assert!(code == 2 && text.contains("--mode distributed"), "{text}");
-    let [_, cpus, memory] = size(&plan(&format!("{line} 300k --keep 5%")));
+    let [_, cpus, memory] = size(&plan(&format!("{line} 600k --keep 5%")));
     assert!(cpus > 2 && memory > 2, "{cpus} {memory}");
 }
 
@@ -97,10 +135,10 @@ fn sampling_shrinks_what_is_stored_and_not_what_is_received() {
         plan("--spans-per-second 1M --keep 10%"),
     );
     assert_eq!(cpus(&tenth, "sampler-gateway"), cpus(&all, "distributor"));
-    assert_eq!(tenth["kafka"]["partitions"], 4);
+    assert_eq!(tenth["kafka"]["partitions"], 1);
     assert_eq!(tenth["rate_limit_bytes"], all["rate_limit_bytes"]);
     let partitions = tenth["kafka"]["adaptive_partitions"].as_u64().unwrap();
-    assert!(partitions >= 32 && partitions.is_multiple_of(cpus(&tenth, "sampler")));
+    assert!(partitions >= 8 && partitions.is_multiple_of(cpus(&tenth, "sampler")));
 }
 
 #[test]
@@ -114,8 +152,8 @@ fn requests_grow_with_tenants_and_have_a_price() {
         of("put")
     };
     assert!(requests("--object-store") > 0.0);
-    // 511 sections a day, each with a block for each tenant.
-    let blocks = 511.0 * 50.0;
+    // 288 sections a day, each with a block for each tenant.
+    let blocks = 288.0 * 50.0;
     let writes = requests("--mode cluster --tenants 50") / blocks;
     assert!((5.0..10.0).contains(&writes), "{writes}");
     assert!(requests("--mode cluster") < blocks);
@@ -133,7 +171,7 @@ fn values_are_written() {
     assert_eq!(values, run(&format!("{line} -")).1);
     for part in [
         "retention: 720h\n",
-        "liveStore:\n  replicas: 32\n",
+        "liveStore:\n  replicas: 8\n",
         "blockBuilder:\n  resources:",
         "sampler:\n  enabled: false",
     ] {
@@ -141,6 +179,12 @@ fn values_are_written() {
     }
     let (code, text) = run(&format!("{line} {}", file.join("below").display()));
     assert!(code == 1 && text.contains("failed to write"), "{text}");
+}
+
+#[test]
+fn the_chart_has_the_values_for_a_million_spans() {
+    let file = include_str!("../../../../../deploy/helm/vivace/values-large.yaml");
+    assert_eq!(run("--spans-per-second 1M --values -").1, file);
 }
 
 #[test]
@@ -163,6 +207,11 @@ fn what_cannot_be_planned_says_why() {
         ("--spans-per-second 1k --keep 10", "such as 25%"),
         ("--spans-per-second 1e9", "several clusters"),
         ("--spans-per-second 1e8 --mode single", "--mode distributed"),
+        ("--spans-per-second 1k --machine-memory 64", "with a unit"),
+        (
+            "--spans-per-second 1M --machine-memory 1GiB",
+            "needs 1 CPU and 2 GiB",
+        ),
     ] {
         let (code, text) = run(line);
         assert!(code == 2 && text.contains(words), "{line}: {text}");
@@ -173,7 +222,9 @@ fn what_cannot_be_planned_says_why() {
 fn any_input_gives_a_plan_or_an_error() {
     let mut random = fastrand::Rng::with_seed(1);
     let numbers = ["1", "1.5", "7", "50k", "1e6", "1e12"];
-    let flags: [(&str, &[&str]); 10] = [
+    let flags: [(&str, &[&str]); 12] = [
+        ("machine-cpus", &["1", "64", "4096", "4096"]),
+        ("machine-memory", &["4GiB", "1TiB", "1000TiB", "1000TiB"]),
         ("tenants", &numbers),
         ("spans-per-second", &numbers),
         ("span-bytes", &numbers),
