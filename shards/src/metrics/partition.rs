@@ -1,5 +1,6 @@
 //! How busy the stages of a partition are that more CPUs do not speed up, as `vivace_partition_busy_seconds_total`.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use prometheus::Counter;
@@ -56,19 +57,27 @@ impl PartitionBusy {
 
     /// Counts all time that this shard spends on ingestion, until the task is dropped. Stages that share a shard limit each other.
     pub fn follow_shard(self) -> Task<()> {
-        let total = || context::with(|shard| shard.stats.total(Class::Ingest));
         spawn(Class::Ingest, async move {
-            // A simulated task takes no time.
-            if context::with(|shard| shard.is_sim()) {
-                return;
-            }
-            let mut before = total();
-            loop {
-                sleep(PERIOD).await;
-                let now = total();
-                self.add(now - std::mem::replace(&mut before, now));
-            }
+            match self.follow_shard_if(|| true).await {}
         })
+    }
+
+    /// The same, for the periods at whose end `had_work` says so.
+    pub async fn follow_shard_if(self, mut had_work: impl FnMut() -> bool) -> Infallible {
+        // A simulated task takes no time.
+        if context::with(|shard| shard.is_sim()) {
+            return std::future::pending().await;
+        }
+        let total = || context::with(|shard| shard.stats.total(Class::Ingest));
+        let mut before = total();
+        loop {
+            sleep(PERIOD).await;
+            let now = total();
+            if had_work() {
+                self.add(now - before);
+            }
+            before = now;
+        }
     }
 }
 

@@ -178,8 +178,13 @@ impl<'s, L: Logs> Session<'s, L> {
     /// restored anew.
     pub async fn run(self, last: Step, stop: &Signal) -> Result<(), BoxError> {
         let partition = self.partition;
-        let _busy = PartitionBusy::new("sample", partition.recent.partition).follow_shard();
-        let outcome = match select(pin!(self.work(last, stop)), pin!(partition.upkeep())).await {
+        // Three replicas have these partitions without sampling too.
+        let lead = || partition.sampler.borrow().lead();
+        let mut before = lead();
+        let busy = PartitionBusy::new("sample", partition.recent.partition)
+            .follow_shard_if(|| std::mem::replace(&mut before, lead()) != before);
+        let beside = join(partition.upkeep(), busy);
+        let outcome = match select(pin!(self.work(last, stop)), pin!(beside)).await {
             Either::Left((outcome, _)) => outcome,
         };
         partition.pins.clear();
