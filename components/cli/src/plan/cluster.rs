@@ -8,7 +8,8 @@ use crate::plan::deployment::{Component, Kafka, whole};
 use crate::plan::laws::{
     BLOCK_BUILDER_CPU, CATCH_UP, DISTRIBUTOR_CPU, FINAL_SECTION, GENERATOR_CPU, INDEX_SHARE,
     KAFKA_CPU, LISTED_SECONDS, LIVE_INDEX_BYTES, LIVE_SECONDS, LIVE_SPAN_BYTES, LIVE_STORE_CPU,
-    MOST_PARTITIONS, PARTITION_RATE, QUERY_SHARE, SAMPLER_CPU, SAMPLER_SHARE, SERIAL_SHARE,
+    MOST_PARTITIONS, PARTITION_RATE, QUERY_SHARE, SAMPLER_CPU, SAMPLER_GATEWAY_CPU, SAMPLER_SHARE,
+    SERIAL_SHARE,
 };
 use crate::plan::workload::Workload;
 
@@ -39,7 +40,11 @@ pub fn plan(load: &Workload) -> Result<(Vec<Component>, Kafka), String> {
         adaptive_partitions =
             Some(by_rate.next_multiple_of(sampler.replicas.saturating_mul(sampler.cpus)));
         components.extend([
-            spread("sampler-gateway", 2, receiving).like("distributor"),
+            spread(
+                "sampler-gateway",
+                2,
+                load.cpus(received, SAMPLER_GATEWAY_CPU) + load.request_cpus(),
+            ),
             sampler,
             spread("distributor", 2, load.cpus(stored, DISTRIBUTOR_CPU)),
         ]);

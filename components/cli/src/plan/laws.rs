@@ -27,7 +27,8 @@ pub const GENERATOR_CPU: f64 = 1.1;
 pub const SERIAL_CPU: f64 = 4.0;
 
 /// "Steady state", with a policy that keeps every trace, and with span metrics.
-pub const SAMPLER_CPU: f64 = 3.5;
+pub const SAMPLER_CPU: f64 = 8.5;
+pub const SAMPLER_GATEWAY_CPU: f64 = 3.5;
 
 /// "Steady state" at 30,000 spans/s. It is less at higher rates of a distributor and partition, whose batches are larger.
 pub const KAFKA_CPU: f64 = 2.5;
@@ -124,6 +125,11 @@ mod tests {
                 SERIAL_CPU,
             ),
             ("steady-cluster-60000", of("sampler"), SAMPLER_CPU),
+            (
+                "steady-cluster-60000",
+                of("sampler-gateway"),
+                SAMPLER_GATEWAY_CPU,
+            ),
             (
                 "steady-cluster-30000",
                 row("Kafka's CPU, us/span"),

@@ -134,7 +134,7 @@ fn sampling_shrinks_what_is_stored_and_not_what_is_received() {
         plan("--spans-per-second 1M"),
         plan("--spans-per-second 1M --keep 10%"),
     );
-    assert_eq!(cpus(&tenth, "sampler-gateway"), cpus(&all, "distributor"));
+    assert!(cpus(&tenth, "sampler-gateway") >= cpus(&all, "distributor"));
     assert_eq!(tenth["kafka"]["partitions"], 1);
     assert_eq!(tenth["rate_limit_bytes"], all["rate_limit_bytes"]);
     let partitions = tenth["kafka"]["adaptive_partitions"].as_u64().unwrap();
