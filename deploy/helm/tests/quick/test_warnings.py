@@ -3,7 +3,17 @@
 import re
 
 import pytest
-from chart import CHART, CLUSTER, EXTERNAL, LAYOUTS, PINNED, SCALABLE, load, notes, render
+from chart import (
+    CHART,
+    CLUSTER,
+    EXTERNAL,
+    LAYOUTS,
+    PINNED,
+    SCALABLE,
+    load,
+    notes,
+    render,
+)
 
 IMAGE = "image: {registry: registry.example}"
 PLAIN = [EXTERNAL, "mode: distributed"]
