@@ -13,16 +13,12 @@ pub(crate) struct Beside {
     calls: Vec<(u32, u64, u64)>,
 }
 
-fn end(span: &Span) -> u64 {
-    span.start.saturating_add(span.duration)
-}
-
 impl Beside {
     pub fn list<'s>(&mut self, calls: impl Iterator<Item = &'s Span>) {
         self.calls.clear();
         self.calls
             .extend(calls.filter_map(|call| match call.parent {
-                Parent::At(parent) => Some((parent, call.start, end(call))),
+                Parent::At(parent) => Some((parent, call.start, call.end())),
                 Parent::Root | Parent::Missing => None,
             }));
         self.calls.sort_unstable();
@@ -34,8 +30,8 @@ impl Beside {
         let calls = &self.calls[self.calls.partition_point(|call| *call < earliest)..];
         let near = calls.iter().take(CALLS_BESIDE);
         let (mut time, mut until) = (0, 0);
-        for &(_, start, stop) in near.take_while(|call| call.0 == parent && call.1 < end(span)) {
-            let (from, to) = (start.max(span.start), stop.min(end(span)));
+        for &(_, start, stop) in near.take_while(|call| call.0 == parent && call.1 < span.end()) {
+            let (from, to) = (start.max(span.start), stop.min(span.end()));
             if to.saturating_sub(from) >= (stop - start) / 2 {
                 time += to.saturating_sub(from.max(until));
                 until = until.max(to);

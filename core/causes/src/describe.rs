@@ -5,8 +5,17 @@ use std::fmt::Write as _;
 use vivace_traceql::Static;
 
 use crate::evidence::Evidence;
+use crate::record::THROTTLING_CODES;
 use crate::report::{Concentration, FindingType};
-use crate::summary::Operation;
+use crate::summary::{FOREGROUND, Operation, THROTTLED};
+
+/// For people. Spans need not have a `service.name`.
+pub fn service_name(service: &str) -> &str {
+    match service {
+        "" => "unknown service",
+        _ => service,
+    }
+}
 
 impl Operation {
     pub fn kind_name(&self) -> &'static str {
@@ -72,6 +81,13 @@ pub(crate) fn query(evidence: &Evidence<'_>) -> String {
     // A duration literal is signed.
     let micros = least.min(i64::MAX.cast_unsigned()) / 1000;
     match (evidence.kind, evidence.parent) {
+        (FindingType::SelfTime, _) if evidence.is(FOREGROUND) => {
+            format!("{{ {own} && duration >= {micros}us }}")
+        }
+        (FindingType::Errors, _) if evidence.is(THROTTLED) => {
+            let codes = THROTTLING_CODES.map(|(key, code)| format!("span.{key} = {code}"));
+            format!("{{ {own} && ({}) }}", codes.join(" || "))
+        }
         (FindingType::SelfTime, _) => format!("{{ {own} && span:selfTime >= {micros}us }}"),
         (FindingType::CallGap, _) => format!(
             "{{ {}{} && parent:duration - duration >= {micros}us }}",
@@ -108,11 +124,18 @@ pub(crate) fn duration(nanos: f64) -> String {
 }
 
 pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) -> String {
-    let Operation { service, name, .. } = evidence.operation;
+    let (service, name) = (
+        service_name(&evidence.operation.service),
+        &evidence.operation.name,
+    );
     let (peer, values) = (evidence.peer, evidence.values);
+    let callee = service_name(peer);
     let rose = |[from, to]: [String; 2]| format!("rose from {from} to {to}");
     let time = rose(values.map(duration));
     let mut text = match (evidence.kind, evidence.parent) {
+        (FindingType::SelfTime, _) if evidence.is(FOREGROUND) => {
+            format!("The time of {service}: {name} beside its background work {time}")
+        }
         (FindingType::SelfTime, _) if peer.is_empty() => {
             format!("The self time of {service}: {name} {time}")
         }
@@ -122,14 +145,14 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
         (FindingType::CallGap, _) if evidence.is_new => {
             let [others, own] = values.map(duration);
             format!(
-                "The baseline has no call from {service}: {name} to {peer}. The time between the two is {own}, against {others} for other calls"
+                "The baseline has no call from {service}: {name} to {callee}. The time between the two is {own}, against {others} for other calls"
             )
         }
         (FindingType::CallGap, _) => {
-            format!("The time between {service}: {name} and the span of {peer} {time}")
+            format!("The time between {service}: {name} and the span of {callee} {time}")
         }
         (FindingType::CallCount, Some(parent)) => {
-            let caller = format!("{}: {}", parent.service, parent.name);
+            let caller = format!("{}: {}", service_name(&parent.service), parent.name);
             match values[0] > 0.0 {
                 true => format!(
                     "Calls from {caller} to {name} {} per request",
@@ -144,6 +167,9 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
         (FindingType::CallCount | FindingType::Errors, _) => {
             let rate = rose(values.map(|share| number(100.0 * share) + "%"));
             match peer {
+                "" if evidence.is(THROTTLED) => format!(
+                    "Errors that begin in {service}: {name} {rate}, mostly as 429 or RESOURCE_EXHAUSTED"
+                ),
                 "" => format!("Errors that begin in {service}: {name} {rate}"),
                 _ => format!("Errors that begin in the call of {service}: {name} to {peer} {rate}"),
             }

@@ -2,6 +2,7 @@
 
 mod beside;
 mod breakdown;
+mod children;
 mod describe;
 mod evidence;
 pub mod limits;
@@ -14,6 +15,9 @@ mod summary;
 mod sums;
 mod wire;
 
-pub use record::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, is_in_sample};
+pub use describe::service_name;
+pub use record::{
+    Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES, is_in_sample,
+};
 pub use report::{Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank};
 pub use summary::Summary;

@@ -8,10 +8,11 @@ use foldhash::HashMap;
 use vivace_model::TraceId;
 
 use crate::beside::Beside;
+use crate::children::{Children, Node};
 use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
 use crate::summary::{
-    CLIENT, CONSUMER, Group, INTERNAL, Link, Operation, PRODUCER, Role, SERVER, Shape, Site,
-    Stratum, Summary,
+    CLIENT, CONSUMER, FOREGROUND, Group, Link, Operation, PRODUCER, Role, SERVER, Shape, Site,
+    Stratum, Summary, THROTTLED,
 };
 use crate::sums::{Calls, LOG_UNIT, MILLISECOND, Requests, Sum, Timing, Totals, UNIT, product};
 
@@ -19,8 +20,15 @@ use crate::sums::{Calls, LOG_UNIT, MILLISECOND, Requests, Sum, Timing, Totals, U
 pub const PLACE_ATTRIBUTES: [&str; 3] =
     ["service.version", "cloud.availability_zone", "k8s.pod.name"];
 
+/// The span attributes that say that a server rejected a request for overload, and their values.
+pub const THROTTLING_CODES: [(&str, u64); 3] = [
+    ("http.response.status_code", 429),
+    ("http.status_code", 429),
+    ("rpc.grpc.status_code", 8),
+];
+
 /// A text of one recorder. The default is the empty one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(u32);
 
 /// The values of [`PLACE_ATTRIBUTES`].
@@ -51,11 +59,26 @@ pub struct Span {
     /// OTLP's number.
     pub kind: u8,
     pub is_error: bool,
+    /// It has one of [`THROTTLING_CODES`].
+    pub is_throttled: bool,
     /// What its attributes say that it calls. Used only if no span answers it.
     pub peer: Name,
     pub place: Place,
     /// How many spans it stands for. With 0 it only shapes the tree.
     pub weight: f64,
+}
+
+impl Span {
+    #[inline]
+    pub(crate) fn end(&self) -> u64 {
+        self.start.saturating_add(self.duration)
+    }
+
+    /// By convention, a server does not mark its 429 as an error.
+    #[inline]
+    pub(crate) fn has_failed(&self) -> bool {
+        self.is_error || self.is_throttled && self.kind == SERVER
+    }
 }
 
 /// Whether a trace is among the share `rate` of all traces. The hash is independent of the randomness that samplers use.
@@ -116,25 +139,6 @@ struct Open {
     largest_failed: u64,
 }
 
-/// What a span's children say about it.
-#[derive(Clone, Copy, Default)]
-struct Node {
-    operation: u32,
-    /// Children that are not asynchronous.
-    awaited: u32,
-    /// The longest of them that answers it as a call.
-    callee: Option<u32>,
-    has_failed_child: bool,
-}
-
-impl Node {
-    /// Whether the span shows nothing that it waits for.
-    #[inline]
-    fn is_idle(&self, span: &Span) -> bool {
-        span.kind <= INTERNAL && self.awaited == 0
-    }
-}
-
 /// Adds traces to a summary. It allocates only for names and rows that are new.
 #[derive(Default)]
 pub struct Recorder {
@@ -151,6 +155,7 @@ pub struct Recorder {
     calls: Rows<(Option<u32>, u32, u32), (Calls, Open)>,
     sites: Rows<(GroupKey, bool, Place), Totals>,
     nodes: Vec<Node>,
+    children: Children,
     beside: Beside,
     /// Rows that the current trace has spans in.
     open_timings: Vec<u32>,
@@ -257,37 +262,7 @@ impl Recorder {
             operation: self.operations.row((span.service, span.name, span.kind)).0,
             ..Node::default()
         }));
-        let orphans = spans
-            .iter()
-            .filter(|span| span.is_error && span.parent == Parent::Missing);
-        if let Some((duration, start)) = orphans.map(|span| (span.duration, span.start)).max() {
-            // The spans around a failed orphan may be above its missing parent.
-            for (node, span) in self.nodes.iter_mut().zip(spans) {
-                let within = span.start..span.start.saturating_add(span.duration);
-                node.has_failed_child = span.duration > duration && within.contains(&start);
-            }
-        }
-        for (at, span) in (0..).zip(spans) {
-            let Parent::At(above) = span.parent else {
-                continue;
-            };
-            let above = above as usize;
-            let (Some(parent), Some(node)) = (spans.get(above), self.nodes.get_mut(above)) else {
-                continue;
-            };
-            node.has_failed_child |= span.is_error;
-            if span.kind == CONSUMER || parent.kind == PRODUCER {
-                continue;
-            }
-            node.awaited += 1;
-            let length = |at: u32| (spans[at as usize].duration, spans[at as usize].id);
-            if parent.kind == CLIENT
-                && (span.kind == SERVER || span.service != parent.service)
-                && node.callee.is_none_or(|known| length(known) < length(at))
-            {
-                node.callee = Some(at);
-            }
-        }
+        self.children.examine(spans, &mut self.nodes);
         let all = || spans.iter().zip(&self.nodes);
         if all().any(|(span, node)| node.is_idle(span)) {
             let calls = all().filter(|(span, node)| !node.is_idle(span) && span.kind != CONSUMER);
@@ -303,35 +278,89 @@ impl Recorder {
         }
         let callee = node.callee.map(|at| &spans[at as usize]);
         let is_outgoing = matches!(span.kind, CLIENT | PRODUCER);
+        let self_time = span.self_time.saturating_sub(node.backoff);
         let (role, peer, time) = match callee {
             Some(callee) if callee.duration > span.duration => {
-                (Role::Outlasted, callee.service, span.self_time)
+                (Role::Outlasted, callee.service, self_time)
             }
             Some(callee) => {
                 // A difference of durations is free of clock skew.
                 let gap = span.duration.saturating_sub(callee.duration);
-                let most = if node.awaited > 1 {
-                    span.self_time
-                } else {
-                    gap
+                let most = if node.awaited > 1 { self_time } else { gap };
+                // The callee's span does not show its 429, so the error of this one counts against it.
+                let role = match span.is_error && span.is_throttled && !node.has_failure_below {
+                    true => Role::External,
+                    false => Role::Call,
                 };
-                (Role::Call, callee.service, gap.min(most))
+                (role, callee.service, gap.min(most))
             }
             None if is_outgoing && node.awaited == 0 && span.peer != Name::default() => {
-                (Role::External, span.peer, span.self_time)
+                (Role::External, span.peer, self_time)
             }
-            None => (Role::Own, Name::default(), span.self_time),
+            None if span.has_failed() && !span.is_error => {
+                (Role::Own, self.name(THROTTLED), self_time)
+            }
+            None => (Role::Own, Name::default(), self_time),
         };
+        if let Some(time) = node.foreground {
+            let group = (node.operation, Role::Own, self.name(FOREGROUND));
+            self.add_time(
+                (group, stratum),
+                span,
+                time.saturating_sub(node.backoff),
+                false,
+            );
+        }
         // The slow callee explains a timeout.
-        let begins_error = span.is_error && !node.has_failed_child && role != Role::Outlasted;
+        let begins_error = span.has_failed() && !node.has_failure_below && role != Role::Outlasted;
+        let group = (node.operation, role, peer);
+        let (row, totals) = self.add_time((group, stratum), span, time, begins_error);
+        let timing = &mut self.timings.rows[row as usize].1.0;
+        timing
+            .critical_time
+            .add(&product(weight, span.critical_time));
+        if let Parent::At(above) = span.parent
+            && node.is_idle(span)
+        {
+            let beside = self.beside.time(above, span).min(time);
+            timing.beside_calls.add(&product(weight, beside));
+        }
+
+        if let Some(callee) = callee {
+            self.sites.row((group, true, callee.place)).1.add(&totals);
+        }
+
+        let parent = match span.parent {
+            // It is not one more call of its parent, but explains the calls below it.
+            Parent::At(_) if node.is_retry => None,
+            Parent::At(above) => self.nodes.get(above as usize).map(|node| node.operation),
+            Parent::Root | Parent::Missing => None,
+        };
+        let (row, (calls, open)) = self.calls.row((parent, node.operation, stratum));
+        if open.spans == 0 {
+            self.open_calls.push(row);
+        }
+        open.spans += 1;
+        open.weight += weight;
+        calls.time.add(&product(weight, span.duration));
+    }
+
+    /// Returns the row of the group, and what was added to it.
+    #[inline]
+    fn add_time(
+        &mut self,
+        (group, stratum): (GroupKey, u32),
+        span: &Span,
+        time: u64,
+        begins_error: bool,
+    ) -> (u32, Totals) {
+        let weight = weight_of(span);
         let failed = if begins_error { weight } else { 0 };
         let totals = Totals {
             calls: weight.into(),
             time: product(weight, time),
             failed: failed.into(),
         };
-
-        let group = (node.operation, role, peer);
         let (row, (timing, open)) = self.timings.row((group, stratum));
         if open.spans == 0 {
             self.open_timings.push(row);
@@ -347,32 +376,8 @@ impl Recorder {
             open.largest_failed = open.largest_failed.max(time).max(1);
         }
         timing.totals.add(&totals);
-        timing
-            .critical_time
-            .add(&product(weight, span.critical_time));
-        if let Parent::At(above) = span.parent
-            && node.is_idle(span)
-        {
-            let beside = self.beside.time(above, span).min(time);
-            timing.beside_calls.add(&product(weight, beside));
-        }
-
         self.sites.row((group, false, span.place)).1.add(&totals);
-        if let Some(callee) = callee {
-            self.sites.row((group, true, callee.place)).1.add(&totals);
-        }
-
-        let parent = match span.parent {
-            Parent::At(above) => self.nodes.get(above as usize).map(|node| node.operation),
-            Parent::Root | Parent::Missing => None,
-        };
-        let (row, (calls, open)) = self.calls.row((parent, node.operation, stratum));
-        if open.spans == 0 {
-            self.open_calls.push(row);
-        }
-        open.spans += 1;
-        open.weight += weight;
-        calls.time.add(&product(weight, span.duration));
+        (row, totals)
     }
 
     /// Turns the spans of the trace into one observation for each row.

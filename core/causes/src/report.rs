@@ -144,6 +144,12 @@ fn report(compared: &Compared<'_>, truncated: bool) -> Report {
     let causes: Vec<_> = causes.collect();
     let counts = format!("{} traces and {} of the baseline", traces[1], traces[0]);
     let (status, mut message) = match causes.first() {
+        Some(Cause { service, .. }) if service.is_empty() => (
+            Status::Changed,
+            format!(
+                "Compared {counts}. The most likely cause is an unknown service: its spans have no service.name."
+            ),
+        ),
         Some(Cause { service, .. }) => (
             Status::Changed,
             format!("Compared {counts}. The most likely cause is {service}."),
@@ -219,8 +225,8 @@ fn finding(compared: &Compared<'_>, evidence: &Evidence<'_>, cause: &str) -> Fin
 fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
     let mut groups = Vec::new();
     let timings = &compared.timings;
-    for rows in
-        timings.chunk_by(|a, b| a.key.operation == b.key.operation && a.key.peer == b.key.peer)
+    for rows in timings
+        .chunk_by(|a, b| a.key.operation == b.key.operation && a.key.called() == b.key.called())
     {
         let sides = [0_usize, 1].map(|side| {
             let (mut time, mut examples) = (0_u128, Examples::default());
@@ -241,7 +247,7 @@ fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
             service: group.operation.service.to_string(),
             operation: group.operation.name.to_string(),
             kind: group.operation.kind_name().to_owned(),
-            peer: group.peer.to_string(),
+            peer: group.called().to_owned(),
             baseline: baseline.0,
             observed: observed.0,
             query: format!("{{ {} }}", group.operation.conditions(false)),

@@ -76,9 +76,29 @@ pub(crate) enum Role {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub operation: Operation,
-    /// Empty for `Role::Own`.
+    /// For `Role::Own`: empty, `THROTTLED` or `FOREGROUND`. Those are not roles, since 0.2 could not decode further ones.
     pub peer: Box<str>,
     pub role: Role,
+}
+
+/// Server spans that rejected a request for overload, and are not marked as failed.
+pub(crate) const THROTTLED: &str = "throttled";
+/// A second observation of spans whose children outlive them: their time as if these were not there. It is compared only if both sides
+/// have such children, so a timeout that is new is not mistaken for background work.
+pub(crate) const FOREGROUND: &str = "foreground";
+
+impl Group {
+    pub fn is(&self, mark: &str) -> bool {
+        self.role == Role::Own && *self.peer == *mark
+    }
+
+    /// What the spans call; may be empty.
+    pub fn called(&self) -> &str {
+        match self.role {
+            Role::Own => "",
+            Role::Call | Role::External | Role::Outlasted => &self.peer,
+        }
+    }
 }
 
 /// An operation below another.

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use console::Style;
 use serde::Deserialize;
-use vivace_causes::{CriticalTime, Report};
+use vivace_causes::{CriticalTime, Report, service_name};
 
 use crate::table::{self, Column};
 use crate::text::{Screen, clean};
@@ -32,7 +32,7 @@ fn row(one: &CriticalTime) -> Vec<String> {
         '+'
     };
     vec![
-        one.service.clone(),
+        service_name(&one.service).to_owned(),
         one.operation.clone(),
         one.peer.clone(),
         duration(one.baseline),
@@ -45,7 +45,7 @@ fn row(one: &CriticalTime) -> Vec<String> {
 pub fn write(report: &Report, screen: Screen, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", clean(&report.message))?;
     for (place, cause) in (1..).zip(&report.causes) {
-        let service = screen.paint(Style::new().bold(), &clean(&cause.service));
+        let service = screen.paint(Style::new().bold(), &clean(service_name(&cause.service)));
         writeln!(out, "\n{place}. {service} (score {:.2})", cause.score)?;
         for finding in &cause.findings {
             writeln!(out, "   {}", clean(&finding.message))?;

@@ -1,8 +1,9 @@
 //! Reads the spans of a chunk as `vivace_causes` takes them.
 
-use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
+use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES};
 use vivace_columns::{
-    CellKind, Cells, Chunk, Column, Level, Shape, Tree, TreeIds, TreeSpan, elements_of, known_kind,
+    Bitmap, CellKind, Cells, Chunk, Column, Level, Shape, Tree, TreeIds, TreeSpan, elements_of,
+    known_kind,
 };
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::operations::mask_ids;
@@ -39,6 +40,7 @@ pub(super) struct SpanColumns {
     service: Column,
     place: [Column; 3],
     peers: [Column; 10],
+    codes: [Column; 3],
 }
 
 impl SpanColumns {
@@ -48,13 +50,20 @@ impl SpanColumns {
             service: of_resource("service.name"),
             place: PLACE_ATTRIBUTES.map(of_resource),
             peers: PEER_ATTRIBUTES.map(|key| Column::Attribute(Level::Span, key.into())),
+            codes: THROTTLING_CODES.map(|(key, _)| Column::Attribute(Level::Span, key.into())),
         }
     }
 
     pub fn all(&self) -> Vec<Column> {
         let mut all = vec![NAME, Column::TraceState, self.service.clone()];
         all.extend(NUMBERS);
-        all.extend(self.place.iter().chain(&self.peers).cloned());
+        all.extend(
+            self.place
+                .iter()
+                .chain(&self.peers)
+                .chain(&self.codes)
+                .cloned(),
+        );
         all
     }
 }
@@ -124,6 +133,21 @@ fn name_of(
     texts?.get(owner, |text| recorder.name(&String::from_utf8_lossy(text)))
 }
 
+fn throttled(columns: &SpanColumns, chunk: &dyn Chunk) -> Bitmap {
+    let mut spans = Bitmap::empty(chunk.shape().spans());
+    for (column, (_, code)) in columns.codes.iter().zip(THROTTLING_CODES) {
+        let Some(cells) = chunk.cells(column) else {
+            continue;
+        };
+        for (cell, &bits) in cells.bits.iter().enumerate() {
+            if bits == code && cells.kind(cell) == CellKind::Int {
+                spans.insert(cells.at.as_ref().map_or(cell as u32, |at| at[cell]));
+            }
+        }
+    }
+    spans
+}
+
 /// It looks only at the traces that are asked for, and builds the tree of each once.
 pub(super) struct SpanReader<'c> {
     shape: &'c Shape,
@@ -134,6 +158,8 @@ pub(super) struct SpanReader<'c> {
     services: Option<Texts<'c, Name>>,
     places: [Option<Texts<'c, Name>>; 3],
     peers: Vec<Texts<'c, Name>>,
+    /// The spans with one of `THROTTLING_CODES`.
+    throttled: Bitmap,
     /// The last resource, with its service and place.
     resource: Option<(u32, Name, Place)>,
     tree: Tree,
@@ -163,6 +189,7 @@ impl<'c> SpanReader<'c> {
             services: names(&columns.service),
             places: columns.place.each_ref().map(names),
             peers: columns.peers.iter().filter_map(names).collect(),
+            throttled: throttled(columns, chunk),
             resource: None,
             tree: Tree::default(),
             masked: String::new(),
@@ -197,6 +224,7 @@ impl<'c> SpanReader<'c> {
                 name: self.operation_of(row, recorder),
                 kind,
                 is_error: status == ERROR,
+                is_throttled: self.throttled.contains(row),
                 peer: self.peer_of(row, kind, recorder),
                 place,
                 weight: self.weight_of(row),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::report::FindingType;
 use crate::statistics::{Events, Sample, difference_of_logs, p_value};
 use crate::strata::{Compared, Row};
-use crate::summary::{CLIENT, Group, Operation, Role};
+use crate::summary::{CLIENT, FOREGROUND, Group, Operation, Role};
 use crate::sums::{BUCKETS, Examples, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio};
 
 /// The probability of reporting a change where there is none, over all tests.
@@ -68,6 +68,11 @@ pub(crate) struct Evidence<'s> {
 }
 
 impl Evidence<'_> {
+    /// Whether its group has this mark.
+    pub fn is(&self, mark: &str) -> bool {
+        self.group.is_some_and(|group| group.is(mark))
+    }
+
     pub fn is_shifted(&self) -> bool {
         self.z > NOTABLE_Z
     }
@@ -246,6 +251,11 @@ fn time<'s>(
     };
     let added = ((values[1] - values[0]) * calls).max(0.0);
     let own = own_share(means, beside);
+    let awaited = if group.is(FOREGROUND) {
+        1.0
+    } else {
+        on_path(&all)
+    };
     Some(Evidence {
         kind: match group.role {
             Role::Call | Role::Outlasted => FindingType::CallGap,
@@ -254,7 +264,7 @@ fn time<'s>(
         operation: &group.operation,
         group: Some(group),
         parent: None,
-        peer: &group.peer,
+        peer: group.called(),
         blamed: match group.role {
             Role::Own => &group.operation.service,
             Role::Call | Role::External | Role::Outlasted => &group.peer,
@@ -262,7 +272,7 @@ fn time<'s>(
         shift: shift * own,
         values,
         added: compared.per_request(1, added),
-        impact: compared.per_request(1, added * on_path(&all) * own),
+        impact: compared.per_request(1, added * awaited * own),
         calls,
         is_tail,
         is_new: false,
@@ -311,8 +321,9 @@ impl Failures {
 
 /// By operation, not by group: a call that nobody answers has lost its peer.
 fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Option<Evidence<'s>> {
+    let rows = rows.iter().filter(|row| !row.key.is(FOREGROUND));
     let mut all = Failures::default();
-    rows.iter().for_each(|row| all.add(row));
+    rows.clone().for_each(|row| all.add(row));
     if all.failed == [0; 2] {
         return None;
     }
@@ -360,7 +371,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         .map(|(&group, (failures, _))| (group, -gain(failures)))
         .max_by(|a, b| a.1.total_cmp(&b.1))
         .filter(|(_, loss)| is_unanswered && *loss >= rise / 2.0);
-    let peer: &'s str = &silent.map_or(group, |(group, _)| group).peer;
+    let peer: &'s str = silent.map_or(group, |(group, _)| group).called();
     let added = compared.per_request(1, rise * calls);
     Some(Evidence {
         kind: FindingType::Errors,

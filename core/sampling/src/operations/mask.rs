@@ -3,6 +3,7 @@
 use xxhash_rust::xxh64::xxh64;
 
 use crate::operations::name::MAX_NAME_BYTES;
+use crate::operations::random::looks_random;
 
 const UUID_BYTES: usize = 36;
 const MIN_DIGITS: usize = 4;
@@ -26,14 +27,18 @@ pub(crate) fn hash(name: &str) -> u64 {
     xxh64(&masked[..length], 0)
 }
 
-/// Sets `masked` to a name with `*` for each ID in it.
+/// Sets `masked` to a name with `*` for each ID in it. It finds more IDs than the keys of operations do, which are stored and cannot change.
 pub fn mask_ids(name: &str, masked: &mut String) {
     masked.clear();
-    pieces(name, |piece| masked.push_str(piece));
+    pieces_with(name, looks_random, |piece| masked.push_str(piece));
 }
 
 /// Gives the masked name piece by piece. Every ID has a digit.
-pub(crate) fn pieces(name: &str, mut emit: impl FnMut(&str)) {
+pub(crate) fn pieces(name: &str, emit: impl FnMut(&str)) {
+    pieces_with(name, |_| false, emit);
+}
+
+fn pieces_with(name: &str, is_id: impl Fn(&[u8]) -> bool, mut emit: impl FnMut(&str)) {
     let bytes = name.as_bytes();
     let (mut emitted, mut at) = (0, 0);
     let mut mask = |start: usize, end: usize| {
@@ -56,6 +61,7 @@ pub(crate) fn pieces(name: &str, mut emit: impl FnMut(&str)) {
             && (digits == word.len() && is_segment()
                 || word.len() >= MIN_HEX_BYTES && word.iter().all(u8::is_ascii_hexdigit)
                 || word.len() >= MIN_TOKEN_BYTES && digits >= 2)
+            || is_id(word)
         {
             mask(at, end);
         } else if digits >= MIN_DIGITS {

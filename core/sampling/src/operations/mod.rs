@@ -2,6 +2,7 @@
 
 mod mask;
 mod name;
+mod random;
 mod traceql;
 
 use std::hash::BuildHasher as _;

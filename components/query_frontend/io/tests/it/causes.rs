@@ -74,6 +74,9 @@ fn trace(trace: u64, start: u64, is_faulty: bool) -> Vec<Span> {
     if is_faulty && trace.is_multiple_of(3) {
         [0, 4, 5].into_iter().for_each(|at| spans[at].status = 2);
     }
+    if is_faulty && trace.is_multiple_of(4) {
+        spans[2].attributes = vec![("http.response.status_code", Val::Int(429))];
+    }
     let render = |number| {
         span(
             (7 + number, 1),
@@ -236,13 +239,17 @@ fn each_finding_has_a_query_that_finds_its_examples() {
         assert_eq!(find("orders", "self_time", "SELECT")["service"], STOCK);
         assert_eq!(find("pay", "call_gap", "GET")["service"], "web");
         assert_eq!(find("pay", "errors", "charge")["baseline"], 0.0);
+        assert_eq!(
+            find(STOCK, "errors", "GET /a.(b)[*]\n/*/\r$")["observed"],
+            0.25
+        );
         assert_eq!(find("web", "call_count", "render")["observed"], 9.0);
         assert_eq!(
             findings
                 .iter()
                 .filter(|one| one.1["type"] == "errors")
                 .count(),
-            1
+            2
         );
 
         let number = |id: &Value| u128::from_str_radix(id.as_str().unwrap(), 16).unwrap();

@@ -1,0 +1,181 @@
+//! What the children of each span say about it: whom it calls, whether its failure is its own, and what it waits for.
+
+use crate::record::{Parent, Span};
+use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER};
+
+/// A child is background work if it outlives its parent by more than so many nanoseconds, and than this part of the parent's duration.
+const LEAST_OVERHANG: (u64, u64) = (5_000_000, 20);
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Node {
+    pub operation: u32,
+    /// Children that are not asynchronous.
+    pub awaited: u32,
+    /// The longest of them that answers it as a call.
+    pub callee: Option<u32>,
+    /// A descendant has failed, or a call before it.
+    pub has_failure_below: bool,
+    /// It repeats an attempt that its callee failed or rejected.
+    pub is_retry: bool,
+    /// The time between such attempts among its children.
+    pub backoff: u64,
+    /// If it has children that outlive it by far: its time in which no other child runs.
+    pub foreground: Option<u64>,
+}
+
+impl Node {
+    /// Whether the span shows nothing that it waits for.
+    #[inline]
+    pub fn is_idle(&self, span: &Span) -> bool {
+        span.kind <= INTERNAL && self.awaited == 0
+    }
+}
+
+/// It keeps its memory for the next trace.
+#[derive(Default)]
+pub(crate) struct Children {
+    /// Parents and their children, by position.
+    pairs: Vec<(usize, usize)>,
+}
+
+#[inline]
+fn parent_of(spans: &[Span], at: usize) -> Option<usize> {
+    match spans[at].parent {
+        Parent::At(above) => Some(above as usize).filter(|above| *above < spans.len()),
+        Parent::Root | Parent::Missing => None,
+    }
+}
+
+/// The callee of a client is not: it outlives a timeout.
+#[inline]
+fn is_background(child: &Span, parent: &Span) -> bool {
+    // The clocks of two services may differ.
+    let overhang = match child.service == parent.service {
+        true => child.end().saturating_sub(parent.end()),
+        false => child.duration.saturating_sub(parent.duration),
+    };
+    overhang > LEAST_OVERHANG.0.max(parent.duration / LEAST_OVERHANG.1)
+        && child.start < parent.end()
+        && !matches!(parent.kind, CLIENT | PRODUCER)
+}
+
+impl Children {
+    /// Completes a node for each span. They have their operations.
+    pub fn examine(&mut self, spans: &[Span], nodes: &mut [Node]) {
+        let (mut has_failures, mut has_background) = (false, false);
+        for (at, span) in spans.iter().enumerate() {
+            has_failures |= span.has_failed();
+            let Some(above) = parent_of(spans, at) else {
+                continue;
+            };
+            let (parent, node) = (&spans[above], &mut nodes[above]);
+            if is_background(span, parent) {
+                (node.foreground, has_background) = (Some(parent.duration), true);
+            }
+            if span.kind == CONSUMER || parent.kind == PRODUCER {
+                continue;
+            }
+            node.awaited += 1;
+            let length = |at: usize| (spans[at].duration, spans[at].id);
+            if parent.kind == CLIENT
+                && (span.kind == SERVER || span.service != parent.service)
+                && (node.callee).is_none_or(|known| length(known as usize) < length(at))
+            {
+                node.callee = Some(at as u32);
+            }
+        }
+        if has_background {
+            self.measure_foreground(spans, nodes);
+        }
+        if has_failures {
+            pass_failures_up(spans, nodes);
+            self.list(spans, |above| nodes[above].has_failure_below);
+            self.excuse_later_siblings(spans, nodes);
+            self.find_retries(spans, nodes);
+            excuse_spans_around_orphans(spans, nodes);
+        }
+    }
+
+    /// The children of some parents, by parent and start.
+    fn list(&mut self, spans: &[Span], is_wanted: impl Fn(usize) -> bool) {
+        let all = (0..spans.len()).filter_map(|at| Some((parent_of(spans, at)?, at)));
+        self.pairs.clear();
+        self.pairs.extend(all.filter(|pair| is_wanted(pair.0)));
+        (self.pairs).sort_unstable_by_key(|&(above, at)| (above, spans[at].start, spans[at].id));
+    }
+
+    fn measure_foreground(&mut self, spans: &[Span], nodes: &mut [Node]) {
+        self.list(spans, |above| nodes[above].foreground.is_some());
+        for siblings in self.pairs.chunk_by(|a, b| a.0 == b.0) {
+            let parent = &spans[siblings[0].0];
+            let (mut left, mut until) = (parent.duration, parent.start);
+            let children = siblings.iter().map(|&(_, at)| &spans[at]);
+            for child in children.filter(|child| !is_background(child, parent)) {
+                let to = child.end().min(parent.end());
+                left -= to.saturating_sub(child.start.max(until));
+                until = until.max(to);
+            }
+            nodes[siblings[0].0].foreground = Some(left);
+        }
+    }
+
+    /// Some servers send the response in a span of its own, which fails because a call before it has.
+    fn excuse_later_siblings(&self, spans: &[Span], nodes: &mut [Node]) {
+        for siblings in self.pairs.chunk_by(|a, b| a.0 == b.0) {
+            let mut has_failed = false;
+            for &(_, at) in siblings {
+                let (span, node) = (&spans[at], &mut nodes[at]);
+                match node.is_idle(span) {
+                    true => node.has_failure_below |= has_failed,
+                    false => has_failed |= span.has_failed() || node.has_failure_below,
+                }
+            }
+        }
+    }
+
+    fn find_retries(&mut self, spans: &[Span], nodes: &mut [Node]) {
+        let call = |&(above, at): &(usize, usize), nodes: &[Node]| {
+            (above, nodes[at].operation, spans[at].peer)
+        };
+        let order = |pair: &(usize, usize)| (spans[pair.1].start, spans[pair.1].id);
+        (self.pairs).sort_unstable_by_key(|pair| (call(pair, nodes), order(pair)));
+        for &[first, second] in self.pairs.array_windows() {
+            let (span, node, next) = (&spans[first.1], nodes[first.1], &spans[second.1]);
+            let callee_of = |at: usize| nodes[at].callee.map(|at| &spans[at as usize]);
+            let (callee, next_callee) = (callee_of(first.1), callee_of(second.1));
+            // A callee that answers in time, such as with 404, has not failed.
+            let was_answered = callee.is_some_and(|callee| callee.duration <= span.duration);
+            let is_callees_fault =
+                node.has_failure_below || span.has_failed() && (span.is_throttled || !was_answered);
+            if is_callees_fault
+                && !node.is_idle(span)
+                && call(&first, nodes) == call(&second, nodes)
+                && (callee.zip(next_callee)).is_none_or(|(a, b)| a.service == b.service)
+                && let Some(wait) = next.start.checked_sub(span.end())
+            {
+                nodes[second.1].is_retry = true;
+                nodes[first.0].backoff = nodes[first.0].backoff.saturating_add(wait);
+            }
+        }
+    }
+}
+
+fn pass_failures_up(spans: &[Span], nodes: &mut [Node]) {
+    for mut at in (0..spans.len()).filter(|at| spans[*at].has_failed()) {
+        while let Some(above) = parent_of(spans, at).filter(|at| !nodes[*at].has_failure_below) {
+            nodes[above].has_failure_below = true;
+            at = above;
+        }
+    }
+}
+
+/// They may be above the missing parent of a failed span.
+fn excuse_spans_around_orphans(spans: &[Span], nodes: &mut [Node]) {
+    let orphans = (spans.iter()).filter(|span| span.has_failed() && span.parent == Parent::Missing);
+    if let Some((duration, start)) = orphans.map(|span| (span.duration, span.start)).max() {
+        for (node, span) in nodes.iter_mut().zip(spans) {
+            node.has_failure_below |=
+                span.duration > duration && (span.start..span.end()).contains(&start);
+        }
+    }
+}
