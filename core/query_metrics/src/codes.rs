@@ -7,7 +7,7 @@ use vivace_columns::{CellKind, Cells, Chunk, Kinds, Selection, ValueAt, elements
 use vivace_traceql::{Field, Static};
 
 use crate::cursor::{FieldCursor, Located};
-use crate::labels::label_value;
+use crate::labels::{label_value, only_element};
 use crate::limits::SMALL_NUMBERS;
 use crate::observe::ObserveError;
 
@@ -66,7 +66,7 @@ struct ColumnCodes<'c> {
     by_text: HashMap<&'c [u8], u32, RandomState>,
     /// Everything else.
     by_bits: HashMap<(CellKind, u64), u32, RandomState>,
-    /// Of all lists: they have one label value.
+    /// Of all lists but those of one element: they have one label value.
     lists: u32,
 }
 
@@ -220,6 +220,10 @@ impl<'c> ColumnCodes<'c> {
         (kind, bits): (CellKind, u64),
         known: &mut Known,
     ) -> u32 {
+        let (kind, bits) = match kind.is_array() {
+            true => only_element(kind, cells.array(bits)).unwrap_or((kind, bits)),
+            false => (kind, bits),
+        };
         let code = match kind {
             CellKind::Nil => return NO_VALUE,
             _ if kind == self.direct_kind && bits < self.direct.len() as u64 => {

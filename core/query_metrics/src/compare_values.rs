@@ -9,7 +9,7 @@ use vivace_traceql::{Field, Scope};
 
 use crate::codes::{FieldCodes, NO_VALUE};
 use crate::compare::Comparison;
-use crate::labels::{field_name, label_value};
+use crate::labels::{field_name, label_value, only_element};
 use crate::observe::ObserveError;
 
 const UNKNOWN: u32 = u32::MAX;
@@ -151,12 +151,16 @@ impl<'c> TableRows<'c> {
         comparison: &mut Comparison,
     ) -> u32 {
         let table = self.table;
+        let (kind, bits) = match kind.is_array() {
+            true => only_element(kind, table.array(bits)).unwrap_or((kind, bits)),
+            false => (kind, bits),
+        };
         let code = match kind {
             CellKind::String if !table.strings.is_dictionary() => {
                 let text = (attribute, table.strings.get(bits));
                 self.by_text.entry(text).or_insert(UNKNOWN)
             }
-            // All lists have one label value.
+            // All other lists have one label value.
             CellKind::StringArray
             | CellKind::IntArray
             | CellKind::FloatArray

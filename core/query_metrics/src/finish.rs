@@ -338,7 +338,11 @@ impl<'a> Table<'a> {
         let intervals = self.plan.intervals;
         let last = if in_seconds { 63 } else { u8::MAX };
         let bounds = (0..=last).map(|number| Bound::new(bound(number, in_seconds)));
-        let bounds: Vec<Bound> = bounds.collect();
+        let mut bounds: Vec<Bound> = bounds.collect();
+        let counts_zeros = self.leaf.counts_zeros();
+        if counts_zeros {
+            bounds[1] = Bound::new(0.0);
+        }
         for (number, group, buckets) in self.buckets() {
             if self.rows.len() + quantiles.len() > self.max {
                 self.is_full = true;
@@ -359,7 +363,7 @@ impl<'a> Table<'a> {
                 }
                 for (p, values) in quantiles.iter().zip(&mut values) {
                     if let Some(value) = values.get_mut(interval as usize) {
-                        *value = quantile(*p, &counts[..filled], in_seconds);
+                        *value = quantile(*p, &counts[..filled], in_seconds && !counts_zeros);
                     }
                 }
             }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use vivace_columns::{CellKind, elements_of};
 use vivace_traceql::{Field, Static};
 
 use crate::series::Labels;
@@ -25,9 +26,19 @@ pub fn field_name(field: &Field) -> Arc<str> {
     field.to_string().into()
 }
 
-/// A value as labels show it: lists are all the text `nil`.
+/// The element of a list of one, which labels show in its place. `words` are those of the list.
+pub(crate) fn only_element(kind: CellKind, words: &[u64]) -> Option<(CellKind, u64)> {
+    let mut elements = elements_of(kind, words);
+    elements.next().filter(|_| elements.next().is_none())
+}
+
+/// A value as labels show it: other lists are all the text `nil`.
 pub(crate) fn label_value(value: Static) -> Static {
     match value {
+        Static::IntArray(list) if list.len() == 1 => Static::Int(list[0]),
+        Static::FloatArray(list) if list.len() == 1 => Static::Float(list[0]),
+        Static::StringArray(list) if list.len() == 1 => Static::String(list[0].clone()),
+        Static::BoolArray(list) if list.len() == 1 => Static::Bool(list[0]),
         Static::IntArray(_)
         | Static::FloatArray(_)
         | Static::StringArray(_)

@@ -148,6 +148,15 @@ impl MetricsLeaf {
         )
     }
 
+    /// 0 is an ordinary value of its field, and counts in the first bucket. Tempo leaves durations below 2 ns out of buckets.
+    pub(crate) fn counts_zeros(&self) -> bool {
+        use Intrinsic::{CriticalTime, SelfTime};
+        matches!(
+            self.value_field(),
+            Some(Field::Intrinsic(SelfTime | CriticalTime))
+        )
+    }
+
     /// The function adds a label of its own to each series.
     pub(crate) fn has_own_label(&self) -> bool {
         self.takes_buckets()

@@ -21,8 +21,8 @@ pub(crate) enum Measure {
     Number { in_seconds: bool },
     /// Sums of those durations: words are nanoseconds.
     Nanos,
-    /// Buckets of durations: words are nanoseconds from 2 on.
-    Buckets,
+    /// Buckets of durations: words are nanoseconds. Shorter durations than `least` are skipped.
+    Buckets { least: i64 },
     /// Buckets of other numbers: words are bits of an f64.
     NumberBuckets,
 }
@@ -37,7 +37,9 @@ impl Measure {
             SumOverTime(_) | AvgOverTime(_) | MinOverTime(_) | MaxOverTime(_) => Self::Number {
                 in_seconds: is_duration,
             },
-            HistogramOverTime(_) | QuantileOverTime(..) if leaf.is_in_seconds() => Self::Buckets,
+            HistogramOverTime(_) | QuantileOverTime(..) if leaf.is_in_seconds() => Self::Buckets {
+                least: if leaf.counts_zeros() { 0 } else { 2 },
+            },
             HistogramOverTime(_) | QuantileOverTime(..) => Self::NumberBuckets,
         }
     }
@@ -49,7 +51,7 @@ impl Measure {
         match self {
             Self::Spans => None,
             Self::Nanos => is_integer.then_some(bits),
-            Self::Buckets => (is_integer && bits.cast_signed() >= 2).then_some(bits),
+            Self::Buckets { least } => (is_integer && bits.cast_signed() >= least).then_some(bits),
             Self::Number { in_seconds } if is_integer => Some(number(bits, in_seconds).to_bits()),
             Self::NumberBuckets if is_integer => Some(number(bits, false).to_bits()),
             Self::Number { .. } | Self::NumberBuckets => {
@@ -68,7 +70,7 @@ impl Measure {
                 spans: 1,
             },
             Self::NumberBuckets => Reading::Bucket(bucket_of(f64::from_bits(word))),
-            Self::Buckets => Reading::Bucket(exponent(word.cast_signed()).unwrap_or(1)),
+            Self::Buckets { .. } => Reading::Bucket(exponent(word.cast_signed()).unwrap_or(1)),
         }
     }
 
@@ -77,7 +79,7 @@ impl Measure {
         match self {
             Self::Spans => f64::NAN,
             Self::Number { .. } | Self::NumberBuckets => f64::from_bits(word),
-            Self::Nanos | Self::Buckets => number(word, true),
+            Self::Nanos | Self::Buckets { .. } => number(word, true),
         }
     }
 }
@@ -179,10 +181,10 @@ impl<'c> Values<'c> {
                     true
                 }
                 Measure::NumberBuckets => false,
-                Measure::Buckets => {
+                Measure::Buckets { least } => {
                     let mut skipped = 0u64;
                     for word in &batch.words {
-                        skipped += u64::from(word.cast_signed() < 2);
+                        skipped += u64::from(word.cast_signed() < least);
                     }
                     skipped == 0
                 }

@@ -180,7 +180,9 @@ fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room
             Measure::Number { in_seconds } => {
                 add_rows(Measure::Number { in_seconds }, words, batch, groups, room)
             }
-            Measure::Buckets => add_rows(Measure::Buckets, words, batch, groups, room),
+            Measure::Buckets { least } => {
+                add_rows(Measure::Buckets { least }, words, batch, groups, room)
+            }
             Measure::NumberBuckets => add_rows(Measure::NumberBuckets, words, batch, groups, room),
         },
     )

@@ -70,7 +70,7 @@ impl Bound {
 
 /// The value below which a share of `p` (0 to 1) lies. Buckets are bounds with counts above 0, ascending. 0 if there is nothing.
 ///
-/// Durations are interpolated from the last bucket with spans, as in Tempo. Other values stay within their bucket, and so within a
+/// Durations are interpolated from the last bucket with spans, as in Tempo. Other values, and self and critical times, stay within their bucket, and so within a
 /// factor of 2.
 pub(crate) fn quantile(p: f64, buckets: &[(&Bound, f64)], of_durations: bool) -> f64 {
     let all: f64 = buckets.iter().map(|(_, count)| count).sum();

@@ -29,7 +29,11 @@ pub(super) fn fold<'c>(
         };
         let values = spans.iter().map(move |&span| expr.value(rows, span));
         let values = values.flat_map(each);
-        values.filter(|value| !matches!(value, Ok(value) if value.is_nil()))
+        values.filter(|value| match value {
+            Ok(Val::Float(number)) => !number.is_nan(),
+            Ok(value) => !value.is_nil(),
+            Err(_) => true,
+        })
     };
     Ok(match folding {
         Folding::Count => Some(Val::Int(spans.len() as i64)),

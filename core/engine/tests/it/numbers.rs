@@ -31,6 +31,28 @@ fn large_numbers_are_not_rounded() {
     }
 }
 
+#[test]
+fn aggregates_skip_nan() {
+    let values = [Value::Float(f64::NAN), Value::Int(9), Value::Float(3.0)];
+    let spans = (1..)
+        .zip(["a", "b", "c"])
+        .zip(values)
+        .map(|((id, name), value)| {
+            let mut one = span(name, id, None);
+            one.attributes = attributes([("n", value)]);
+            one
+        });
+    let data = data([Vec::new()], spans.collect());
+    for filter in [
+        "sum(span.n) = 12",
+        "avg(span.n) = 6",
+        "max(span.n) = 9",
+        "min(span.n) = 3",
+    ] {
+        matches(&data, &format!("{{}} | {filter}"), "a b c");
+    }
+}
+
 /// Integers and doubles of one key, wherever a key may be.
 #[test]
 fn keys_with_integers_and_doubles() {

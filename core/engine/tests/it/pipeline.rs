@@ -422,6 +422,7 @@ impl<'a> Run<'a> {
                 values.extend_from_slice(value.each());
             }
         }
+        values.retain(|value| !matches!(value, V::Float(number) if number.is_nan()));
         let Some(first) = values.first().cloned() else {
             return Ok(None);
         };

@@ -60,6 +60,7 @@ fn naive(rows: &[Row], request: &MetricsRequest, window: (u64, u64)) -> SeriesVa
             for (key, value) in attributes {
                 let name = format!("{scope}.{key}");
                 let value = match value {
+                    Static::IntArray(list) if list.len() == 1 => Static::Int(list[0]),
                     Static::IntArray(_) => text("nil"),
                     value => value.clone(),
                 };

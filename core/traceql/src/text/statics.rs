@@ -46,7 +46,7 @@ impl fmt::Display for Kind {
 /// `.0` is added to what could be taken for an integer.
 fn float(value: f64) -> String {
     let mut text = go::float(value);
-    if !text.contains(['.', 'e']) {
+    if value.is_finite() && !text.contains(['.', 'e']) {
         text.push_str(".0");
     }
     text

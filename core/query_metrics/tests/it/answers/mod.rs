@@ -227,6 +227,26 @@ fn accidents_14_and_20() {
 }
 
 #[test]
+fn self_times_of_0_count_and_do_not_stretch_the_next_bucket() {
+    let rows = [0, 0, 0, 0, 0, 0, 0, 4, 5, 5].map(|tenths| Row {
+        duration: tenths * 100_000_000,
+        ..row(101, &[])
+    });
+    let first_samples = |function| {
+        let series = answer(&plan(leaf(function, &[]), request()), &rows).series;
+        Vec::from_iter(series.iter().map(|series| series.samples[0].value))
+    };
+    let field = || Field::Intrinsic(Intrinsic::SelfTime);
+    let found = first_samples(MetricsFunction::QuantileOverTime(field(), vec![0.5, 0.8]));
+    assert!(
+        found[0] == 0.0 && (0.27..0.54).contains(&found[1]),
+        "{found:?}"
+    );
+    let counts = first_samples(MetricsFunction::HistogramOverTime(field()));
+    assert_eq!(counts.iter().sum::<f64>(), 10.0);
+}
+
+#[test]
 fn labels_of_groups() {
     let rows = [
         row(101, &[("a", Static::Int(1)), ("b", text("x"))]),

@@ -100,7 +100,9 @@ impl TestChunk {
                 .collect(),
             Column::TraceState => rows().map(|row| super::text(&row.trace_state)).collect(),
             Column::Intrinsic(intrinsic) => match intrinsic {
-                Intrinsic::Duration => rows().map(|row| Static::Duration(row.duration)).collect(),
+                Intrinsic::Duration | Intrinsic::SelfTime => {
+                    rows().map(|row| Static::Duration(row.duration)).collect()
+                }
                 Intrinsic::Name => rows().map(|row| super::text(&row.name)).collect(),
                 Intrinsic::Status => rows().map(|row| Static::Status(row.status)).collect(),
                 Intrinsic::Kind => rows().map(|row| Static::Kind(row.kind)).collect(),

@@ -189,6 +189,8 @@ pub fn run(
                     missing.push(format!("{}=\"nil\"", field_text(field)));
                     continue;
                 }
+                Static::IntArray(list) if list.len() == 1 => Static::Int(list[0]),
+                Static::StringArray(list) if list.len() == 1 => Static::String(list[0].clone()),
                 Static::IntArray(_) | Static::StringArray(_) => super::text("nil"),
                 value => value,
             };
