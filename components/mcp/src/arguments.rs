@@ -222,9 +222,13 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// Some models quote numbers.
+/// Some models quote numbers, and some clients write 20 as `20.0`.
 fn whole_number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.parse().ok())
+    let exact = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    exact.or_else(|| {
+        let number = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
+        (number >= 0.0 && number.fract() == 0.0).then_some(number as u64)
+    })
 }
 
 /// A request to the query API.

@@ -86,7 +86,7 @@ fn the_official_sdk_uses_every_tool_and_resource() -> Result {
         ("get-trace-summary", json!({"trace_id": SLOW}), "GET /cart"),
         (
             "get-span-children",
-            json!({"trace_id": SLOW, "limit": 5}),
+            json!({"trace_id": SLOW, "limit": 5.0}),
             "GET /cart",
         ),
         (
