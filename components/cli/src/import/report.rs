@@ -103,7 +103,7 @@ impl Report {
         }
         if self.long_attributes > 0 {
             self.warnings.push(format!(
-                "the server truncates {} to {ATTRIBUTE_BYTES} bytes, unless distributor.max_attribute_bytes or the tenant's ingestion.max_attribute_bytes differs from that default",
+                "the server truncates {} to {ATTRIBUTE_BYTES} bytes, unless distributor.max_attribute_bytes or the tenant's ingestion.max_attribute_bytes, max_long_attribute_bytes or attribute_limits sets another limit",
                 count(self.long_attributes, "attribute value")
             ));
         }
