@@ -50,6 +50,27 @@ pub struct ModelTotals {
     pub output_tokens: u64,
 }
 
+/// Input and output tokens of a span's descendants.
+#[derive(Clone, Copy, Default)]
+struct TokensBelow {
+    /// Of all calls.
+    counted: [u64; 2],
+    /// Of the spans that have no other span with tokens between it and them.
+    nearest: [u64; 2],
+}
+
+impl TokensBelow {
+    /// One equal count is enough: layers differ in whether cached and reasoning tokens count.
+    fn is_repeated_by(&self, own: [u64; 2]) -> bool {
+        let is_equal = |sum: [u64; 2]| sum.iter().zip(own).any(|(sum, own)| *sum == own && own > 0);
+        is_equal(self.counted) || is_equal(self.nearest)
+    }
+}
+
+fn add_tokens(sum: &mut [u64; 2], more: [u64; 2]) {
+    *sum = [0, 1].map(|at| sum[at].saturating_add(more[at]));
+}
+
 /// The lowest of some values, ascending.
 fn first<T: Ord>(all: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
     let mut kept = BinaryHeap::with_capacity(SUMMARY_ENTRIES);
@@ -130,24 +151,36 @@ impl Skeleton {
         summary
     }
 
-    /// An agent's span often repeats the tokens of its calls, so a span adds its tokens only if no descendant has any.
+    /// Each call counts once. Agents and further layers of instrumentation repeat the tokens of the calls below them, but a call may also
+    /// have other calls below it, through its tools.
     fn add_models(&self, summary: &mut Summary, bottom_up: &[Node]) {
         let mut models: HashMap<u32, ModelTotals, RandomState> = HashMap::default();
-        let mut has_tokens = vec![false; bottom_up.len()];
+        // Only of nodes that have tokens below them.
+        let mut tokens_below: HashMap<Node, TokensBelow, RandomState> = HashMap::default();
         for &node in bottom_up {
+            let mut below = tokens_below.remove(&node).unwrap_or_default();
             let span = self.spans.get(node as usize);
             if let Some(usage) = span.and_then(|span| usage(span, &self.usages)) {
                 summary.llm_spans += 1;
                 let totals = models.entry(usage.model).or_default();
                 totals.spans += 1;
-                if !has_tokens[node as usize] {
+                let is_call = match self.texts.get(usage.model) {
+                    "" => below.counted == [0, 0],
+                    _ => !below.is_repeated_by(usage.tokens),
+                };
+                if is_call {
                     totals.input_tokens = totals.input_tokens.saturating_add(usage.tokens[0]);
                     totals.output_tokens = totals.output_tokens.saturating_add(usage.tokens[1]);
-                    has_tokens[node as usize] = usage.tokens != [0, 0];
+                    add_tokens(&mut below.counted, usage.tokens);
+                }
+                if usage.tokens != [0, 0] {
+                    below.nearest = usage.tokens;
                 }
             }
-            if let Some(parent) = self.parent(node) {
-                has_tokens[parent as usize] |= has_tokens[node as usize];
+            if let Some(parent) = self.parent(node).filter(|_| below.counted != [0, 0]) {
+                let of_parent = tokens_below.entry(parent).or_default();
+                add_tokens(&mut of_parent.counted, below.counted);
+                add_tokens(&mut of_parent.nearest, below.nearest);
             }
         }
         let ranked = models.iter().map(|(model, totals)| {

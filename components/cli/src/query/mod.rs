@@ -188,7 +188,12 @@ impl Query {
             (true, ..) => write_json(&String::from_utf8_lossy(&body.0), out),
             (_, true, _) => steps::write_summary(&answer, self.screen, out),
             (.., true) => steps::write_details(&answer, out),
-            _ => steps::write_list(&answer, self.screen, out),
+            _ => steps::write_list(
+                &answer,
+                wanted.filter.as_deref() == Some("llm"),
+                self.screen,
+                out,
+            ),
         })?;
         if answer.is_empty() && !wanted.summary {
             tell("no spans were found");

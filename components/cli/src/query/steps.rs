@@ -63,7 +63,7 @@ pub struct Answer {
     groups: Vec<Totals>,
 }
 
-/// Of a service, a model or a group of siblings.
+/// Of a service, a model, a call of one, or a group of siblings.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Totals {
@@ -98,6 +98,7 @@ struct Span {
     descendant_count: u64,
     descendant_error_count: u64,
     missing: bool,
+    llm: Totals,
     attributes: Vec<Attribute>,
     resource: Part,
     events: Vec<Part>,
@@ -191,7 +192,7 @@ pub fn write_summary(answer: &Answer, screen: Screen, out: &mut dyn Write) -> io
         ("Slowest spans", &answer.slowest_spans, answer.span_count),
     ] {
         if write_title(title, spans.len(), total, out)? {
-            write_rows(spans, screen, out)?;
+            write_rows(spans, false, screen, out)?;
         }
     }
     Ok(())
@@ -205,7 +206,12 @@ fn write_title(title: &str, shown: usize, total: u64, out: &mut dyn Write) -> io
     Ok(shown > 0)
 }
 
-fn write_rows(spans: &[Span], screen: Screen, out: &mut dyn Write) -> io::Result<()> {
+fn write_rows(
+    spans: &[Span],
+    has_models: bool,
+    screen: Screen,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let columns = [
         Column::Whole("SPAN ID"),
         Column::Text("SPAN"),
@@ -213,10 +219,14 @@ fn write_rows(spans: &[Span], screen: Screen, out: &mut dyn Write) -> io::Result
         Column::Number("SELF"),
         Column::Number("BELOW"),
         Column::Number("FAILED"),
+        Column::Text("MODEL"),
+        Column::Number("INPUT"),
+        Column::Number("OUTPUT"),
     ];
+    let columns = &columns[..columns.len() - if has_models { 0 } else { 3 }];
     let rows = spans.iter().map(|span| {
         let mark = if span.status == "error" { "! " } else { "" };
-        vec![
+        let mut row = vec![
             span.span_id.clone(),
             match span.missing {
                 true => "? missing parent".to_owned(),
@@ -226,15 +236,25 @@ fn write_rows(spans: &[Span], screen: Screen, out: &mut dyn Write) -> io::Result
             span.self_nanos.duration(),
             span.descendant_count.to_string(),
             span.descendant_error_count.to_string(),
-        ]
+            span.llm.model.clone(),
+            span.llm.input_tokens.to_string(),
+            span.llm.output_tokens.to_string(),
+        ];
+        row.truncate(columns.len());
+        row
     });
-    table::write(&columns, rows, screen, out)
+    table::write(columns, rows, screen, out)
 }
 
 /// A line for each span, and one for each group of folded siblings.
-pub fn write_list(answer: &Answer, screen: Screen, out: &mut dyn Write) -> io::Result<()> {
+pub fn write_list(
+    answer: &Answer,
+    has_models: bool,
+    screen: Screen,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     if !answer.spans.is_empty() {
-        write_rows(&answer.spans, screen, out)?;
+        write_rows(&answer.spans, has_models, screen, out)?;
     }
     if answer.groups.is_empty() {
         return Ok(());

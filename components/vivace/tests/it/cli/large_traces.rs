@@ -201,7 +201,9 @@ fn the_tokens_of_each_recorded_instrumentation_are_counted() -> Result {
         let words = Vec::from_iter(summary.out.split_whitespace()).join(" ");
         assert!(words.contains("mock-large-2026 2 60 14"), "{words}");
         let calls = query(&server, &[&trace[..], &["--filter", "llm"]].concat())?;
-        assert_eq!(calls.expect(0, &[]).out.lines().count(), 3);
+        let calls = calls.expect(0, &[]).out;
+        assert_eq!(calls.lines().count(), 3);
+        assert_eq!(calls.matches("mock-large-2026").count(), 2, "{calls}");
     }
     Ok(())
 }

@@ -128,10 +128,18 @@ fn tokens_are_added_up_by_model_and_count_once() {
                 call(3, 2, gen_ai, [Text("large"), Int(100), Int(200)]),
                 call(4, 2, older, [Text("large"), Float(10.0), Text("20")]),
                 call(5, 2, inference, [Text("small"), Int(1), Int(2)]),
+                // A run that repeats its step, whose tool calls another model through two layers.
+                call(6, 0, gen_ai, [Text("outer"), Int(8000), Int(120)]),
+                call(7, 6, gen_ai, [Text("outer"), Int(8000), Int(120)]),
+                with(Vec::new(), 8, 7),
+                call(9, 8, gen_ai, [Text("inner"), Int(750), Int(60)]),
+                call(10, 9, gen_ai, [Text("inner"), Int(700), Int(60)]),
             ];
             let (server, caller) = start(place, &spans).await?;
             let summary = get(&server, &caller, "summary").await;
             let models = json!([
+                {"model": "outer", "spanCount": 2, "inputTokens": 8000, "outputTokens": 120},
+                {"model": "inner", "spanCount": 2, "inputTokens": 700, "outputTokens": 60},
                 {"model": "large", "spanCount": 3, "inputTokens": 110, "outputTokens": 220},
                 {"model": "small", "spanCount": 1, "inputTokens": 1, "outputTokens": 2},
             ]);
@@ -148,7 +156,10 @@ fn tokens_are_added_up_by_model_and_count_once() {
             let inputs = list(&calls["spans"])
                 .iter()
                 .map(|span| &span["llm"]["inputTokens"]);
-            assert_eq!(inputs.collect::<Vec<_>>(), [111, 100, 10, 1]);
+            assert_eq!(
+                inputs.collect::<Vec<_>>(),
+                [111, 100, 10, 1, 8000, 8000, 750, 700]
+            );
             Ok(())
         });
     }
