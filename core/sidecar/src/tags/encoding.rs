@@ -174,7 +174,12 @@ impl Decode for Values {
             let mut values = Vec::with_capacity(count);
             for _ in 0..count {
                 let (first, kind) = (records.number()?, records.one_of(&TYPES)?);
-                values.push((first, (kind, records.text()?.into())));
+                let text = match (kind, records.text()?) {
+                    // As 0.2 wrote them.
+                    ("float", text @ ("NaN.0" | "+Inf.0" | "-Inf.0")) => &text[..text.len() - 2],
+                    (_, text) => text,
+                };
+                values.push((first, (kind, text.into())));
             }
             all.fields.insert(column, values);
         }

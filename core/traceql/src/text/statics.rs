@@ -46,7 +46,7 @@ impl fmt::Display for Kind {
 /// `.0` is added to what could be taken for an integer.
 fn float(value: f64) -> String {
     let mut text = go::float(value);
-    if value.is_finite() && !text.contains(['.', 'e']) {
+    if !text.contains(['.', 'e']) {
         text.push_str(".0");
     }
     text
@@ -75,7 +75,11 @@ impl Static {
                 write_plain(self.0, f)
             }
         }
-        Plain(self).to_string()
+        match self {
+            // Only a query has `NaN.0`, as in Tempo.
+            Self::Float(value) if !value.is_finite() => go::float(*value),
+            _ => Plain(self).to_string(),
+        }
     }
 }
 

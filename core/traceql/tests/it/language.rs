@@ -387,6 +387,12 @@ fn precedence() {
 }
 
 #[test]
+fn values_that_are_not_finite_have_no_fraction() {
+    let texts = [f64::NAN, f64::INFINITY, 2.0].map(|value| Static::Float(value).text());
+    assert_eq!(texts, ["NaN", "+Inf", "2.0"]);
+}
+
+#[test]
 fn constants_fold() {
     for (text, folded) in [
         ("7 / 2", "3"),
