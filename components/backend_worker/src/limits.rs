@@ -39,7 +39,7 @@ pub const SLOT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// What a read of a local file costs, in bytes that could be read in its place.
 pub const FILE_READ_BYTES: u64 = 16 << 10;
 
-/// How long a job waits for memory before it takes it all the same, and the pause between two tries.
+/// How long a job waits for memory before it takes it all the same.
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Memory of a scan of a block for expired traces, for each trace.
