@@ -6,12 +6,14 @@ test('durations have three digits that matter', () => {
     [0, '0'],
     [7, '7 ns'],
     [12_000, '12 µs'],
-    [1_234_567, '1.2 ms'],
+    [1_234_567, '1.23 ms'],
     [45_678_000, '45.7 ms'],
-    [999_900_000, '1000 ms'],
-    [2_147_483_648, '2.1 s'],
+    [999_900_000, '1 s'],
+    [2_147_483_648, '2.15 s'],
+    [59.97e9, '1 min'],
     [83e9, '1 min 23 s'],
     [7384e9, '2 h 3 min'],
+    [86_399e9, '24 h'],
   ]
   for (const [nanos, text] of cases) expect(duration(nanos)).toBe(text)
 })

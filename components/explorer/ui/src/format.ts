@@ -16,17 +16,21 @@ const UNITS: [limit: number, name: string][] = [
   [1e9, 's'],
 ]
 
-/** Two or three digits that matter: 1.2 ms, 45.6 s, 12 min 3 s. */
+/** Three digits that matter: 1.23 ms, 45.6 s, 12 min 3 s. */
 export function duration(nanos: number): string {
   if (nanos <= 0) return '0'
-  if (nanos >= 60e9) {
-    const seconds = Math.round(nanos / 1e9)
-    const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60]
-    return hours > 0 ? `${hours} h ${minutes} min` : `${minutes} min ${seconds % 60} s`
+  // Rounded before the unit is chosen, so that 999.9 ms is 1 s.
+  const rounded = Number(nanos.toPrecision(3))
+  if (rounded < 60e9) {
+    const [size, name] = UNITS.findLast(([limit]) => rounded >= limit) ?? [1, 'ns']
+    return `${Number((rounded / size).toPrecision(3))} ${name}`
   }
-  const [size, name] = UNITS.findLast(([limit]) => nanos >= limit) ?? [1, 'ns']
-  return `${number(nanos / size)} ${name}`
+  const whole = Math.round(nanos / 1e9)
+  const [value, large, small] = whole < 3600 ? [whole, 'min', 's'] : [Math.round(whole / 60), 'h', 'min']
+  return `${Math.floor(value / 60)} ${large}${value % 60 > 0 ? ` ${value % 60} ${small}` : ''}`
 }
+
+export const seconds = (value: number): string => duration(value * 1e9)
 
 /** Two or three digits that matter, without an exponent. */
 export function number(value: number): string {
@@ -35,6 +39,8 @@ export function number(value: number): string {
   if (size >= 1000) return Math.round(value).toLocaleString('en')
   return String(Number(value.toPrecision(size >= 100 ? 3 : size >= 10 ? 3 : 2)))
 }
+
+export const percent = (share: number): string => `${number(share * 100)} %`
 
 export const count = (value: number, one: string, many = `${one}s`): string =>
   `${value.toLocaleString('en')} ${value === 1 ? one : many}`
@@ -47,8 +53,11 @@ export function bytes(value: number): string {
 
 const pad = (value: number, length = 2) => String(value).padStart(length, '0')
 
+/** Minutes by which the chosen zone is ahead of UTC at a time. */
+export const zoneOffset = (ms: number): number => (utc.value ? 0 : -new Date(ms).getTimezoneOffset())
+
 const parts = (ms: number) => {
-  const date = new Date(utc.value ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000)
+  const date = new Date(ms + zoneOffset(ms) * 60_000)
   return {
     day: `${date.getUTCFullYear()}-${pad(date.getUTCMonth() + 1)}-${pad(date.getUTCDate())}`,
     time: `${pad(date.getUTCHours())}:${pad(date.getUTCMinutes())}:${pad(date.getUTCSeconds())}`,
@@ -64,7 +73,7 @@ export function clock(ms: number): string {
 
 /** `UTC`, or the local offset from it at a time, such as `UTC+05:30`. */
 function zone(ms: number): string {
-  const minutes = utc.value ? 0 : -new Date(ms).getTimezoneOffset()
+  const minutes = zoneOffset(ms)
   const size = Math.abs(minutes)
   return minutes === 0
     ? 'UTC'

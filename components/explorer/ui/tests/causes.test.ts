@@ -44,13 +44,15 @@ test('three clicks lead from the overview to the faulty service and its slow cal
   const page = await open('overview', FAULT)
   await page.getByRole('button', { name: 'Slowest 5 %' }).click()
   await texts(causes(page).locator('b').first()).toEqual(['stock'])
-  await texts(page.locator('.likely > p')).toEqual([expect.stringContaining('web HTTP GET → stock, +1.3 s')])
+  await texts(page.locator('.likely > p')).toEqual([
+    expect.stringMatching(/web HTTP GET → stock, \+1\.3\d? s/),
+  ])
   await page.getByRole('link', { name: 'Show causes' }).click()
   await verdict(page).toEqual(['Most likely cause: stock'])
   await texts(path(page).first().locator('td').first()).toEqual(['web HTTP GET → stock (client)'])
   await causes(page).getByRole('link', { name: 'Example 1' }).first().click()
   await texts(page.locator('.waited .chip')).toEqual([expect.stringMatching(/^web HTTP GET → stock 9\d/)])
-  await texts(page.locator('.row.active')).toEqual([expect.stringMatching(/^HTTP GET web 1\.\d s/)])
+  await texts(page.locator('.row.active')).toEqual([expect.stringMatching(/^HTTP GET web 1\.\d+ s/)])
 
   await page.goBack()
   await page.reload()
@@ -70,7 +72,7 @@ test('a service is compared with the time before, and each row leads to traces',
   ])
   for (const row of [causes(page), path(page)]) {
     await row.getByRole('link', { name: 'Search' }).first().click()
-    await texts(page.locator('.results .length').first()).toEqual(['1.4 s'])
+    await texts(page.locator('.results .length').first()).toEqual([expect.stringMatching(/^1\.4\d? s$/)])
     await page.goBack()
   }
   await path(page).filter({ hasText: '→ cart' }).getByRole('link', { name: 'Example 1' }).click()

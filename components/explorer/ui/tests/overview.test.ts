@@ -70,7 +70,7 @@ test('a box of the heat map becomes a readable duration', async () => {
   const box = [ROLLBACK / 1000, ROLLBACK / 1000 + 600, 2 ** 30, 0].join('-')
   const page = await open('overview', ROLLBACK, { box })
   await page.getByRole('link', { name: 'Show these traces' }).click()
-  await texts(page.locator('.filter')).toEqual(['duration > 1.1s'])
+  await texts(page.locator('.filter')).toEqual(['duration > 1.07s'])
 })
 
 test('the filter takes conditions and service names, and says what it does not understand', async () => {
@@ -118,7 +118,9 @@ test('a typed metrics query is drawn', async () => {
   const q =
     '({ status = error } | rate() by(resource.service.name)) / ({} | rate() by(resource.service.name))'
   const page = await open('search', ROLLBACK, { q, limit: '5' })
-  await texts(page.getByRole('list', { name: 'Metrics query' })).toEqual(['service.name=api 1'])
+  await texts(page.getByRole('list', { name: 'Metrics query' })).toEqual([
+    expect.stringMatching(/^service.name=api 0\.\d+$/),
+  ])
   await page.locator('.results').waitFor()
   await page.locator('.cm-content').waitFor()
   await expectAccessible(page)

@@ -151,7 +151,7 @@ test('the overview estimates the visible traffic, groups it, and compares by wei
   const box = [START / 1000, START / 1000 + 600, 2 ** 30, 0].join('-')
   await page.goto(`${page.url()}&box=${box}`)
   await texts(page.locator('.compare h2')).toEqual([
-    expect.stringMatching(/^≈ 160 requests longer than 1.1 s.* compared with the other ≈ 640$/),
+    expect.stringMatching(/^≈ 160 requests longer than 1.07 s.* compared with the other ≈ 640$/),
   ])
   await page.getByText('estimated from 160 stored spans in the box').waitFor()
   await texts(rows(page, 'Differences').first()).toEqual([expect.stringMatching(/cold|version/)])

@@ -105,13 +105,15 @@ export async function search(
       .sort((a, b) => b.spans - a.spans)
     const sets = trace.spanSets ?? []
     const rootMissing = !trace.rootTraceName && (trace.rootServiceName ?? '').startsWith('<root span')
+    const spans = sets.flatMap((set) => set.spans ?? []).map(readSpan)
     return {
       id: trace.traceID.padStart(32, '0'),
       rootName: trace.rootTraceName ?? '',
       rootService: rootMissing ? '' : (trace.rootServiceName ?? ''),
       startMs: Number(trace.startTimeUnixNano ?? 0) / 1e6,
-      duration: (trace.durationMs ?? 0) * 1e6,
-      spans: sets.flatMap((set) => set.spans ?? []).map(readSpan),
+      // The server cuts it to whole milliseconds, but no trace is shorter than its spans.
+      duration: spans.reduce((most, span) => Math.max(most, span.duration), (trace.durationMs ?? 0) * 1e6),
+      spans,
       matched: sets.reduce((sum, set) => sum + (set.matched ?? 0), 0),
       spanCount: services.reduce((sum, service) => sum + service.spans, 0),
       errorCount: services.reduce((sum, service) => sum + service.errors, 0),

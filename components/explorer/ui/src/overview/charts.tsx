@@ -8,7 +8,7 @@ import {
   type Chart,
   type Series,
 } from '../api/metrics'
-import { duration, number } from '../format'
+import { number, seconds } from '../format'
 import { Failure, serviceColour } from '../parts/common'
 import { LineChart, type Line } from '../parts/line-chart'
 import { useLoad } from '../parts/load'
@@ -195,7 +195,7 @@ export function Charts({ marks }: { marks: number[] }): VNode {
         query={requests}
         by={chosen}
         load={loadDurations}
-        format={(seconds) => duration(seconds * 1e9)}
+        format={seconds}
         none="No requests"
         marks={marks}
       />

@@ -1,11 +1,9 @@
 import type { Labels, Series } from '../api/metrics'
 import { readAttributes, type Condition } from '../query'
 import { route } from '../route'
+import { COLOURS } from '../service-colour'
 
 export const SERVICE = 'resource.service.name'
-/** The service colours, those that differ most first. */
-export const LINE_COLOURS = [0, 2, 1, 6, 9, 3, 5, 4, 7, 8]
-const COLOURS = LINE_COLOURS.length
 
 /** The attributes that the charts are grouped by; empty for the default. */
 export const grouping = (): string[] => readAttributes(route.value.params['by'])
@@ -38,7 +36,7 @@ export function groupColours(names: string[], by: string[]): number[] {
     let colour = known[i]
     if (colour !== undefined && known.indexOf(colour) === i) return colour
 
-    colour = LINE_COLOURS[colours.size % COLOURS] ?? 0
+    colour = colours.size % COLOURS
     while (taken.has(colour)) colour = (colour + 1) % COLOURS
     taken.add(colour)
     if (!colours.has(name)) colours.set(name, colour)

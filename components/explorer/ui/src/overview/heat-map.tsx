@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import { duration, tick } from '../format'
+import { duration } from '../format'
 import { useWidth } from '../parts/size'
+import { logTicks, timeTicks } from '../parts/ticks'
 import { colour, theme } from '../theme'
 import { bucketTotal, type Box, type Heat } from './heat'
 import { about } from './scope'
@@ -98,18 +99,17 @@ export function HeatMap(props: {
   const shown = drawn.value ?? box
   const x = (time: number) => `${Math.max(0, Math.min(1, (time - start) / (end - start))) * 100}%`
   const y = (nanos: number) => heat.bounds.filter((b) => b > nanos).length * ROW
+  const longest = bound(heat.bounds.length - 1)
   const top = shown && shown.high > 0 ? y(shown.high) : 0
   const bottom = shown && shown.low > 0 ? y(shown.low) : height
   return (
     <div ref={holder} class="heat">
       <div class="heat-durations" style={{ height: `${height}px` }} aria-hidden="true">
-        {heat.bounds.map((nanos, bucket) =>
-          bucket % 2 === heat.bounds.length % 2 ? null : (
-            <span key={nanos} style={{ top: `${(heat.bounds.length - 1 - bucket) * ROW - 8}px` }}>
-              {duration(nanos)}
-            </span>
-          ),
-        )}
+        {logTicks(bound(-1), longest, height).map((nanos) => (
+          <span key={nanos} style={{ top: `${Math.log2(longest / nanos) * ROW - 8}px` }}>
+            {duration(nanos)}
+          </span>
+        ))}
       </div>
       <div class="heat-area" style={{ height: `${height}px` }} onPointerDown={drag}>
         <canvas ref={canvas} aria-hidden="true" />
@@ -129,8 +129,10 @@ export function HeatMap(props: {
         )}
       </div>
       <div class="heat-times" aria-hidden="true">
-        {[0, 0.25, 0.5, 0.75, 1].map((part) => (
-          <span key={part}>{tick((start + (end - start) * part) * 1000, (end - start) * 1000)}</span>
+        {timeTicks({ start, end }, width).map(({ at, text }) => (
+          <span key={at} style={{ left: x(at) }}>
+            {text}
+          </span>
         ))}
       </div>
       <details class="as-table">

@@ -12,7 +12,7 @@ const chart = (series: Omit<Series, 'literals'>[]): Chart => ({
 })
 
 test.each([
-  [2 ** 30, '1.1s'],
+  [2 ** 30, '1.07s'],
   [2 ** 29, '537ms'],
   [2 ** 16, '65.5us'],
   [2 ** 42, '4400s'],

@@ -50,9 +50,9 @@ export const equals = (attribute: string, value: string): Condition => ({
 
 export const isService = (service: string): Condition => equals('resource.service.name', service)
 
-/** Nanoseconds as a TraceQL duration, with the digits that the page shows elsewhere: `1.1s`, `537ms`. */
+/** Nanoseconds as a TraceQL duration, with the digits that the page shows elsewhere: `1.07s`, `537ms`. */
 export function durationText(nanos: number): string {
   const power = Math.max(0, Math.min(3, Math.floor(Math.log10(nanos) / 3)))
   const value = nanos / 1000 ** power
-  return `${Number(value.toPrecision(value < 10 ? 2 : 3))}${['ns', 'us', 'ms', 's'][power]}`
+  return `${Number(value.toPrecision(3))}${['ns', 'us', 'ms', 's'][power]}`
 }

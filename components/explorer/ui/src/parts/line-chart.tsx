@@ -2,23 +2,28 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
-import { tick, utc } from '../format'
+import { seconds, tick, utc } from '../format'
 import { change } from '../route'
 import { colour, theme } from '../theme'
 import { Estimated } from './common'
 import { useWidth } from './size'
+import { DURATION_STEPS, timeTicks } from './ticks'
 
 export interface Line {
   name: string
   /** Name of a colour of the style sheet. */
   colour: string
   values: (number | null)[]
+  /** Its figure for the whole range. By default the average of its values. */
+  overall?: number | undefined
   dashed?: boolean
   /** Adds a filter or opens something. */
   onPick?: () => void
 }
 
 const HEIGHT = 130
+/** The usual width of the axis of values. */
+const AXIS = 50
 
 /** The places of values that no line would show, as they have no neighbour. */
 const isolated = (values: (number | null)[]): number[] =>
@@ -26,8 +31,32 @@ const isolated = (values: (number | null)[]): number[] =>
     value !== null && (values[i - 1] ?? null) === null && (values[i + 1] ?? null) === null ? [i] : [],
   )
 
+function average(values: (number | null)[]): number | null {
+  const known = values.filter((value) => value !== null)
+  return known.length > 0 ? known.reduce((a, b) => a + b) / known.length : null
+}
+
+/** Each line on top of those before it. The highest comes first, as the others are painted over it. */
+function stack(lines: Line[]): Line[] {
+  let below: number[] = []
+  return lines
+    .map((line) => ({
+      ...line,
+      values: (below = line.values.map((value, i) => (value ?? 0) + (below[i] ?? 0))),
+    }))
+    .reverse()
+}
+
+/** A line that would cover an equal one is dashed, so that both show. */
+const uncover = (lines: Line[]): Line[] =>
+  lines.map((line, i) =>
+    lines.slice(0, i).some(({ values }) => values.join() === line.values.join())
+      ? { ...line, dashed: true }
+      : line,
+  )
+
 /**
- * Lines over time with their values below, at the place of the pointer or else the last one. The values are the table form
+ * Lines over time. The legend has their figures for the whole range, or the values under the pointer, and is the table form
  * of the chart. Dragging chooses a time.
  */
 export function LineChart(props: {
@@ -43,6 +72,8 @@ export function LineChart(props: {
   estimated?: boolean
   /** Dragging chooses no time. */
   fixed?: boolean
+  /** The values add up, and are drawn as areas on top of each other. */
+  stacked?: boolean
 }): VNode {
   const { title, times, lines, format, marks = [], height = HEIGHT } = props
   const [box, width] = useWidth<HTMLDivElement>()
@@ -52,7 +83,9 @@ export function LineChart(props: {
   const zone = utc.value
   useEffect(() => {
     if (!target.current || width === 0 || times.length === 0) return
-    const range = (times.at(-1) ?? 0) - (times[0] ?? 0)
+    const ticks = timeTicks({ start: times[0] ?? 0, end: times.at(-1) ?? 0 }, width - AXIS)
+    const stacked = props.stacked && times.length > 1
+    const drawn = stacked ? stack(lines) : uncover(lines)
     const axis = { stroke: colour('muted'), font: '11px system-ui, sans-serif', ticks: { show: false } }
     const grid = { stroke: colour('line'), width: 1 }
     const plot = new uPlot(
@@ -70,17 +103,26 @@ export function LineChart(props: {
             ...axis,
             grid: { show: false },
             size: 22,
-            values: (_, ticks) => ticks.map((t) => tick(t * 1000, range * 1000)),
+            splits: () => ticks.map(({ at }) => at),
+            values: () => ticks.map(({ text }) => text),
           },
-          { ...axis, grid, size: 58, space: 32, values: (_, ticks) => ticks.map(format) },
+          {
+            ...axis,
+            grid,
+            space: 28,
+            size: (_, labels) => 12 + 6.5 * Math.max(3, ...(labels ?? []).map((label) => label.length)),
+            values: (_, values) => values.map(format),
+            ...(format === seconds && { incrs: DURATION_STEPS }),
+          },
         ],
         series: [
           {},
-          ...lines.map((line) => ({
+          ...drawn.map((line) => ({
             stroke: colour(line.colour),
-            width: 1.5,
+            width: stacked ? 0 : 1.5,
             points: { show: false, size: 5, fill: colour(line.colour), filter: () => isolated(line.values) },
-            ...(line.dashed ? { dash: [5, 4] } : {}),
+            ...(stacked && { fill: colour(line.colour) }),
+            ...(line.dashed && { dash: [5, 4] }),
           })),
         ],
         hooks: {
@@ -113,26 +155,29 @@ export function LineChart(props: {
           ],
         },
       },
-      [times, ...lines.map((line) => line.values)],
+      [times, ...drawn.map((line) => line.values)],
       target.current,
     )
     return () => plot.destroy()
   }, [width, times, lines, dark, zone, marks.join()])
 
-  const last = times.findLastIndex((_, i) => lines.some((line) => line.values[i]))
-  const place = pointed.value ?? last
+  const place = pointed.value
   return (
     <section class="card">
       <h2>
         {title} {props.estimated && <Estimated />}{' '}
-        <span class="muted">{times[place] ? `at ${tick((times[place] ?? 0) * 1000, 0)}` : ''}</span>
+        <span class="muted">
+          {place !== null
+            ? `at ${tick((times[place] ?? 0) * 1000, 0)}`
+            : lines.every(({ overall }) => overall === undefined) && 'average'}
+        </span>
       </h2>
       <div ref={box}>
         <div ref={target} aria-hidden="true" />
       </div>
       <ul class="legend" aria-label={title}>
         {lines.map((line) => {
-          const value = line.values[place]
+          const value = place === null ? (line.overall ?? average(line.values)) : line.values[place]
           const content = (
             <>
               <span

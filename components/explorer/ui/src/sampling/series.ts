@@ -37,6 +37,7 @@ export function statsLines(
     policies.push({ name: `${rest.length} others`, colour: 'muted', values: others, dashed: true })
   }
   const rate = values(({ input, kept }) => (input[unit] > 0 ? kept[unit] / input[unit] : null))
+  const { input, kept } = stats.total
   return {
     times: minutes.map(({ time }) => Date.parse(time) / 1000),
     volume: [
@@ -44,6 +45,6 @@ export function statsLines(
       { name: 'kept', colour: 'accent', values: values(({ kept }) => kept[unit]) },
     ],
     policies,
-    rate: [{ name: 'kept', colour: 'accent', values: rate }],
+    rate: [{ name: 'kept', colour: 'accent', values: rate, overall: kept[unit] / (input[unit] || 1) }],
   }
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { clock } from '../format'
+import { clock, number } from '../format'
 import { Failure } from '../parts/common'
 import { LineChart } from '../parts/line-chart'
 import type { Loaded } from '../parts/load'
@@ -30,7 +30,7 @@ export function chosenView(): { from: string; minutes: number; unit: Unit } {
 function Charts({ stats, unit }: { stats: Stats; unit: Unit }): VNode {
   const { times, volume, policies, rate } = useMemo(() => statsLines(stats, unit), [stats, unit])
   const shared = { times, fixed: true, estimated: unit === 'bytes' }
-  const format = (value: number): string => (Number.isInteger(value) ? amount(value, unit) : '')
+  const format = (value: number): string => (unit === 'bytes' ? amount(value, unit) : number(value))
   return (
     <div class="cards three">
       <LineChart {...shared} title={`${UNITS[unit]} per minute`} lines={volume} format={format} />

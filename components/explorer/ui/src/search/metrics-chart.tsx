@@ -1,7 +1,6 @@
 import type { VNode } from 'preact'
 import { metricsRange, rangeQuery, sum, type Labels, type Series } from '../api/metrics'
-import { duration, number } from '../format'
-import { LINE_COLOURS } from '../overview/groups'
+import { number, seconds } from '../format'
 import { MetricsLimit } from '../overview/metrics-limit'
 import { scope } from '../overview/scope'
 import { Failure } from '../parts/common'
@@ -16,8 +15,6 @@ const SHOWN = 10
 const MAX_SERIES = 1000
 const DURATION_FUNCTION = /\|\s*(min|max|avg|sum|quantile)_over_time\s*\(\s*(span:)?duration\b/
 const DURATION_HISTOGRAM = /histogram_over_time\s*\(\s*(span:|trace:|trace)?[dD]uration\b/
-
-const seconds = (value: number): string => duration(value * 1e9)
 
 function seriesName(labels: Labels, bucket: (bound: number) => string): string {
   const parts = Object.entries(labels).map(([key, value]) => {
@@ -45,14 +42,11 @@ export function MetricsChart({ query }: { query: string }): VNode {
       .slice(0, SHOWN)
       .map(({ labels, values }, i): Line => ({
         name: seriesName(labels, DURATION_HISTOGRAM.test(masked) ? seconds : number),
-        colour: `service-${LINE_COLOURS[i]}`,
+        colour: `service-${i}`,
         values: isQuantile ? values.map((value) => value || null) : values,
       }))
-    const notes = [
-      series.length > SHOWN && `The ${SHOWN} largest of ${series.length} series.`,
-      isQuantile && 'Quantiles are estimated from buckets that are powers of two.',
-    ]
-    return { times, lines, format: isDuration ? seconds : number, note: notes.filter(Boolean).join(' ') }
+    const note = series.length > SHOWN ? `The ${SHOWN} largest of ${series.length} series.` : undefined
+    return { times, lines, format: isDuration ? seconds : number, note }
   })
   if (loaded.error !== undefined && !loaded.loading)
     return <Failure error={loaded.error} retry={loaded.retry} />

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact'
 import type { FoundTrace } from '../api/search'
-import { duration, tick, timestamp } from '../format'
+import { duration, timestamp } from '../format'
 import { useWidth } from '../parts/size'
+import { logTicks, timeTicks } from '../parts/ticks'
 import type { Range } from '../range'
 import { traceLink } from './links'
 
@@ -19,13 +20,11 @@ export function Scatter({ traces, range }: { traces: FoundTrace[]; range: Range 
   const x = (ms: number) => LEFT + 6 + ((Math.max(start, ms) - start) / (end - start)) * (width - LEFT - 14)
   const y = (nanos: number) =>
     8 + (1 - (Math.log10(Math.max(nanos, 1e6)) - low) / (high - low)) * (HEIGHT - BOTTOM - 16)
-  const decades = Array.from({ length: high - low + 1 }, (_, i) => 10 ** (low + i))
-  const times = [0, 0.25, 0.5, 0.75, 1].map((part) => start + (end - start) * part)
   return (
     <div ref={box} class="scatter">
       {width > 0 && traces.length > 0 && (
         <svg width={width} height={HEIGHT} aria-hidden="true">
-          {decades.map((nanos) => (
+          {logTicks(10 ** low, 10 ** high, HEIGHT - BOTTOM - 16).map((nanos) => (
             <g key={nanos}>
               <line class="rule" x1={LEFT} x2={width} y1={y(nanos)} y2={y(nanos)} />
               <text x={LEFT - 6} y={y(nanos) + 4} text-anchor="end">
@@ -33,14 +32,9 @@ export function Scatter({ traces, range }: { traces: FoundTrace[]; range: Range 
               </text>
             </g>
           ))}
-          {times.map((ms, i) => (
-            <text
-              key={ms}
-              x={x(ms)}
-              y={HEIGHT - 5}
-              text-anchor={i === 0 ? 'start' : i === times.length - 1 ? 'end' : 'middle'}
-            >
-              {tick(ms, end - start)}
+          {timeTicks(range, width - LEFT - 14).map(({ at, text }) => (
+            <text key={at} x={x(at * 1000)} y={HEIGHT - 5} text-anchor="middle">
+              {text}
             </text>
           ))}
           {traces.map((trace) => {

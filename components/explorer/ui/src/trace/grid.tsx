@@ -5,6 +5,7 @@ import { count, duration } from '../format'
 import { serviceClass } from '../parts/common'
 import { Elided } from '../parts/elided'
 import { Icon } from '../parts/icon'
+import { linearTicks } from '../parts/ticks'
 import { absence } from '../tenants'
 import { Bar } from './bar'
 import { focusDetails, useFocus } from './focus'
@@ -131,8 +132,8 @@ function Axis({ state }: { state: TraceState }): VNode {
   const { from, to } = state.window.value
   return (
     <div class="axis">
-      {[0, 0.25, 0.5, 0.75].map((part) => (
-        <span style={{ left: `${part * 100}%` }}>{duration(from + (to - from) * part)}</span>
+      {linearTicks(from, from + (to - from) * 0.85, 4).map((at) => (
+        <span style={{ left: `${((at - from) / (to - from)) * 100}%` }}>{duration(at)}</span>
       ))}
     </div>
   )

@@ -1,6 +1,7 @@
 import { batch, computed, effect, signal } from '@preact/signals'
 import { parseConditions } from '../condition'
 import { change, go, link, parseRoute, route, type Params, type Route } from '../route'
+import { distinguish } from '../service-colour'
 import { restricted } from '../tenants'
 import { TraceClient } from './client'
 import type { TraceSummary } from './files/read'
@@ -161,6 +162,7 @@ export class TraceState {
 
   private accept(trace: TraceData | null, outlined: Uint32Array, outline: Outline | null): void {
     if (!outline) this.requests.abort()
+    distinguish(trace?.services ?? [])
     batch(() => {
       this.source = sourceOf(route.peek())
       this.trace.value = trace
