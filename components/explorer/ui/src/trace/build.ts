@@ -1,3 +1,4 @@
+import { awaitedIn } from './awaited'
 import { FLAG, type TraceData } from './model'
 import type { FlatSpan, Spans } from './span'
 import { operations } from './operations'
@@ -94,7 +95,7 @@ export function buildTrace(
     if (up >= 0) columns.end[up] = Math.max(columns.end[up] ?? 0, columns.end[i] ?? 0)
   }
   const tree = treeOf(ordered, columns.start, columns.length)
-  const path = criticalPath(tree)
+  const path = criticalPath(tree, awaitedIn(tree, ordered))
   for (const span of path.span) columns.flags[span] = (columns.flags[span] ?? 0) | FLAG.critical
   const trace: Omit<TraceData, 'operations'> = {
     ...columns,

@@ -16,6 +16,9 @@ export interface Tree {
   tops: number[]
 }
 
+/** The children that a span may have waited for. Idle ones get only the time in which no active one runs. */
+export type Awaited = (parent: number) => { active: number[]; idle: number[] }
+
 const SERVER = 2
 const CLIENT = 3
 
@@ -99,11 +102,10 @@ export function selfTimes(tree: Tree): Float64Array {
 /**
  * The chain of work that ends last. Seen from the end of a span, the child that ended last is what the span waited for;
  * before that child began, it waited for the one that ended next to last, up to that moment. Traces do not record who
- * waited for whom, so between siblings it is a guess.
+ * waited for whom, so between siblings it is a guess. If all children are active, this is `span:criticalTime`.
  */
-export function criticalPath(tree: Tree): TraceData['path'] {
+export function criticalPath(tree: Tree, awaited: Awaited): TraceData['path'] {
   const pieces: Piece[] = []
-  const open: Piece[] = []
   const byIdentity = (a: number, b: number) => {
     const [one, other] = [tree.spans[a]?.id ?? '', tree.spans[b]?.id ?? '']
     return (
@@ -114,30 +116,49 @@ export function criticalPath(tree: Tree): TraceData['path'] {
     )
   }
 
-  /** Opens the children of a window that it waited for; tells what is left between them. */
-  const cut = (
-    children: number[] | undefined,
-    from: number,
-    to: number,
-    left?: (from: number, to: number) => void,
-  ) => {
-    const clipped = clip(tree, children, from, to).sort(
+  /** The pieces of a window in which it waited for one of some spans, the last first. */
+  const cut = (spans: number[], from: number, to: number): Piece[] => {
+    const clipped = clip(tree, spans, from, to).sort(
       (a, b) => b[2] - a[2] || a[1] - b[1] || byIdentity(a[0], b[0]),
     )
+    const found: Piece[] = []
     let until = to
     for (const [child, start, end] of clipped) {
       if (start >= until) continue
-      if (end < until) left?.(end, until)
-      open.push([child, start, Math.min(end, until)])
+      found.push([child, start, Math.min(end, until)])
       until = start
     }
-    if (from < until) left?.(from, until)
+    return found
   }
 
-  cut(tree.tops, -Infinity, Infinity)
+  const open = cut(tree.tops, -Infinity, Infinity)
   for (let top = open.pop(); top; top = open.pop()) {
     const [span, from, to] = top
-    cut(tree.children[span], from, to, (a, b) => pieces.push([span, a, b]))
+    if (!tree.children[span]) {
+      pieces.push(top)
+      continue
+    }
+    const { active, idle } = awaited(span)
+    const waiting = cut(idle, from, to).reverse()
+    /** Gives a time between active children to idle ones, and the rest to the span. Times come from the last to the first. */
+    const between = (start: number, end: number): void => {
+      for (let last = waiting.at(-1); last && last[2] > start && end > start; last = waiting.at(-1)) {
+        if (last[1] < end) {
+          if (last[2] < end) pieces.push([span, last[2], end])
+          pieces.push([last[0], Math.max(start, last[1]), Math.min(end, last[2])])
+          end = last[1]
+        }
+        if (last[1] >= start) waiting.pop()
+      }
+      if (start < end) pieces.push([span, start, end])
+    }
+    let until = to
+    for (const piece of cut(active, from, to)) {
+      between(piece[2], until)
+      open.push(piece)
+      until = piece[1]
+    }
+    between(from, until)
   }
   pieces.sort((a, b) => a[1] - b[1])
   return {
