@@ -19,6 +19,8 @@ export interface Settings {
   }
   /** An address with `{traceId}`, `{spanId}`, `{service}`, `{from}` and `{to}` (ms since 1970), or empty. */
   log_link: string
+  /** Named addresses, which may also have attributes of the span. Older servers have none. */
+  links?: { name: string; url: string }[]
 }
 
 /** `ui/server.json`, which needs the scope `operator`. */
@@ -65,20 +67,3 @@ export const searchSeconds = (wanted: number): number =>
   Math.min(wanted, settings.value?.limits.search_max_duration_seconds || wanted)
 
 export const cutoffSeconds = (): number => settings.value?.query_end_cutoff_seconds ?? 30
-
-/** The address of the logs of a span, if the server knows one. */
-export function logLink(span: { traceId: string; spanId: string; service: string; at: number }): string {
-  const template = settings.value?.log_link ?? ''
-  if (!/^https?:\/\//i.test(template)) return ''
-  const values: Record<string, string> = {
-    traceId: span.traceId,
-    spanId: span.spanId,
-    service: span.service,
-    from: String(Math.floor(span.at - 60_000)),
-    to: String(Math.ceil(span.at + 600_000)),
-  }
-  return template.replace(/\{(\w+)\}/g, (whole, key: string) => {
-    const value = values[key]
-    return value === undefined ? whole : encodeURIComponent(value)
-  })
-}

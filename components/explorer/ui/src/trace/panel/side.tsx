@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks'
 import { count, duration, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
-import { logLink } from '../../server'
+import { settings } from '../../server'
 import { attributeLimits } from '../../tenants'
 import { extent } from '../bar'
 import { focusSpans } from '../focus'
@@ -16,6 +16,7 @@ import type { TraceState } from '../state'
 import { operationKey } from '../typical'
 import { Attributes, type Display } from './attributes'
 import { Messages } from './conversation'
+import { externalLinks } from './external'
 import { modelFacts, readConversation } from './gen-ai'
 import { LinkedFrom, Links } from './links'
 import { Text } from './value'
@@ -63,7 +64,11 @@ function Facts({
     ['Start offset', duration(trace.start[index] ?? 0)],
     ['Kind', details.kind],
   ]
-  if (typical) facts.push(['Typical', `≈ ${duration(typical.median)}; 95 % below ${duration(typical.high)}`])
+  if (typical)
+    facts.push([
+      'Typical duration',
+      `median ${duration(typical.median)}; 95 % below ${duration(typical.high)}`,
+    ])
   return <FactList facts={facts} />
 }
 
@@ -115,12 +120,7 @@ function Contents({ details, display }: { details: SpanDetails; display: Display
 
 function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails; display: Display }): VNode {
   const { state, trace, details, display } = props
-  const logs = logLink({
-    traceId: details.traceId,
-    spanId: details.id,
-    service: details.service,
-    at: trace.startMs,
-  })
+  const external = settings.value ? externalLinks(settings.value, details, trace.startMs) : []
   const linkedFrom = !state.file.value && <LinkedFrom trace={trace} details={details} />
   return (
     <>
@@ -155,6 +155,15 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
         </p>
       ))}
       <Facts state={state} trace={trace} details={details} />
+      {external.length > 0 && (
+        <p class="external" role="group" aria-label="Logs and dashboards">
+          {external.map(({ name, url }, i) => (
+            <a key={i} class="button" href={url} target="_blank" rel="noopener noreferrer">
+              {name} <span aria-hidden="true">↗</span>
+            </a>
+          ))}
+        </p>
+      )}
       <Links {...props} />
       {details.kind === 'producer' && linkedFrom}
       <Contents details={details} display={display} />
@@ -163,14 +172,6 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
         Span {details.id} <CopyButton text={() => details.id} label="Copy span ID" />
         <br />
         Starts {timestamp(trace.startMs + (trace.start[details.index] ?? 0) / 1e6)}
-        {logs && (
-          <>
-            <br />
-            <a href={logs} target="_blank" rel="noopener noreferrer">
-              Logs of this span
-            </a>
-          </>
-        )}
       </section>
     </>
   )
