@@ -13,7 +13,7 @@ import { FLAG, has, type TraceData } from './model'
 import { isRun, rowSpan, runOf } from './rows'
 import { skewOf } from './skew'
 import type { TraceState } from './state'
-import { operationKey } from './typical'
+import { isSlow, operationKey } from './typical'
 
 export const ROW = 24
 const SPARE = 6
@@ -36,7 +36,7 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
   const folded = isRun(row) || state.folds.value.folded.has(index)
   const openRun = !isRun(row) && (trace.run[index] ?? 0) > 0 && state.folds.value.openRuns.has(index)
   const typical = state.typical.value?.get(operationKey(service, name))
-  const slow = typical && (trace.length[index] ?? 0) > typical.high
+  const slow = typical && isSlow(trace.length[index] ?? 0, typical)
   if (note && isGap(trace, row))
     return (
       <div class="name gap" role="gridcell" style={{ '--level': Math.min(depth, LEVELS) }}>

@@ -1,4 +1,4 @@
-import { instantQuantiles } from '../api/metrics'
+import { instantQuery } from '../api/metrics'
 import { search, type FoundTrace } from '../api/search'
 import { spansQuery } from '../query'
 import type { Range } from '../range'
@@ -8,15 +8,25 @@ import { FLAG, has, type TraceData } from './model'
 
 const HOUR = 3600
 const OTHERS = 20
+/** By which factor a typical trace may differ from the median. The second is for rare operations. */
+const NEAR = [1.05, 2]
 
 /** Tail sampling keeps slow traces more often, so the median of the stored ones is too long. The weighted one is not. */
-async function nearMedian(query: string, range: Range, signal: AbortSignal): Promise<FoundTrace[]> {
-  const [median] = await instantQuantiles(query, [0.5], [], range, signal)
-  if (!median?.value) return []
-  // The estimate may be anywhere in the bucket of the true median, which spans a factor of two.
-  const [low, high] = [Math.floor((median.value * 1e9) / 2), Math.ceil(median.value * 1e9 * 2)]
-  const near = spansQuery(query, `duration >= ${low}ns && duration <= ${high}ns`)
-  return (await search(near, range, { limit: OTHERS }, signal)).traces
+async function nearMedian(
+  query: string,
+  range: Range,
+  pick: (traces: FoundTrace[]) => FoundTrace | undefined,
+  signal: AbortSignal,
+): Promise<FoundTrace | undefined> {
+  const [median] = await instantQuery(`${query} | quantile_over_time(duration, 0.5)`, range, signal)
+  if (!median?.value) return undefined
+  for (const factor of NEAR) {
+    const [low, high] = [Math.floor((median.value * 1e9) / factor), Math.ceil(median.value * 1e9 * factor)]
+    const near = spansQuery(query, `duration >= ${low}ns && duration <= ${high}ns`)
+    const found = pick((await search(near, range, { limit: OTHERS }, signal)).traces)
+    if (found) return found
+  }
+  return undefined
 }
 
 function medianOf(traces: FoundTrace[]): FoundTrace | undefined {
@@ -59,11 +69,13 @@ export async function loadOthers(
   const query = `{ resource.service.name = ${quote(service)} && name = ${quote(name)} }`
   const end = Math.ceil(Math.min(Date.now() / 1000, trace.startMs / 1000 + HOUR / 2))
   const range = { start: end - HOUR, end }
+  const pick = (traces: FoundTrace[]): FoundTrace | undefined =>
+    medianOf(beginningWithMatch(traces.filter(alike)))
   const [newest, near] = await Promise.all([
     search(query, range, { limit: OTHERS }, signal),
-    sampled.peek() ? nearMedian(query, range, signal) : [],
+    sampled.peek() ? nearMedian(query, range, pick, signal) : undefined,
   ])
   const others = beginningWithMatch(newest.traces.filter(alike))
-  const usual = medianOf(beginningWithMatch(near.filter(alike))) ?? medianOf(others)
+  const usual = near ?? medianOf(others)
   return usual ? [usual, ...others.filter((other) => other.id !== usual.id)] : others
 }

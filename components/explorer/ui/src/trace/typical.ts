@@ -1,4 +1,4 @@
-import { instantQuantiles } from '../api/metrics'
+import { instantQuery } from '../api/metrics'
 import { plainPattern, quote } from '../traceql'
 import type { TraceData } from './model'
 
@@ -10,16 +10,20 @@ export interface Typical {
 
 const HOUR = 3600
 
+/** The server's quantiles are within this share of the true ones. */
+const QUANTILE_ERROR = 0.022
+
+/** Surely above p95: an operation's only span is not slow. */
+export const isSlow = (nanos: number, { high }: Typical): boolean => nanos * (1 - QUANTILE_ERROR) > high
+
 export const operationKey = (service: string, name: string): string => `${service}\0${name}`
 
 /** The operations of a trace's services over the hour around it. */
 export async function loadTypical(trace: TraceData, signal: AbortSignal): Promise<Map<string, Typical>> {
   const services = quote(trace.services.map(plainPattern).join('|'))
   const end = Math.ceil(Math.min(Date.now() / 1000, trace.startMs / 1000 + HOUR / 2))
-  const values = await instantQuantiles(
-    `{ resource.service.name =~ ${services} }`,
-    [0.5, 0.95],
-    ['resource.service.name', 'name'],
+  const values = await instantQuery(
+    `{ resource.service.name =~ ${services} } | quantile_over_time(duration, 0.5, 0.95) by(resource.service.name, name)`,
     { start: end - HOUR, end },
     signal,
   )
