@@ -12,12 +12,12 @@ type Span = Pick<SpanDetails, 'traceId' | 'id' | 'service' | 'attributes' | 'res
 const PLACEHOLDER =
   /\{(traceId|spanId|service|from|to|(?:span|resource)\.[^{}|"=\s]+)((?:\|(?:json|rison|iso))*)\}/g
 /** No value can choose the scheme or the host. */
-const FIXED_ORIGIN = /^https?:\/\/[^/\\?#{}]+([/?#]|$)/i
+const FIXED_ORIGIN = /^https?:\/\/[^/\\?#{}]+([/\\?#]|$)/i
 
 const ESCAPES: Record<string, (value: string) => string> = {
   json: (value) => JSON.stringify(value).slice(1, -1),
   rison: (value) => value.replace(/[!']/g, '!$&'),
-  iso: (value) => new Date(Number(value)).toISOString(),
+  iso: (value) => new Date(Number(value) || Date.parse(value) || 0).toISOString(),
 }
 
 const encode = (value: string): string => encodeURIComponent(value.toWellFormed())
@@ -26,7 +26,7 @@ const encode = (value: string): string => encodeURIComponent(value.toWellFormed(
 function fill(template: string, values: Map<string, string>): string | undefined {
   let isComplete = FIXED_ORIGIN.test(template)
   const url = template.replace(PLACEHOLDER, (whole, key: string, suffixes: string, at: number) => {
-    if (suffixes.includes('|iso') && !/^\{(from|to)\|iso(?!.*\|iso)/.test(whole)) return whole
+    if (suffixes.includes('|iso') && key !== 'from' && key !== 'to') return whole
     const value = values.get(key)
     // Browsers resolve these segments of a path, however they are encoded.
     const isDots = (value === '.' || value === '..') && !/[?#]/.test(template.slice(0, at))
