@@ -166,7 +166,10 @@ impl Findings {
                         .into_iter()
                         .map(locate)
                         .map(|found| Warning {
-                            message: format!("{} (line {})", found.path, found.mark.line),
+                            message: match found.mark.line {
+                                0 => found.path,
+                                line => format!("{} (line {line})", found.path),
+                            },
                             explain: found.message,
                         }),
                 ),

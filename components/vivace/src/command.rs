@@ -10,7 +10,9 @@ use std::time::Duration;
 use vivace_config::blocks::server::{LogFormat, LogLevel};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::text::{self, TextError};
-use vivace_config::{Command, Config, Error as ConfigError, Invocation, Loaded, Source, load};
+use vivace_config::{
+    Command, Config, Error as ConfigError, Invocation, Loaded, Source, load_with_overlays,
+};
 use vivace_distributor::kafka_receiver::KafkaReceivers;
 use vivace_shards::runtime::{self, Cpus, Plan};
 use vivace_shards::{BoxError, shutdown};
@@ -109,8 +111,7 @@ fn run(invocation: &Invocation) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let file = invocation.config_file.as_deref().unwrap_or_default();
-    let advice = match vivace_policy_store::check_config(&loaded.config, file) {
+    let advice = match vivace_policy_store::check_config(&loaded.config, invocation.last_file()) {
         Ok(advice) => advice,
         Err(problems) => return fail_config(&ConfigError::Invalid(problems)),
     };
@@ -251,12 +252,18 @@ fn read_text(path: &str) -> Result<String, LoadError> {
 
 /// The configuration that the flags name, or what is wrong with it.
 pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
-    let file = match &invocation.config_file {
-        None => None,
-        Some(path) => Some((path.as_str(), read_text(path)?)),
-    };
-    let source = file.as_ref().map(|(name, text)| Source { name, text });
-    Ok(load(invocation, source, &|name| std::env::var(name).ok())?)
+    let paths = || invocation.config_file.iter().chain(&invocation.overlays);
+    let texts: Vec<String> = paths()
+        .map(|path| read_text(path))
+        .collect::<Result<_, _>>()?;
+    let mut sources = paths()
+        .zip(&texts)
+        .map(|(name, text)| Source { name, text });
+    let file = invocation.config_file.as_ref().and_then(|_| sources.next());
+    let (overlays, env) = (Vec::from_iter(sources), |name: &str| {
+        std::env::var(name).ok()
+    });
+    Ok(load_with_overlays(invocation, file, &overlays, &env)?)
 }
 
 /// Runs until the process is asked to stop.

@@ -19,7 +19,7 @@ pub fn run(flags: &[String], request: OfflineRequest) -> Result<String, BoxError
     let Command::Run(invocation) = Command::parse(flags)? else {
         return Err("only configuration flags are allowed here".into());
     };
-    if invocation.config_file.is_none() && invocation.settings.is_empty() {
+    if invocation.last_file().is_empty() && invocation.settings.is_empty() {
         return Err("no bucket is configured: add --config.file=FILE".into());
     }
     let mut loaded = load_config(&invocation)?;

@@ -1,5 +1,6 @@
 # What a start without -config.file runs with: one process for one machine, listening on this machine only, with
-# everything it keeps under ./data. With a file, Tempo's built-in defaults stand under it instead of these.
+# everything it keeps under ./data. -config.overlay changes single keys of it. -config.file replaces it, and then the keys
+# that the file omits have Tempo's defaults.
 target: all
 multitenancy_enabled: false
 stream_over_http_enabled: true

@@ -18,3 +18,9 @@ pub const MAX_EXPANSION_DEPTH: usize = 32;
 pub const MAX_RETENTION_POLICIES: usize = 32;
 /// Most key patterns in a tenant's `attribute_limits`.
 pub const MAX_ATTRIBUTE_PATTERNS: usize = 64;
+/// Most entries of `explorer.links`.
+pub const MAX_LINKS: usize = 32;
+/// Longest name of a link, in characters.
+pub const MAX_LINK_NAME_CHARS: usize = 64;
+/// Longest URL template of a link, in bytes.
+pub const MAX_LINK_URL_BYTES: usize = 8192;

@@ -64,10 +64,17 @@ impl Given<'_> {
         }
     }
 
+    fn placed(&self, mut problem: Problem) -> Problem {
+        problem.mark = self.mark(&problem.path);
+        problem
+    }
+
     /// A key as messages name it.
     pub fn named(&self, path: &str) -> String {
         match find(self.root, path) {
-            Some((mark, _)) if !self.by_flag(path) => format!("{path} (line {})", mark.line),
+            Some((mark, _)) if mark.line > 0 && !self.by_flag(path) => {
+                format!("{path} (line {})", mark.line)
+            }
             _ => path.to_string(),
         }
     }
@@ -93,51 +100,46 @@ pub fn load(
     file: Option<Source<'_>>,
     env: Env<'_>,
 ) -> Result<Loaded, Error> {
-    let source = file.unwrap_or(Source {
+    load_with_overlays(invocation, file, &[], env)
+}
+
+/// As [`load`], with the files of `-config.overlay` between the file and the flags.
+pub fn load_with_overlays(
+    invocation: &Invocation,
+    file: Option<Source<'_>>,
+    overlays: &[Source<'_>],
+    env: Env<'_>,
+) -> Result<Loaded, Error> {
+    let mut source = file.unwrap_or(Source {
         name: "embedded defaults",
         text: EMBEDDED_DEFAULTS,
     });
-    let root = parse_text(source, invocation.expand_env && file.is_some(), env)?;
-    let mut problems = root.problems;
-    let legacy_flag = invocation
-        .settings
-        .iter()
-        .any(|s| s.path == "overrides.enable_legacy_overrides" && s.value == "true");
-    let mut reader = Reader::default();
-    let (written, is_legacy) = legacy::translate_config(root.root, legacy_flag, &mut reader);
-    let root = crate::tempo2::translate(written.clone(), &mut reader);
-    let mut config = Config::default();
-    read_value(&mut config, &root, &mut reader);
-    problems.append(&mut reader.problems);
+    let parsed = parse_text(source, invocation.expand_env && file.is_some(), env)?;
+    let mut files = read(invocation, source, parsed, None)?;
+    for overlay in overlays {
+        source = *overlay;
+        let parsed = parse_text(source, invocation.expand_env, env)?;
+        files = read(invocation, source, parsed, Some(files))?;
+    }
+    let Files {
+        root,
+        mut config,
+        doubts,
+        is_legacy,
+    } = files;
     let given = Given {
         root: &root,
         settings: &invocation.settings,
     };
-    let placed = |mut problem: Problem| {
-        problem.mark = given.mark(&problem.path);
-        problem
-    };
-    if !problems.is_empty() {
-        // What else is wrong may follow from these; but for the target, which stands for itself.
-        let has_flag = |path| given.by_flag(path);
-        let needs_flags = config.is_scalable_single_binary() && has_flag("ingest.kafka.topic");
-        if !has_flag("target") && !needs_flags {
-            problems.extend(check::target(&config).into_iter().map(placed));
-        }
-        return Err(Error::Parse(Problems {
-            mended: mended::lines(&reader.moved, &written),
-            ..sorted(source, problems)
-        }));
-    }
     apply(&invocation.settings, &mut config)?;
     crate::scalable::apply_defaults(&mut config, &given);
     let fatal = check::fatal(&config);
     if !fatal.is_empty() {
-        let list = fatal.into_iter().map(placed).collect();
+        let list = fatal.into_iter().map(|one| given.placed(one)).collect();
         return Err(Error::Invalid(sorted(source, list)));
     }
     let idle = effect::idle(&config, &given);
-    let mut warnings = Warning::of_doubts(&reader.doubts);
+    let mut warnings = Warning::of_doubts(&doubts);
     warnings.extend(check::warnings(&config, is_legacy, &given));
     warnings.extend(idle.warnings());
     Ok(Loaded {
@@ -147,6 +149,64 @@ pub fn load(
         notes: idle.notes().collect(),
         config,
     })
+}
+
+/// The files that were read so far, merged.
+struct Files {
+    root: Node,
+    config: Config,
+    doubts: Vec<Problem>,
+    is_legacy: bool,
+}
+
+/// Reads one more file. Those `below` it had no problem, so any problem is this file's.
+fn read(
+    invocation: &Invocation,
+    source: Source<'_>,
+    parsed: yaml::Parsed,
+    below: Option<Files>,
+) -> Result<Files, Error> {
+    let mut problems = parsed.problems;
+    let legacy_flag = invocation
+        .settings
+        .iter()
+        .any(|s| s.path == "overrides.enable_legacy_overrides" && s.value == "true");
+    let mut reader = Reader::default();
+    let (written, mut is_legacy) = legacy::translate_config(parsed.root, legacy_flag, &mut reader);
+    let mut root = crate::tempo2::translate(written.clone(), &mut reader);
+    let mut doubts = Vec::new();
+    if let Some(below) = below {
+        root = crate::overlay::merged(below.root, root);
+        is_legacy |= below.is_legacy;
+        doubts = below.doubts;
+    }
+    let mut config = Config::default();
+    read_value(&mut config, &root, &mut reader);
+    problems.append(&mut reader.problems);
+    if problems.is_empty() {
+        // Those without a line were found in a file below already.
+        doubts.extend(reader.doubts.into_iter().filter(|one| one.mark.line > 0));
+        return Ok(Files {
+            root,
+            config,
+            doubts,
+            is_legacy,
+        });
+    }
+    let given = Given {
+        root: &root,
+        settings: &invocation.settings,
+    };
+    // What else is wrong may follow from these; but for the target, which stands for itself.
+    let needs_flags = config.is_scalable_single_binary() && given.by_flag("ingest.kafka.topic");
+    if !given.by_flag("target") && !needs_flags {
+        let target = check::target(&config).into_iter();
+        problems.extend(target.map(|one| given.placed(one)));
+    }
+    Err(Error::Parse(Problems {
+        mended: mended::lines(&reader.moved, &written),
+        ..sorted(source, problems)
+    }))
 }
 
 /// Puts what flags say into a configuration.

@@ -61,6 +61,19 @@ block! {
         /// URL template for the link from a span to its logs. Placeholders: `{traceId}`, `{spanId}`, `{service}`, `{from}` and
         /// `{to}` (Unix milliseconds).
         log_link: String;
+        /// Named links from a span to logs and dashboards, at most 32.
+        links: Vec<ExplorerLink>;
+    }
+}
+
+block! {
+    /// A link from a span to another site.
+    pub struct ExplorerLink {
+        /// Text of the link.
+        name: String;
+        /// URL template, with the scheme `http` or `https`. It has the placeholders of `log_link`, and `{span.KEY}` and
+        /// `{resource.KEY}` for attributes. Values are percent-encoded.
+        url: String;
     }
 }
 

@@ -94,6 +94,7 @@ pub fn fatal(config: &Config) -> Vec<Problem> {
     ingest_log(config, &mut found);
     super::adaptive_traces::adaptive_traces(config, &mut found);
     super::gateway::gateway(config, &mut found);
+    super::links::links(config, &mut found);
     let mut problems = found.0;
     let defaults = &config.overrides.defaults;
     problems.extend(super::retention_policies("overrides.defaults", defaults));
@@ -176,7 +177,9 @@ fn storage(config: &Config, found: &mut Found) {
         }
         StoreKind::Unset => found.add(
             "storage.trace.backend",
-            "failed to create store: unknown backend : it must be one of local, s3, gcs, azure",
+            "failed to create store: unknown backend (the key is missing): set it to local, s3, gcs or azure. \
+             -config.file replaces the built-in file, which `vivace -config.print-default` prints. \
+             To change only some of its settings, use -config.overlay=FILE instead",
         ),
         StoreKind::Local => found.add_if(
             empty(&trace.local.path),

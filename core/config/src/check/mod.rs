@@ -5,6 +5,7 @@ mod attribute_limits;
 mod fatal;
 mod gateway;
 mod kafka_receiver;
+mod links;
 mod ports;
 mod receivers;
 mod retention;

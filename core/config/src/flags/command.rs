@@ -23,12 +23,22 @@ pub struct Setting {
 pub struct Invocation {
     /// The file that the caller is to read.
     pub config_file: Option<String>,
+    /// The files that it is to read on top of that one, in order.
+    pub overlays: Vec<String>,
     /// Whether `${…}` is expanded, also in the file of tenants.
     pub expand_env: bool,
     /// Only check, then exit.
     pub verify: bool,
     /// What wins over the file, in the order given.
     pub settings: Vec<Setting>,
+}
+
+impl Invocation {
+    /// The file whose lines the loaded configuration knows; empty without any.
+    pub fn last_file(&self) -> &str {
+        let last = self.overlays.last().or(self.config_file.as_ref());
+        last.map_or("", String::as_str)
+    }
 }
 
 /// What a command line asks for.
@@ -57,6 +67,7 @@ impl Command {
         };
         let mut invocation = Invocation::default();
         let (mut is_help, mut is_version, mut is_health) = (false, false, false);
+        let mut prints_default = false;
         let mut health_url = "http://localhost:3200/ready".to_string();
         let mut scratch = Config::default();
         let mut rest = arguments.iter().map(AsRef::as_ref);
@@ -93,6 +104,10 @@ impl Command {
             let is_true = value == "true";
             match name {
                 "config.file" => invocation.config_file = (!value.is_empty()).then_some(value),
+                "config.overlay" => invocation
+                    .overlays
+                    .extend((!value.is_empty()).then_some(value)),
+                "config.print-default" => prints_default = is_true,
                 "config.expand-env" => invocation.expand_env = is_true,
                 "config.verify" => invocation.verify = is_true,
                 "help" | "h" => is_help = is_true,
@@ -113,6 +128,8 @@ impl Command {
         }
         Ok(if is_help {
             Command::Help(help(&flags))
+        } else if prints_default {
+            Command::Help(crate::EMBEDDED_DEFAULTS.to_owned())
         } else if is_version {
             Command::Version
         } else if is_health {

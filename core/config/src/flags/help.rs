@@ -56,9 +56,9 @@ Commands:
   block          inspect and verify blocks
   vulture        write traces, read them back, and export what was lost
 
-FILE is YAML in Tempo's format. Add -config.verify=true to validate it. The
-flags below override it, and name the key that they set in brackets. A value
-follows `=` or, unless it is a boolean, may be the next argument.
+FILE is YAML in Tempo's format; -config.overlay=FILE changes only some keys.
+-config.verify=true validates it. The flags below override it, and name their
+key in brackets. A value follows `=` or, unless it is a boolean, a space.
 ";
 
 /// The introduction, and all flags by group, with defaults.

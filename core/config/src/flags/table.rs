@@ -410,6 +410,18 @@ const BARE: &[(&str, bool, &str, &str)] = &[
         "Path to the YAML configuration file. Without it, Vivace listens on localhost and stores data under ./data.",
     ),
     (
+        "config.overlay",
+        false,
+        "",
+        "Path to a YAML file with settings that change those of -config.file, or of the built-in file. Can be repeated.",
+    ),
+    (
+        "config.print-default",
+        true,
+        "false",
+        "Print the built-in configuration file, which applies without -config.file, and exit.",
+    ),
+    (
         "config.expand-env",
         true,
         "false",

@@ -8,6 +8,7 @@ mod gateway;
 mod kafka_receiver;
 mod layouts;
 mod migration;
+mod overlays;
 mod overrides;
 mod properties;
 mod reference;

@@ -105,7 +105,7 @@ pub(crate) struct BlockArguments {
 }
 
 /// Takes flags of the process out of the arguments: what begins with one dash, or has a dot in its name. Such a flag has
-/// its value after `=`; only that of -config.file may be the next argument.
+/// its value after `=`; only those of -config.file and -config.overlay may be the next argument.
 pub fn split(arguments: &[String]) -> (Vec<String>, Vec<String>) {
     let (mut flags, mut rest) = (Vec::new(), Vec::new());
     let mut arguments = arguments.iter();
@@ -128,7 +128,7 @@ pub fn split(arguments: &[String]) -> (Vec<String>, Vec<String>) {
             continue;
         }
         flags.push(argument.clone());
-        if name == "config.file"
+        if matches!(name, "config.file" | "config.overlay")
             && !argument.contains('=')
             && let Some(value) = arguments.next()
         {
