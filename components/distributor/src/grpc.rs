@@ -20,7 +20,8 @@ pub fn grpc_server(service: &DistributorService) -> Server {
 /// Adds OTLP's export to a gRPC server.
 pub fn add_methods(server: Server, service: &DistributorService) -> Server {
     let service = service.clone();
-    server.unary(EXPORT, async move |call| export(&service, call).await)
+    crate::refuse_other_signals(server)
+        .unary(EXPORT, async move |call| export(&service, call).await)
 }
 
 async fn export(service: &DistributorService, call: Call) -> Result<Bytes, Status> {

@@ -2,6 +2,7 @@
 
 use crate::answer::Accepted;
 use crate::limits::JSON_ON_SHARD;
+use crate::other_signals;
 use crate::receiver::HttpReceiver;
 use crate::refusal::Refusal;
 use crate::service::{Arrival, DistributorService};
@@ -85,7 +86,33 @@ impl HttpReceiver {
         gate: Rc<dyn Gate>,
         export: impl AsyncFn(RequestContext) -> Response + 'static,
     ) -> Result<Router, TemplateError> {
-        Ok(self.only(gate, self.route(&self.traces_path, export)?))
+        let router = Router::new(gate).add_route(self.route(&self.traces_path, export)?);
+        Ok(self.refuse_other_signals(router, true))
+    }
+
+    /// Answers exports of metrics and logs that no route matches. `is_own`: the listener is this receiver's, so any 404 has its headers.
+    pub fn refuse_other_signals(&self, router: Router, is_own: bool) -> Router {
+        other_signals::announce();
+        let receiver = self.clone();
+        router.fallback(async move |context: RequestContext| {
+            let signal = other_signals::of_path(context.path());
+            let mut response = match signal {
+                Some(signal) if context.method == Method::POST => {
+                    let form = Form::of(&context.headers).unwrap_or(Form::Protobuf);
+                    let response = refused(form, &other_signals::refuse(signal));
+                    response::with_reason(response, other_signals::REASON)
+                }
+                // Browsers retry after a failed preflight.
+                Some(_) => receiver
+                    .preflight(&context)
+                    .unwrap_or_else(response::not_found),
+                None => response::not_found(),
+            };
+            if is_own || signal.is_some() {
+                receiver.dress(context.headers.get(header::ORIGIN), &mut response);
+            }
+            response
+        })
     }
 
     /// A listener with one route.

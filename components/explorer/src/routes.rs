@@ -8,7 +8,7 @@ use std::sync::Arc;
 use http::{HeaderValue, Method, StatusCode, header};
 use serde::Serialize;
 use vivace_config::Config;
-use vivace_distributor::ReceiverLabels;
+use vivace_distributor::{REFUSED_SIGNALS, ReceiverLabels};
 use vivace_policy_store::PolicyStore;
 use vivace_protocol::access::Grant;
 use vivace_shards::http::{
@@ -26,8 +26,15 @@ const REFUSED: &str = "tempo_receiver_refused_spans";
 const QUEUED: &str = "tempo_query_frontend_queue_length";
 const RESIDENT: &str = "process_resident_memory_bytes";
 const TRUNCATED: &str = "tempo_distributor_attributes_truncated_total";
-const NAMES: [&str; 7] = [
-    BACKLOG, DISCARDED, ACCEPTED, REFUSED, QUEUED, RESIDENT, TRUNCATED,
+const NAMES: [&str; 8] = [
+    BACKLOG,
+    DISCARDED,
+    ACCEPTED,
+    REFUSED,
+    QUEUED,
+    RESIDENT,
+    TRUNCATED,
+    REFUSED_SIGNALS,
 ];
 
 /// What the page is told of the process that serves it.
@@ -43,6 +50,7 @@ pub struct ServerInfo {
     pub memory_limit_bytes: u64,
     /// The version of Tempo whose behaviour the process has.
     pub version: &'static str,
+    pub vivace_version: &'static str,
     pub revision: &'static str,
     /// Returns why the process is not ready; empty if it is.
     pub not_ready: Box<dyn Fn() -> String>,
@@ -137,6 +145,13 @@ struct Settings<'p> {
     query_end_cutoff_seconds: f64,
     limits: Limits,
     log_link: &'p str,
+    links: Vec<Link<'p>>,
+}
+
+#[derive(Serialize)]
+struct Link<'p> {
+    name: &'p str,
+    url: &'p str,
 }
 
 impl<'p> Settings<'p> {
@@ -153,6 +168,13 @@ impl<'p> Settings<'p> {
                 max_attribute_bytes: config.distributor.max_attribute_bytes,
             },
             log_link: &config.explorer.log_link,
+            // A block scalar ends with a line break.
+            links: (config.explorer.links.iter())
+                .map(|link| Link {
+                    name: &link.name,
+                    url: link.url.trim_end(),
+                })
+                .collect(),
         }
     }
 }
@@ -204,10 +226,12 @@ struct Server<'p> {
     #[serde(flatten)]
     settings: Settings<'p>,
     version: &'static str,
+    vivace_version: &'static str,
     revision: &'static str,
     not_ready: String,
     receivers: Vec<Receiver>,
     discarded_spans: Vec<Discarded>,
+    refused_signals: Option<Vec<RefusedSignal>>,
     truncated_attributes: Option<f64>,
     ingest: Ingest,
     queries: Queries,
@@ -234,6 +258,12 @@ struct Receiver {
 struct Discarded {
     reason: String,
     spans: f64,
+}
+
+#[derive(Serialize)]
+struct RefusedSignal {
+    signal: String,
+    requests: u64,
 }
 
 #[derive(Serialize)]
@@ -265,15 +295,24 @@ impl<'p> Server<'p> {
         let samples = Samples::gather();
         let discarded = samples.by(DISCARDED, "reason");
         let discarded = discarded.into_iter().filter(|(_, spans)| *spans > 0.0);
+        // Metrics, then logs.
+        let signals = samples.by(REFUSED_SIGNALS, "signal").into_iter().rev();
+        let signals = signals.map(|(signal, requests)| RefusedSignal {
+            signal,
+            requests: requests as u64,
+        });
         Self {
             settings: Settings::of(process),
             version: process.version,
+            vivace_version: process.vivace_version,
             revision: process.revision,
             not_ready: (process.not_ready)(),
             receivers: receivers(process, &samples),
             discarded_spans: discarded
                 .map(|(reason, spans)| Discarded { reason, spans })
                 .collect(),
+            refused_signals: (process.receives_spans)
+                .then(|| signals.filter(|one| one.requests > 0).collect()),
             truncated_attributes: process
                 .receives_spans
                 .then(|| samples.sum(TRUNCATED).unwrap_or_default()),

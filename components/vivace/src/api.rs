@@ -51,6 +51,7 @@ pub fn router(process: &Arc<Process>, shard: &Shard, served: &Served) -> Result<
             .forwarder
             .otlp_routes(&own.receiver, own.max_body_bytes)?;
         router = otlp.into_iter().fold(router, Router::add_route);
+        router = own.receiver.refuse_other_signals(router, false);
         router = own.forwarder.add_api(router, &config.http_api_prefix)?;
     }
     if let Some(frontend) = &served.frontend {
@@ -118,6 +119,7 @@ fn server_info(process: &Process) -> vivace_explorer::ServerInfo {
         receivers: receivers.map(|one| (one.name, one.address)).collect(),
         memory_limit_bytes: process.memory.process,
         version: version::TEMPO_VERSION,
+        vivace_version: version::VIVACE_VERSION,
         revision: version::REVISION,
         not_ready: Box::new(move || modules.readiness().err().unwrap_or_default()),
     }

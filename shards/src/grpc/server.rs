@@ -111,6 +111,7 @@ pub struct Server {
     max_send_bytes: usize,
     class: Option<Class>,
     unknown: RouteMetrics,
+    explain_unknown: fn(&str) -> Option<Status>,
     stopping: watch::Sender<bool>,
     /// Services that reflection lists; filled as methods are added.
     services: Rc<RefCell<BTreeSet<String>>>,
@@ -131,6 +132,7 @@ impl Server {
             max_send_bytes: usize::MAX,
             class: None,
             unknown: RouteMetrics::new("other"),
+            explain_unknown: |_| None,
             stopping: watch::Sender::new(false),
             services: Rc::default(),
         }
@@ -243,6 +245,12 @@ impl Server {
         self
     }
 
+    /// Lets `status` answer calls of methods that the server lacks, by their paths. The gate is not asked.
+    pub fn explain_unknown(mut self, status: fn(&str) -> Option<Status>) -> Self {
+        self.explain_unknown = status;
+        self
+    }
+
     /// Gives each method the gate's number for it.
     pub(crate) fn bind(&mut self, endpoint: impl Fn(&str) -> usize) {
         for (path, entry) in &mut self.methods {
@@ -261,6 +269,9 @@ impl Server {
     }
 
     fn unknown_method(&self, path: &str) -> Status {
+        if let Some(status) = (self.explain_unknown)(path) {
+            return status;
+        }
         let message = match split_method(path) {
             None => format!("malformed method name: {path:?}"),
             Some((service, method)) => {

@@ -360,3 +360,10 @@ pub fn empty(status: StatusCode) -> Response {
 pub fn not_found() -> Response {
     error(StatusCode::NOT_FOUND, "404 page not found")
 }
+
+/// Replaces the reason phrase of an HTTP/1 status line, for clients that show nothing else. It must be visible ASCII.
+pub fn with_reason(mut response: Response, reason: &'static str) -> Response {
+    let reason = hyper::ext::ReasonPhrase::from_static(reason.as_bytes());
+    response.extensions_mut().insert(reason);
+    response
+}

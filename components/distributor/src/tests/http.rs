@@ -176,7 +176,7 @@ fn what_is_no_export_is_said_so() {
                 "415 unsupported media type, supported: [application/json, application/x-protobuf]";
             assert_eq!((answer.status, answer.text()), (415, text));
         }
-        for path in ["/v1/metrics", "/v1/logs", "/", "/v1/traces/x"] {
+        for path in ["/v1/metrics/x", "/logs", "/", "/v1/traces/x"] {
             let answer = send(
                 &client,
                 "POST",
@@ -622,4 +622,43 @@ fn a_client_cannot_claim_to_be_a_sampler_unless_that_is_configured() {
             );
         });
     }
+}
+
+#[test]
+fn exporters_of_metrics_and_logs_learn_what_to_switch_off() {
+    on_a_shard(|| async {
+        // No request names a tenant.
+        let rig = Rig::start_with(true, Config::default(), |_| DistributorLimits::default());
+        let (http, grpc) = (rig.client().await, rig.grpc_client().await);
+        for (signal, service) in [("metrics", "MetricsService"), ("logs", "LogsService")] {
+            let method = format!("/opentelemetry.proto.collector.{signal}.v1.{service}/Export");
+            let status = grpc
+                .unary(&method, Bytes::new(), &Default::default())
+                .await
+                .unwrap_err();
+            let want =
+                format!("not {signal}. Set OTEL_METRICS_EXPORTER=none and OTEL_LOGS_EXPORTER=none");
+            assert!(
+                status.message.contains(&want) && !status.is_retryable(),
+                "{status}"
+            );
+            for (prefix, form) in [("", PROTOBUF), ("/otlp", JSON)] {
+                let path = format!("{prefix}/v1/{signal}");
+                let answer =
+                    send(&http, "POST", &path, &[("content-type", form)], "{}".into()).await;
+                assert_eq!((answer.status, &*answer.content_type), (404, form));
+                assert_eq!(answer.refusal(), (12, status.message.clone()));
+                assert_eq!(
+                    send(&http, "GET", &path, &[], Bytes::new()).await.status,
+                    404
+                );
+            }
+            let counted = format!("{}{{signal=\"{signal}\"}} 3\n", crate::REFUSED_SIGNALS);
+            assert!(
+                vivace_shards::metrics::render().contains(&counted),
+                "{counted}"
+            );
+        }
+        assert!(rig.sink.take().is_empty());
+    });
 }

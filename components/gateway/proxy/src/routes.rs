@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use http::Method;
-use vivace_distributor::{HttpReceiver, refusal_response};
+use vivace_distributor::{HttpReceiver, refusal_response, refuse_other_signals};
 use vivace_protocol::access::{ENDPOINTS, Endpoint, Form, Need, Part};
 use vivace_shards::Class;
 use vivace_shards::grpc::{Server, trailers_only};
@@ -95,10 +95,10 @@ impl ReverseProxy {
     /// Adds the gRPC methods that a kind of component serves.
     pub fn add_methods(&self, server: Server, part: Part, max_message_bytes: usize) -> Server {
         let limit = max_message_bytes.saturating_add(FRAME_HEAD_BYTES);
-        let server = server.run_in(match part {
-            Part::Receiver => Class::Ingest,
-            _ => Class::Query,
-        });
+        let server = match part {
+            Part::Receiver => refuse_other_signals(server).run_in(Class::Ingest),
+            _ => server.run_in(Class::Query),
+        };
         let endpoints = ENDPOINTS
             .iter()
             .filter(|one| one.part == part && one.form == Form::Grpc);

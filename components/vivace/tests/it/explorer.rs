@@ -1,5 +1,8 @@
 //! The web page is there, and what it says of the server is true.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+
 use serde_json::json;
 use vivace_bench::data::{Generator, Shape};
 
@@ -36,7 +39,7 @@ fn browsers_find_the_page_and_its_files() -> Result {
 #[test]
 fn the_page_knows_the_server() -> Result {
     let server = Server::with_yaml(
-        "http_api_prefix: /tempo\nexplorer: {log_link: 'https://logs.example/{traceId}'}\n",
+        "http_api_prefix: /tempo\nexplorer: {log_link: 'https://logs.example/{traceId}', links: [{name: Pod, url: 'http://a/{resource.pod}'}]}\n",
     )?;
     let shape = Shape {
         spans_per_request: 40,
@@ -45,6 +48,14 @@ fn the_page_knows_the_server() -> Result {
     };
     let request = Generator::new(1, shape).next_request(load::unix_nanos());
     assert_eq!(server.post_otlp(&request.body)?.status, 200);
+    let mut logs = TcpStream::connect(("127.0.0.1", server.otlp_http))?;
+    logs.write_all(b"POST /v1/logs HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n")?;
+    let mut status = String::new();
+    BufReader::new(logs).read_line(&mut status)?;
+    assert!(
+        status.starts_with("HTTP/1.1 404 Not Found (Vivace accepts only traces"),
+        "{status}"
+    );
     let browser = [("accept", "text/html")];
     let root = server.get_with("/", &browser)?;
     assert_eq!(root.header("location"), "tempo/ui/");
@@ -55,6 +66,12 @@ fn the_page_knows_the_server() -> Result {
     assert_eq!(said["not_ready"], "");
     assert_eq!(said["http_api_prefix"], "/tempo");
     assert_eq!(said["log_link"], "https://logs.example/{traceId}");
+    assert_eq!(said["version"], "3.1.0");
+    assert_eq!(said["vivace_version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(
+        said["refused_signals"],
+        json!([{"signal": "logs", "requests": 1}])
+    );
     assert_eq!(said["limits"]["search_max_duration_seconds"], 604_800.0);
     let receivers = common::list(&said["receivers"]);
     let http = receivers.iter().find(|one| one["name"] == "otlp http");
@@ -70,6 +87,10 @@ fn the_page_knows_the_server() -> Result {
     );
     let settings = server.get("/tempo/ui/settings.json")?.json()?;
     assert_eq!(settings["limits"], said["limits"]);
+    assert_eq!(
+        settings["links"],
+        json!([{"name": "Pod", "url": "http://a/{resource.pod}"}])
+    );
     assert!(settings["receivers"].is_null() && settings["blocks"].is_null());
     assert_eq!(
         server.get("/tempo/ui/tenants.json")?.json()?,

@@ -120,6 +120,9 @@ fn grpc_is_relayed_as_it_comes() {
             refused.code == Code::ResourceExhausted && !refused.is_retryable(),
             "{refused}"
         );
+        let logs = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+        let refused = grpc.unary(logs, Bytes::new(), &all).await.unwrap_err();
+        assert!(refused.message.contains("OTEL_LOGS_EXPORTER"), "{refused}");
         all.encoding = Encoding::Gzip;
         assert_eq!(
             grpc.unary(table::OTLP_GRPC, large, &all).await?.0,

@@ -327,6 +327,10 @@ fn turning_it_on_restarting_and_rotating_the_key_under_load_lose_nothing() -> Re
     for path in ["/v1/traces", "/otlp/v1/traces"] {
         assert_eq!(all.post(all.http, path, &trace(1))?.status, 200);
     }
+    for port in [all.http, all.otlp_http] {
+        let refused = all.post(port, "/otlp/v1/logs", &trace(1))?;
+        assert!(refused.status == 404 && refused.text().contains("only traces"));
+    }
     assert_eq!(all.get("/partition-ring")?.status, 404);
     let behind = Door {
         token: all.token.clone(),
