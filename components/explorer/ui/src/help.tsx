@@ -12,6 +12,15 @@ const KEYS: [where: string, keys: [string, string][]][] = [
     ],
   ],
   [
+    'In search results',
+    [
+      ['j k', 'next and previous trace; Esc leaves the query box first'],
+      ['Home End', 'first and last trace'],
+      ['Enter', 'open the trace'],
+      ['x', 'select it for a comparison'],
+    ],
+  ],
+  [
     'In the waterfall',
     [
       ['↑ ↓', 'previous and next row'],

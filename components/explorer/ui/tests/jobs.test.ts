@@ -1,6 +1,9 @@
 // What people come for, done as they would do it.
+import { readFile } from 'node:fs/promises'
 import { expect, test } from 'vitest'
 import { ODD } from '../dev/odd.mjs'
+import { findings } from './axe'
+import { texts } from './fixture'
 import { usePages } from './pages'
 
 const open = usePages()
@@ -197,7 +200,41 @@ test('a page that failed is not asked for again in another order', async () => {
   const retry = page.getByRole('button', { name: 'Retry' })
   await retry.waitFor()
   await page.getByRole('combobox', { name: 'Order' }).selectOption('slowest')
-  await retry.waitFor({ state: 'detached' })
+  await page.getByRole('button', { name: 'Retry', disabled: true }).waitFor()
+})
+
+test('results are sorted, saved, exported and compared', async () => {
+  const page = await open('#/search?limit=20')
+  await page.getByText(/^For example \{ resource.service.name = "[\w-]+"/).waitFor()
+  await page.getByRole('combobox', { name: 'Add a filter: key' }).click()
+  await expect
+    .poll(() => page.getByRole('listbox').getByRole('option').first().textContent())
+    .toMatch(/service$/)
+  await page.getByRole('option', { name: 'web service', exact: true }).click()
+  await page.getByRole('button', { name: 'Saved and recent' }).click()
+  await page.getByRole('region', { name: 'Recent queries' }).getByRole('link', { name: '"web"' }).waitFor()
+  await page.getByRole('button', { name: 'Duration', exact: true }).click()
+  await page.locator('[aria-busy=false]').getByText('The 20 slowest').waitFor()
+  await page.getByRole('textbox', { name: 'Name of this search' }).fill('Slow web')
+  await page.keyboard.press('Enter')
+  await page.reload()
+  await page.getByRole('button', { name: 'Saved and recent' }).click()
+  const saved = page.getByRole('region', { name: 'Saved queries' }).getByRole('link', { name: 'Slow web' })
+  await expect.poll(() => saved.getAttribute('href')).toMatch(/web.*order=slowest/)
+
+  await page.getByRole('button', { name: 'ID', exact: true }).click()
+  await page.getByText('Only these are sorted').waitFor()
+  const file = page.waitForEvent('download')
+  await page.getByRole('button', { name: 'CSV' }).click()
+  const ids = (await readFile(await (await file).path(), 'utf8')).match(/(?<=^")[0-9a-f]{32}/gm) ?? []
+  expect(ids).toHaveLength(20)
+  await texts(page.locator('.results td.code')).toEqual(ids.map((id) => id.slice(0, 8)).sort())
+  for (const key of ['j', 'x', 'ArrowDown', 'x']) await page.keyboard.press(key)
+  expect(await findings(page)).toEqual([])
+  await page.getByRole('link', { name: /^Compare \w+ with/ }).click()
+  await page.getByRole('table', { name: 'Spans that differ' }).waitFor()
+  await expect.poll(() => page.locator('.trace-id').textContent()).toBeOneOf(ids.slice(0, 2))
+  for (const id of ids.slice(0, 2)) await expect.poll(() => page.url()).toContain(id)
 })
 
 test('what differs from a usual trace', async () => {

@@ -1,6 +1,6 @@
 import { autocompletion, closeBrackets } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
-import { EditorState } from '@codemirror/state'
+import { Compartment, EditorState } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { complete } from './complete'
 import { traceql } from './language'
@@ -13,7 +13,7 @@ const look = EditorView.theme({
     padding: '5px 0',
   },
   '.cm-cursor': { borderLeftColor: 'var(--text)' },
-  '.cm-placeholder': { color: 'var(--muted)' },
+  '.cm-placeholder': { color: 'var(--hint)', font: 'italic 1em system-ui, sans-serif' },
   '&.cm-focused > .cm-scroller > .cm-selectionLayer .cm-selectionBackground': {
     background: 'var(--accent-soft)',
   },
@@ -28,6 +28,7 @@ const look = EditorView.theme({
 
 export interface Editor {
   set: (text: string) => void
+  setHint: (text: string) => void
   destroy: () => void
 }
 
@@ -40,7 +41,6 @@ export function createEditor(
   options: {
     text: string
     label: string
-    hint: string
     onChange: (text: string) => void
     onSubmit: () => void
   },
@@ -50,6 +50,11 @@ export function createEditor(
     options.onSubmit()
     return true
   }
+  const leave = (view: EditorView): boolean => {
+    view.contentDOM.blur()
+    return true
+  }
+  const hint = new Compartment()
   const view = new EditorView({
     root,
     parent: root,
@@ -59,11 +64,16 @@ export function createEditor(
         autocompletion({ override: [complete], icons: false }),
         closeBrackets(),
         history(),
-        // Completion takes Enter while its list is open; with Shift it begins a new line.
-        keymap.of([{ key: 'Enter', run: submit, shift: () => false }, ...historyKeymap, ...defaultKeymap]),
+        // Completion takes Enter and Escape while its list is open. With Shift, Enter begins a new line.
+        keymap.of([
+          { key: 'Enter', run: submit, shift: () => false },
+          { key: 'Escape', run: leave },
+          ...historyKeymap,
+          ...defaultKeymap,
+        ]),
         EditorView.lineWrapping,
         EditorView.contentAttributes.of({ 'aria-label': options.label }),
-        placeholder(options.hint),
+        hint.of([]),
         EditorView.updateListener.of((update) => {
           if (update.docChanged) options.onChange(update.state.doc.toString())
         }),
@@ -77,6 +87,7 @@ export function createEditor(
       if (text !== view.state.doc.toString())
         view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: text } })
     },
+    setHint: (text) => view.dispatch({ effects: hint.reconfigure(placeholder(text)) }),
     destroy: () => view.destroy(),
   }
 }

@@ -11,7 +11,19 @@ import { change, route } from '../route'
 import { resolveKey, typedConditions, typedValue } from './typed'
 import { useTyped } from './use-typed'
 
-const NOTES: Record<string, string> = { intrinsic: 'every span has it' }
+/** Of the keys whose names leave a doubt. */
+const NOTES = new Map([
+  ['name', 'operation'],
+  ['duration', 'of the span'],
+  ['status', 'error, ok or unset'],
+  ['kind', 'server, client, …'],
+  ['statusMessage', 'text of an error'],
+  ['rootName', 'operation of the root span'],
+  ['rootServiceName', 'service of the root span'],
+  ['traceDuration', 'of the whole trace'],
+])
+/** Services that are listed before the keys. */
+const FIRST_SERVICES = 30
 
 /** All keys of the range as options. */
 export function useKeys(on: boolean) {
@@ -19,10 +31,7 @@ export function useKeys(on: boolean) {
   const loaded = useLoad(on ? `${Math.floor(range.end / 60)} ${range.end - range.start}` : null, () =>
     loadKeys(range),
   )
-  const options = (loaded.data ?? []).map(({ text, scope }) => ({
-    text,
-    ...(NOTES[scope] ? { note: NOTES[scope] } : {}),
-  }))
+  const options = (loaded.data ?? []).map(({ text }) => ({ text, note: NOTES.get(text) ?? '' }))
   return { ...loaded, options }
 }
 
@@ -51,8 +60,13 @@ export function AddFilter(): VNode {
       const conditions = await typedConditions(`${attribute} ${typedValue(attribute, text)}`, range, signal)
       add(conditions ?? [{ attribute, operator: '=', value: quote(text) }])
     })
+  const named = (services.data ?? [])
+    .filter((text) => !keys.options.some((option) => option.text === text))
+    .map((text) => ({ text, note: 'service' }))
   const pickKey = (text: string): void =>
     typed.run(async (signal) => {
+      if (named.some((option) => option.text === text))
+        return add([{ attribute: 'resource.service.name', operator: '=', value: quote(text) }])
       if (isTraceQL(text)) return change({ q: text })
       const known = keys.options.some((option) => option.text === text)
       const conditions = known ? null : await typedConditions(text, range, signal)
@@ -66,7 +80,7 @@ export function AddFilter(): VNode {
           <Combobox
             label="Add a filter: key"
             placeholder="Filter: service, key=value, …"
-            options={[...keys.options, ...(services.data ?? []).map((text) => ({ text, note: 'service' }))]}
+            options={[...named.slice(0, FIRST_SERVICES), ...keys.options, ...named.slice(FIRST_SERVICES)]}
             loading={keys.loading}
             onPick={pickKey}
             onCancel={typed.clear}

@@ -1,5 +1,5 @@
 import { useSignal } from '@preact/signals'
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import type { Editor } from '../editor/editor'
 import { isTraceQL, isUnsampled, withUnsampled, writeConditions } from '../query'
@@ -10,10 +10,10 @@ import { typedConditions } from './typed'
 import { useTyped } from './use-typed'
 
 const LABEL = 'TraceQL'
-const HINT = '{ resource.service.name = "shop" && duration > 1s }'
 
 /** The query as text: a plain input at once, an editor with colours and completion as soon as it is loaded. */
-export function QueryBox(): VNode {
+export function QueryBox({ example, children }: { example: string; children: ComponentChildren }): VNode {
+  const hint = `For example ${example}`
   const query = route.value.params['q'] ?? ''
   const text = useSignal(query)
   const host = useRef<HTMLDivElement>(null)
@@ -38,6 +38,7 @@ export function QueryBox(): VNode {
     text.value = query
     editor.current?.set(query)
   }, [query])
+  useEffect(() => editor.current?.setHint(hint), [hint, ready.value])
   useEffect(() => {
     let gone = false
     const load = async () => {
@@ -45,7 +46,6 @@ export function QueryBox(): VNode {
       if (gone || !host.current) return
       const options = {
         label: LABEL,
-        hint: HINT,
         onSubmit: submit,
         onChange: (next: string) => (text.value = next),
       }
@@ -73,7 +73,7 @@ export function QueryBox(): VNode {
           <input
             class="code"
             aria-label={LABEL}
-            placeholder={HINT}
+            placeholder={hint}
             spellcheck={false}
             value={text.value}
             onInput={(event) => (text.value = event.currentTarget.value)}
@@ -83,6 +83,7 @@ export function QueryBox(): VNode {
       <button type="submit" class="primary">
         Search
       </button>
+      {children}
       {typed.message}
     </form>
   )

@@ -21,3 +21,10 @@ export function traceLink(trace: FoundTrace, span?: string): string {
     trace.id,
   )
 }
+
+/** The address at which the longer of two traces is compared with the other. An outline has no comparison. */
+export function comparisonLink(one: FoundTrace, other: FoundTrace): string {
+  if (other.duration > one.duration) return comparisonLink(other, one)
+  const load = one.spanCount > LARGE_SPANS ? 'all' : undefined
+  return link('trace', { at: String(Math.floor(one.startMs / 1000)), with: other.id, load }, one.id)
+}

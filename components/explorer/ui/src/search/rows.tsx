@@ -1,20 +1,13 @@
-import { useSignal } from '@preact/signals'
-import type { VNode } from 'preact'
-import type { FoundTrace } from '../api/search'
+import { useSignal, type Signal } from '@preact/signals'
+import type { ComponentChildren, VNode } from 'preact'
+import type { FoundTrace, Order } from '../api/search'
 import { clock, count, duration, timestamp } from '../format'
 import { IconButton, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { change } from '../route'
 import { absence } from '../tenants'
+import { shortId, traceName, valuesOf } from './columns'
 import { mainSpan, traceLink } from './links'
-
-/** Keys of results have no scope. */
-const bareKey = (column: string): string =>
-  column.replace(/^(span|resource|event|link|instrumentation)\./, '').replace(/^"(.*)"$/, '$1')
-
-/** The values that the matched spans have. */
-const valuesOf = (trace: FoundTrace, column: string): string =>
-  [...new Set(trace.spans.map((span) => span.values.get(bareKey(column)) ?? ''))].filter(Boolean).join(', ')
 
 function Services({ trace }: { trace: FoundTrace }): VNode {
   return (
@@ -70,38 +63,91 @@ function Matched({ trace }: { trace: FoundTrace }): VNode | null {
   )
 }
 
-export function Rows({ traces, columns }: { traces: FoundTrace[]; columns: string[] }): VNode {
+/** The server's orders, as sorts. */
+export const ORDERS: Record<Order, string> = { newest: '-:start', slowest: '-:duration' }
+
+/** The server finds the newest and the slowest traces. Any other order sorts those that are listed. */
+function Head(props: {
+  column: string
+  title: string
+  sort: string | undefined
+  children?: ComponentChildren
+}): VNode {
+  const { column, title, sort } = props
+  if (sort === undefined) return <th>{title}</th>
+  const down = `-${column}`
+  const isOn = sort === column || sort === down
+  const next = (isOn ? sort === column : /^:(start|duration|spans)$/.test(column)) ? down : column
+  const click = (): void => {
+    const order = next === ORDERS.slowest ? 'slowest' : undefined
+    change(order || next === ORDERS.newest ? { order, sort: undefined } : { sort: next })
+  }
+  return (
+    <th aria-sort={isOn ? (sort === down ? 'descending' : 'ascending') : 'none'}>
+      <button type="button" class="sort" onClick={click}>
+        {title}
+        <span aria-hidden="true">{isOn && (sort === down ? '↓' : '↑')}</span>
+      </button>{' '}
+      {props.children}
+    </th>
+  )
+}
+
+/** Without `sort` and `selected`, a plain table. */
+export function Rows(props: {
+  traces: FoundTrace[]
+  columns: string[]
+  sort?: string
+  selected?: Signal<FoundTrace[]>
+}): VNode {
+  const { traces, columns, sort, selected } = props
   const longest = Math.max(...traces.map((trace) => trace.duration), 1)
+  const toggle = (trace: FoundTrace): void => {
+    if (!selected) return
+    const others = selected.value.filter(({ id }) => id !== trace.id)
+    selected.value = others.length < selected.value.length ? others : [...others.slice(-1), trace]
+  }
+  const remove = (column: string): void =>
+    change({
+      cols: columns.filter((other) => other !== column).join(' '),
+      ...(sort?.replace(/^-/, '') === column && { sort: undefined }),
+    })
   return (
     <table class="results">
       <thead>
         <tr>
-          <th>Start</th>
-          <th>Trace</th>
-          <th>Duration</th>
-          <th>Matched span</th>
+          <Head column=":start" title="Start" sort={sort} />
+          <Head column=":trace" title="Trace" sort={sort} />
+          <Head column=":duration" title="Duration" sort={sort} />
+          <Head column=":id" title="ID" sort={sort} />
+          <Head column=":matched" title="Matched span" sort={sort} />
           {columns.map((column) => (
-            <th key={column} title="Values of the matched spans">
-              {column}{' '}
-              <IconButton
-                icon="close"
-                label={`Remove column ${column}`}
-                onClick={() => change({ cols: columns.filter((c) => c !== column).join(' ') })}
-              />
-            </th>
+            <Head key={column} column={column} title={column} sort={sort}>
+              <IconButton icon="close" label={`Remove column ${column}`} onClick={() => remove(column)} />
+            </Head>
           ))}
-          <th>Services and spans</th>
+          <Head column=":spans" title="Services and spans" sort={sort} />
         </tr>
       </thead>
       <tbody>
         {traces.map((trace) => (
           <tr key={trace.id}>
-            <td class="number" title={timestamp(trace.startMs)}>
-              {clock(trace.startMs)}
+            <td class="start" title={timestamp(trace.startMs)}>
+              <label>
+                {selected && (
+                  <input
+                    type="checkbox"
+                    aria-label={`Select trace ${shortId(trace.id)} to compare`}
+                    checked={selected.value.some(({ id }) => id === trace.id)}
+                    onChange={() => toggle(trace)}
+                  />
+                )}
+                {clock(trace.startMs)}
+              </label>
             </td>
-            <td class={serviceClass(trace.rootService)}>
+            <td class={`named ${serviceClass(trace.rootService)}`}>
               <a class="root" href={traceLink(trace)}>
-                {trace.rootName || trace.spans[0]?.name || trace.id}
+                {traceName(trace)}
               </a>{' '}
               <span class="muted">{trace.rootService || (trace.rootName ? '' : `root ${absence()}`)}</span>
             </td>
@@ -111,6 +157,9 @@ export function Rows({ traces, columns }: { traces: FoundTrace[]; columns: strin
                 style={{ width: `${Math.max(1, (trace.duration / longest) * 70)}px` }}
               />{' '}
               {trace.duration < 1e6 ? 'under 1 ms' : duration(trace.duration)}
+            </td>
+            <td class="code muted" title={trace.id}>
+              {shortId(trace.id)}
             </td>
             <td>
               <Matched trace={trace} />

@@ -1,0 +1,105 @@
+import type { Signal } from '@preact/signals'
+import type { VNode } from 'preact'
+import type { FoundTrace } from '../api/search'
+import { duration } from '../format'
+import { Failure } from '../parts/common'
+import { isUnsampled, readConditions, splitQuery, withUnsampled, writeConditions } from '../query'
+import { rangeText, RECENT_RANGE, type Range } from '../range'
+import { change } from '../route'
+import { cutoffSeconds } from '../server'
+import { sampled } from '../tenants'
+import type { Found, More } from './pages'
+import { Results } from './results'
+import { Scatter } from './scatter'
+
+function Empty({ query, range }: { query: string; range: Range }): VNode {
+  const conditions = readConditions(query)
+  const last = conditions?.at(-1)
+  const cutoff = cutoffSeconds()
+  return (
+    <section class="empty">
+      <h1>No trace matches</h1>
+      <p>
+        Searched from {rangeText(range)}.
+        {cutoff > 0 &&
+          ` Spans of the last ${duration(cutoff * 1e9)} are not searched yet; a trace id finds them at once.`}
+      </p>
+      <p class="row-of-buttons">
+        {sampled.value && !isUnsampled(query) && (
+          <button
+            type="button"
+            onClick={() => change({ q: withUnsampled(query, true), from: RECENT_RANGE, to: undefined })}
+          >
+            Search dropped traces too
+          </button>
+        )}
+        {range.end - range.start < 86400 && !isUnsampled(query) && (
+          <button type="button" class="primary" onClick={() => change({ from: '24h', to: undefined })}>
+            Search 24 hours
+          </button>
+        )}
+        {conditions && last && (
+          <button type="button" onClick={() => change({ q: writeConditions(conditions.slice(0, -1)) })}>
+            Drop{' '}
+            <span class="code">
+              {last.attribute} {last.operator} {last.value}
+            </span>
+          </button>
+        )}
+      </p>
+    </section>
+  )
+}
+
+/** If older traces are left out, the chart begins with the oldest that is there. */
+function shownRange({ traces, range, next, options }: Found): Range {
+  if (!next || options.order === 'slowest') return range
+  const oldest = Math.min(...traces.map((trace) => trace.startMs / 1000))
+  return { start: Math.min(range.end - 1, Math.max(range.start, Math.floor(oldest))), end: range.end }
+}
+
+/** What a search has found. While `isStale`, that is the answer to the former query, and `asked` is of the new one. */
+export function Answer(props: {
+  more: More
+  asked: Found['options']
+  isStale: boolean
+  selected: Signal<FoundTrace[]>
+}): VNode {
+  const { more, asked, isStale, selected } = props
+  const { all } = more
+  const showMore = (): void => void (isStale || more.next())
+  if (!all)
+    return (
+      <p class="empty muted" role="status">
+        Searching…
+      </p>
+    )
+  return (
+    <div class={isStale ? 'stale' : ''} aria-busy={isStale}>
+      {all.traces.length === 0 ? (
+        <Empty query={all.query} range={all.range} />
+      ) : (
+        <>
+          {!splitQuery(all.query).metrics && <Scatter traces={all.traces} range={shownRange(all)} />}
+          <Results found={all} {...asked} selected={selected} />
+          {more.error !== undefined && (
+            <fieldset class="bare" disabled={isStale}>
+              <Failure error={more.error} retry={showMore} />
+            </fieldset>
+          )}
+          {all.next && more.error === undefined && (
+            <p class="row-of-buttons">
+              <button type="button" disabled={more.loading || isStale} onClick={showMore}>
+                {more.loading
+                  ? 'Searching…'
+                  : asked.order === 'newest'
+                    ? 'Show older traces'
+                    : 'Show faster traces'}
+              </button>
+            </p>
+          )}
+        </>
+      )}
+    </div>
+  )
+}
