@@ -9,6 +9,12 @@ import { KIND } from './otlp.mjs'
 
 export const FORMATS = /** @type {const} */ (['genai', 'openinference', 'indexed'])
 
+const TOOL = {
+  genai: { 'gen_ai.operation.name': 'execute_tool' },
+  openinference: { 'openinference.span.kind': 'TOOL' },
+  indexed: { 'traceloop.span.kind': 'tool' },
+}
+
 /** @param {string} prefix @param {string} infix @param {Said[]} messages */
 const indexed = (prefix, infix, messages) =>
   Object.fromEntries(
@@ -43,8 +49,8 @@ export function llmAttributes(format, prompt, answer) {
   }
 }
 
-/** @param {{ traceId: string, start: number, format: Format, turns: number, bytes: number }} options `bytes` of each message. @returns {Span[]} */
-export function agentTrace({ traceId, start, format, turns, bytes }) {
+/** @param {{ traceId: string, start: number, format: Format, turns: number, bytes: number, tools?: boolean }} options `bytes` of each message. With `tools`, one runs after each call, and the last but one fails. @returns {Span[]} */
+export function agentTrace({ traceId, start, format, turns, bytes, tools = false }) {
   const spanId = (/** @type {number} */ n) => n.toString(16).padStart(16, '0')
   /** @param {string} role @param {string} text @returns {Said} */
   const said = (role, text) => ({ role, content: `${text} <b>é</b> `.padEnd(bytes, 'and so on ') })
@@ -66,6 +72,17 @@ export function agentTrace({ traceId, start, format, turns, bytes }) {
       attributes: llmAttributes(format, history, answer),
     })
     history.push(answer)
+    if (!tools) continue
+    spans.push({
+      ...common,
+      spanId: spanId(100_000 + turn),
+      parentSpanId: spanId(1),
+      name: 'find_order',
+      start: start + 1000 * turn - 90,
+      ms: 80,
+      attributes: TOOL[format],
+      ...(turn === turns - 1 && { error: 'order service timed out' }),
+    })
   }
   return spans
 }

@@ -64,8 +64,8 @@ beforeAll(async () => {
   await send(backend.receiver, [
     ...job(JOB),
     ...job(GROWING),
-    ...agentTrace({ traceId: AGENT, start, format: 'genai', turns: 105, bytes: 300 }),
-    ...agentTrace({ traceId: CHAT, start, format: 'openinference', turns: 3, bytes: 50 }),
+    ...agentTrace({ traceId: AGENT, start, format: 'genai', turns: 105, bytes: 300, tools: true }),
+    ...agentTrace({ traceId: CHAT, start, format: 'openinference', turns: 3, bytes: 50, tools: true }),
   ])
   return async () => {
     front.close()
@@ -78,6 +78,17 @@ const side = (page: Page) => page.locator('#span-details')
 const selected = (page: Page, name: string) => side(page).getByRole('heading', { level: 2, name }).waitFor()
 const names = (page: Page) => texts(page.locator('.row .name'))
 const rowCount = (page: Page, rows: number) => page.locator(`#spans[aria-rowcount="${rows + 1}"]`).waitFor()
+
+/** The marked text of the current match can be seen. */
+const inSight = (page: Page, text: string) =>
+  expect
+    .poll(() =>
+      page.locator('.current mark').evaluate((mark) => {
+        const { x, y } = mark.getBoundingClientRect()
+        return document.elementFromPoint(x + 2, y + 2)?.textContent
+      }),
+    )
+    .toBe(text)
 
 test('a cut trace opens folded, and is read by keyboard', async () => {
   const page = await open(JOB)
@@ -101,6 +112,13 @@ test('a cut trace opens folded, and is read by keyboard', async () => {
 test('links, lists and matches lead to spans, whose long values load by range', async () => {
   const page = await open(`${JOB}?span=${spanId(1100)}`)
   await selected(page, 'write row')
+  await texts(page.getByText(/Show more/)).toEqual([
+    'Show more (890 not loaded)',
+    'Show more (109 not loaded)',
+  ])
+  await texts(page.getByRole('region', { name: 'Critical path' }).getByRole('button')).toContain(
+    'item ×1,000 50 %',
+  )
   await page
     .getByRole('region', { name: 'Slowest spans' })
     .getByRole('button', { name: /nightly job/ })
@@ -142,13 +160,21 @@ test('a long conversation shows each message once, from a small part of its byte
       )
   })
   await page.getByRole('button', { name: 'Conversation' }).click()
-  await page.getByRole('button', { name: 'Show later calls' }).click()
-  await page.getByText('105 of 105 calls').waitFor()
+  await page.getByRole('button', { name: 'Show later calls' }).waitFor()
+  await texts(page.locator('.totals tbody tr')).toEqual(['model-x 111,300 1,050'])
+  // The text is in a call that is not loaded yet, and in the prompts after it.
+  await page.getByRole('searchbox', { name: 'Find in this trace' }).fill('answer 102.')
+  await page.getByText('1 of 1', { exact: true }).waitFor()
+  await inSight(page, 'Answer 102.')
+  await page.getByRole('button', { name: '1 failed' }).click()
+  await texts(page.locator('.turn:has-text("104. chat") + .current')).toEqual([
+    'find_order tool · 80 ms order service timed out',
+  ])
   const said = (await page.locator('.turns .part').allTextContents()).map((text) => text.split(' <b>')[0])
   const turns = Array.from({ length: 105 }, (_, i) => [`Question ${i + 1}.`, `Answer ${i + 1}.`])
   expect(said).toEqual(['Be brief.', ...turns.flat()])
   // The prompts have 4 MB.
-  expect((await Promise.all(bodies)).reduce((a, b) => a + b)).toBeLessThan(800_000)
+  expect((await Promise.all(bodies)).reduce((a, b) => a + b)).toBeLessThan(1_000_000)
   await page.getByRole('button', { name: '2. chat model-x', exact: true }).click()
   await side(page).getByText('Answer 2.').waitFor()
 })
@@ -163,5 +189,16 @@ test('a short conversation is read from the lookup alone', async () => {
     .poll(() => page.locator('.turn h2').last().innerText())
     .toContain('model-x · 60 input tokens · 10 output tokens · 900 ms · 5 earlier messages')
   await expect.poll(() => page.getByRole('button', { name: 'Flame graph' }).count()).toBe(1)
+  await texts(page.locator('.totals > *')).toEqual([
+    'Model Input tokens Output tokens model-x 120 30',
+    '3 calls to models; 3 tool calls, 240 ms together; 1 failed',
+  ])
+  await page.locator('.turn:has-text("2. chat") + .step').getByText('order service timed out').waitFor()
+  await page.getByRole('searchbox', { name: 'Find in this trace' }).fill('question')
+  await page.getByText('1 of 3').waitFor()
+  await page.keyboard.press('Shift+Enter')
+  await page.getByText('3 of 3', { exact: true }).waitFor()
+  await inSight(page, 'Question')
+  await side(page).getByText('Answer 3.').waitFor()
   expect(await findings(page)).toEqual([])
 })

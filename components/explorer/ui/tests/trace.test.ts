@@ -18,6 +18,11 @@ let url = ''
 beforeAll(async () => {
   backend = await startBackend({
     tenants: true,
+    config: {
+      explorer: {
+        links: [{ name: 'Release', url: 'https://ci.example/{service}/{resource.service.version}' }],
+      },
+    },
     overrides: {
       green: { ingestion: { max_attribute_bytes: 100, rate_limit_bytes: 1e9, burst_size_bytes: 1e9 } },
     },
@@ -67,6 +72,9 @@ test('stack traces, SQL and JSON are formatted, and a truncated value says so', 
     page.locator('.attributes > div', { has: page.getByText(key, { exact: true }) })
   await value('exception.cause.stacktrace').getByText('2,048 bytes of max_attribute_bytes').waitFor()
   await expect.poll(() => page.locator('.truncated').count()).toBe(1)
+  await expect
+    .poll(() => page.getByRole('link', { name: 'Release' }).getAttribute('href'))
+    .toBe('https://ci.example/cart/2.4.0')
   const stack = value('exception.stacktrace')
   await expect.poll(() => stack.innerText()).toMatch(/step3.*\nShow 14 more lines\n.*step18[^]*Caused by/)
   await stack.getByRole('button', { name: 'Show 14 more lines' }).click()
@@ -99,14 +107,21 @@ test('a conversation is shown up to where it was truncated, in a panel that can 
     .poll(() => conversation.innerText())
     .toMatch(/4,211 input tokens[^]*<img src=x>[^]*Tool call: find_order[^]*tomorrow.\nAnything/)
   expect(await findings(page)).toEqual([])
-  await page.getByRole('separator').hover()
+  await page.getByRole('separator', { name: 'Size of the span details' }).hover()
   await page.mouse.down()
   await page.mouse.move(1360 / 2, 500)
   await page.mouse.up()
   await page.locator('[aria-valuenow="50"]').press('ArrowLeft')
   await page.locator('[aria-valuenow="55"]').waitFor()
+  await page.getByRole('separator', { name: 'Width of the names' }).press('End')
+  await page.getByRole('button', { name: 'Details of the trace' }).click()
   await page.reload()
   await conversation.waitFor()
+  await expect
+    .poll(async () => (await page.locator('.name').first().boundingBox())?.width)
+    .toBeGreaterThan(450)
+  await expect.poll(async () => (await page.locator('.grid').boundingBox())?.y).toBeLessThan(140)
+  await page.getByRole('main').getByText(DETAILED.chat).waitFor()
   await expect.poll(async () => (await side(page).boundingBox())?.width).toBeCloseTo(1360 * 0.55, 0)
 })
 

@@ -8,8 +8,10 @@ import { Icon } from '../parts/icon'
 import { linearTicks } from '../parts/ticks'
 import { absence } from '../tenants'
 import { Bar } from './bar'
+import { Divider, useShare } from './divider'
 import { focusDetails, useFocus } from './focus'
 import { FLAG, has, type TraceData } from './model'
+import { calleeOf } from './operations'
 import { isRun, rowSpan, runOf } from './rows'
 import { skewOf } from './skew'
 import type { TraceState } from './state'
@@ -27,6 +29,19 @@ const isExpandable = (state: TraceState, trace: TraceData, row: number): boolean
 const isGap = (trace: TraceData, row: number): boolean =>
   /^(more|loading)$/.test(trace.notes?.[row]?.kind ?? '')
 
+/** The members of a run that are compared. */
+const RUN_TARGETS = 100
+
+/** Whom a row calls. For a run, the beginning that its targets share. */
+function targetOf(targets: Map<number, string>, trace: TraceData, row: number): string {
+  const first = rowSpan(row)
+  const whole = targets.get(first) ?? ''
+  let shared = whole
+  for (let i = isRun(row) ? Math.min(trace.run[first] ?? 0, RUN_TARGETS) - 1 : 0; i > 0; i--)
+    while (shared && !targets.get(first + i)?.startsWith(shared)) shared = shared.replace(/[^/]*\/?$/, '')
+  return shared && shared !== whole ? `${shared}…` : shared
+}
+
 function Name({ trace, row, state }: { trace: TraceData; row: number; state: TraceState }): VNode {
   const index = rowSpan(row)
   const depth = trace.depth[index] ?? 0
@@ -37,11 +52,17 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
   const openRun = !isRun(row) && (trace.run[index] ?? 0) > 0 && state.folds.value.openRuns.has(index)
   const typical = state.typical.value?.get(operationKey(service, name))
   const slow = typical && isSlow(trace.length[index] ?? 0, typical)
+  const target =
+    targetOf(state.targets.value, trace, row) ||
+    (/^(HTTP )?[A-Z]+$/.test(name) ? trace.services[calleeOf(trace, index)] : '')
   if (note && isGap(trace, row))
     return (
       <div class="name gap" role="gridcell" style={{ '--level': Math.min(depth, LEVELS) }}>
         <span class="fold" />
-        {note.kind === 'loading' ? 'Loading…' : `Show more (${note.count.toLocaleString('en')} not loaded)`}
+        {note.kind === 'loading' ? 'Loading…' : 'Show more'}
+        {note.kind === 'more' &&
+          note.count > 0 &&
+          ` (${note.count.toLocaleString('en')}${note.isLeast ? ' or more' : ''} not loaded)`}
       </div>
     )
   return (
@@ -69,9 +90,10 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
       {has(trace, index, FLAG.error) && <Icon name="alert" label="failed" />}
       {isRun(row) && <b class="times">×{trace.run[index]}</b>}
       {note?.kind === 'group' && <b class="times">×{note.count.toLocaleString('en')}</b>}
-      <span class="label" title={`${service}: ${name}`}>
+      <span class="label" title={`${service}: ${name}${target ? ` → ${target}` : ''}`}>
         <Elided text={note?.kind === 'missing' ? `${absence()} parent` : name || 'unnamed'} />{' '}
-        <span class="muted">{service}</span>
+        {target && <span class="target">→ {target} </span>}
+        <span class="muted">{target ? `from ${service}` : service}</span>
       </span>
       {note && folded && note.errors > 0 && (
         <span class="below error-text">{count(note.errors, 'error')}</span>
@@ -185,6 +207,7 @@ export function Grid({ state }: { state: TraceState }): VNode {
   const scroller = useRef<HTMLDivElement>(null)
   const top = useSignal(0)
   const height = useSignal(600)
+  const names = useShare('vivace.names.width', innerWidth <= 900 ? 55 : 45)
   const trace = state.trace.value
   const rows = state.rows.value
 
@@ -223,6 +246,7 @@ export function Grid({ state }: { state: TraceState }): VNode {
       ref={scroller}
       id="spans"
       class="grid"
+      style={{ '--names': `${names.percent}%`, '--height': `${height.value}px` }}
       role="treegrid"
       aria-label="Spans"
       tabIndex={0}
@@ -232,7 +256,10 @@ export function Grid({ state }: { state: TraceState }): VNode {
       onKeyDown={key}
     >
       <div role="row" class="grid-head" aria-rowindex={1}>
-        <div role="columnheader">Operation and service</div>
+        <div role="columnheader">
+          <span>Operation and service</span>
+          <Divider label="Width of the names" share={names} side="left" within=".grid-head" />
+        </div>
         <div role="columnheader" aria-label="Time">
           <Axis state={state} />
         </div>

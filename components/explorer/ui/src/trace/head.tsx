@@ -1,13 +1,15 @@
-import { useSignal } from '@preact/signals'
+import { signal, useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { tenant } from '../api/client'
+import { download } from '../download'
 import { ago, count, duration, number, timestamp } from '../format'
 import { CopyButton, Failure, IconButton, serviceClass } from '../parts/common'
 import { Elided } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { lazyView } from '../parts/lazy'
 import { change, link, route } from '../route'
+import { readLocal, writeLocal } from '../stored'
 import { absence, sampled } from '../tenants'
 import { FileWarnings } from './files/view'
 import { FLAG, type TraceData } from './model'
@@ -17,22 +19,19 @@ import type { TraceState } from './state'
 
 const DecisionLine = lazyView(async () => (await import('../sampling/decision')).DecisionLine, 'waited')
 
-function download(blob: Blob, name: string): void {
-  const anchor = document.createElement('a')
-  anchor.href = URL.createObjectURL(blob)
-  anchor.download = name
-  anchor.click()
-  setTimeout(() => URL.revokeObjectURL(anchor.href), 10_000)
-}
+const FOLDED = 'vivace.trace.folded'
+/** Leaves more room for the spans: the header is one line, and there is no minimap. */
+export const folded = signal(readLocal(FOLDED) === true)
 
 /** The operations that the trace waited for longest. */
 function Waited({ trace, state }: { trace: TraceData; state: TraceState }): VNode | null {
+  const targets = state.targets.value
   const top = useMemo(
     () =>
-      waits(trace)
+      waits(trace, targets)
         .filter(({ critical }) => critical > trace.critical * 0.05)
         .slice(0, 3),
-    [trace],
+    [trace, targets],
   )
   if (top.length === 0) return null
   return (
@@ -96,10 +95,39 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
   }
   return (
     <header class={`trace-head ${serviceClass(service)}`}>
+      <button
+        type="button"
+        class="icon-button"
+        aria-label="Details of the trace"
+        aria-expanded={!folded.value}
+        title={folded.value ? 'Unfold the header' : 'Fold the header'}
+        onClick={() => writeLocal(FOLDED, (folded.value = !folded.value))}
+      >
+        <Icon name={folded.value ? 'chevronRight' : 'chevronDown'} />
+      </button>
       <h1>
         <span class="dot" /> {(summary?.rootSpanName ?? trace.strings[trace.name[0] ?? 0]) || 'unnamed'}{' '}
         <span class="muted">{service}</span>
       </h1>
+      <p class="buttons">
+        <code class="trace-id" title="Trace ID">
+          {trace.id}
+        </code>
+        <CopyButton text={() => trace.id} label="Copy trace ID" />
+        {!file && (
+          <IconButton
+            icon="refresh"
+            label="Reload, with spans that arrived since"
+            onClick={() => void state.load()}
+          />
+        )}
+        {!file && <CopyButton text={() => state.permalink()} label="Copy link" withText="Copy link" />}
+        {!summary && (
+          <button type="button" onClick={save}>
+            <Icon name="download" /> JSON
+          </button>
+        )}
+      </p>
       <p class="numbers">
         <b>{duration(to - from)}</b>
         {trace.roots === 1 && root < 0.9 * (to - from) && <span>root span {duration(root)}</span>}
@@ -143,22 +171,6 @@ export function Head({ trace, state }: { trace: TraceData; state: TraceState }):
           ) : (
             <span>from {file.name}</span>
           ))}
-        <span class="buttons">
-          {!file && (
-            <IconButton
-              icon="refresh"
-              label="Reload, with spans that arrived since"
-              onClick={() => void state.load()}
-            />
-          )}
-          <CopyButton text={() => trace.id} label="Copy trace ID" />
-          {!file && <CopyButton text={() => state.permalink()} label="Copy link" withText="Copy link" />}
-          {!summary && (
-            <button type="button" onClick={save}>
-              <Icon name="download" /> JSON
-            </button>
-          )}
-        </span>
       </p>
       {!summary && <Waited trace={trace} state={state} />}
       {sampled.value && !file && (

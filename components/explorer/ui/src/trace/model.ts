@@ -64,6 +64,8 @@ export interface Note {
   /** A span, equal siblings, a parent that is not in the trace, or siblings that have not been loaded. */
   kind: 'span' | 'group' | 'missing' | 'more' | 'loading'
   count: number
+  /** Of siblings that have not been loaded: there may be more than `count`. */
+  isLeast?: boolean
   /** The durations of a group together. */
   total?: number
   /** Spans below it, and those that have failed. */

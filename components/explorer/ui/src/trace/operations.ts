@@ -57,16 +57,18 @@ export function calleeOf({ service, end }: TraceData, span: number): number {
   return callee === service[span] ? -1 : callee
 }
 
-/** What a trace waited for, the longest first. A name such as `HTTP GET` is split by the service that it calls. */
-export function waits(trace: TraceData): Wait[] {
-  const found = new Map<number, Wait>()
+/** What a trace waited for, the longest first. A name such as `HTTP GET` is split by the service or the host that it calls. */
+export function waits(trace: TraceData, targets: Map<number, string>): Wait[] {
+  const found = new Map<number | string, Wait>()
   const ofSpan = Array.from(trace.service, (service, i) => {
     const [name, callee] = [trace.name[i] ?? 0, calleeOf(trace, i)]
-    const key = (service * trace.strings.length + name) * (trace.services.length + 1) + callee + 1
+    const host = callee < 0 ? targets.get(i)?.split('/')[0] : undefined
+    const number = (service * trace.strings.length + name) * (trace.services.length + 1) + callee + 1
+    const key = host ? `${number} ${host}` : number
     const wait = found.get(key) ?? {
       service: trace.services[service] ?? '',
       name: trace.strings[name] ?? '',
-      callee: trace.services[callee],
+      callee: host ?? trace.services[callee],
       count: 0,
       critical: 0,
       example: i,

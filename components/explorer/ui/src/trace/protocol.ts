@@ -1,4 +1,5 @@
 import type { Term } from '../condition'
+import type { Usage } from './conversation/attributes'
 import type { TraceSummary } from './files/read'
 import type { SpanDetails, TraceData } from './model'
 import type { Resources } from './resources'
@@ -22,6 +23,9 @@ export type Request =
   | { type: 'outlined' }
   /** The calls to language models. */
   | { type: 'calls' }
+  /** The spans of tools, and the tokens of the calls. */
+  | { type: 'agent' }
+  | { type: 'targets' }
   | { type: 'resources' }
   | { type: 'json' }
 
@@ -30,6 +34,8 @@ export type Answer =
   | { type: 'file'; traces: TraceSummary[]; warnings: string[] }
   | { type: 'details'; details: SpanDetails }
   | { type: 'found'; spans: Uint32Array }
+  | { type: 'agent'; tools: number[]; usages: Map<number, Usage> }
+  | { type: 'targets'; targets: Map<number, string> }
   | { type: 'resources'; resources: Resources }
   | { type: 'json'; blob: Blob }
   | { type: 'failed'; status: number; text: string; retryAfter: number }

@@ -29,6 +29,16 @@ export interface OpenFile {
   warnings: string[]
 }
 
+/** The matches of a view that finds the text itself. */
+export interface Finder {
+  count: number
+  /** Of the current match, or -1. */
+  place: number
+  /** There may be more in what is not loaded. */
+  isPartial: boolean
+  step: (direction: 1 | -1) => void
+}
+
 const ONLY: [name: string, flag: number][] = [
   ['errors', FLAG.error],
   ['critical', FLAG.critical],
@@ -61,11 +71,15 @@ export class TraceState {
   readonly outline = signal<Outline | null>(null)
   /** The find text that the server was asked for, in an outline. */
   readonly searched = signal('')
+  readonly findsRemotely = computed(() => this.outline.value !== null && this.panel.value !== 'conversation')
   /** The address asks for the longest match of that search. */
   wantsLongest = false
   /** The calls to language models, in a trace that is loaded whole. */
   readonly calls = signal<Uint32Array | null>(null)
   readonly callCount = computed(() => this.outline.value?.summary.llmSpanCount ?? this.calls.value?.length)
+  /** Whom client spans call. */
+  readonly targets = signal(new Map<number, string>())
+  readonly finder = signal<Finder | null>(null)
   readonly folds = signal<Folds>(NO_FOLDS)
   readonly rows = computed(() =>
     this.trace.value ? visibleRows(this.trace.value, this.folds.value) : new Int32Array(),
@@ -168,6 +182,7 @@ export class TraceState {
       this.trace.value = trace
       this.outline.value = outline
       this.calls.value = null
+      this.targets.value = new Map()
       this.outlined.value = outlined
       this.folds.value = NO_FOLDS
       this.details.value = null
@@ -177,6 +192,9 @@ export class TraceState {
       this.restore()
     })
     if (!trace) return
+    void this.client.ask({ type: 'targets' }, 'targets').then(({ targets }) => {
+      if (trace === this.trace.peek() && targets.size > 0) this.targets.value = targets
+    })
     void this.client.ask({ type: 'calls' }, 'found').then(({ spans }) => {
       if (trace === this.trace.peek()) this.calls.value = spans
     })
@@ -194,7 +212,7 @@ export class TraceState {
       callee: undefined,
       panel: implied ? undefined : this.panel.value,
       zoom: to - from < (trace?.duration ?? 0) ? `${Math.floor(from)}-${Math.ceil(to)}` : undefined,
-      find: this.outline.value ? this.searched.value : this.findText.value.trim(),
+      find: this.findsRemotely.value ? this.searched.value : this.findText.value.trim(),
       only: ONLY.find(([, flag]) => flag === this.only.value)?.[0],
     }
   }
@@ -239,7 +257,7 @@ export class TraceState {
     if (this.panel.peek() !== 'conversation') this.panel.value = 'waterfall'
     this.only.value = null
     this.findError.value = ''
-    this.searched.value = this.findText.peek().trim()
+    this.searched.value = this.findsRemotely.peek() ? this.findText.peek().trim() : ''
     this.wantsLongest = span === 'longest'
     if (/^[0-9a-f]{1,16}$/i.test(span)) void outline.reveal(span.padStart(16, '0'))
   }
@@ -313,7 +331,7 @@ export class TraceState {
   /** Marks the spans that `findText` matches, as conditions or as text. With `move`, goes to one of them. */
   async find(move = true): Promise<void> {
     const text = this.findText.peek().trim()
-    if (text === '' || this.loading.peek().state !== 'ready') {
+    if (text === '' || this.outline.peek() || this.loading.peek().state !== 'ready') {
       this.matches.value = null
       this.findError.value = ''
       return
@@ -326,10 +344,13 @@ export class TraceState {
     if (text !== this.findText.peek().trim()) return
     this.matches.value = spans
     this.findError.value = spans.length === 0 ? error : ''
-    if (move && spans.length > 0 && !spans.includes(rowSpan(this.active.value))) this.nextMatch(1)
+    const isElsewhere = spans.length > 0 && !spans.includes(rowSpan(this.active.value))
+    if (move && isElsewhere && this.panel.peek() !== 'conversation') this.nextMatch(1)
   }
 
   nextMatch(direction: 1 | -1): void {
+    const finder = this.finder.peek()
+    if (finder) return finder.step(direction)
     const outline = this.outline.peek()
     if (outline) return outline.nextMatch(direction)
     this.goNext(Array.from(this.matches.value ?? []), direction)

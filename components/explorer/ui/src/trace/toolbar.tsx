@@ -13,9 +13,16 @@ function Find({ state }: { state: TraceState }): VNode {
   const timer = useRef(0)
   useEffect(() => () => clearTimeout(timer.current), [])
   const matches = state.matches.value
-  const place = matches?.indexOf(rowSpan(state.active.value)) ?? -1
+  const found =
+    state.panel.value === 'conversation'
+      ? state.finder.value
+      : matches && {
+          count: matches.length,
+          place: matches.indexOf(rowSpan(state.active.value)),
+          isPartial: false,
+        }
   // In an outline it takes a search, which waits for Enter.
-  const remote = state.outline.value !== null
+  const remote = state.findsRemotely.value
   return (
     <div class="find">
       <Icon name="search" />
@@ -38,21 +45,23 @@ function Find({ state }: { state: TraceState }): VNode {
           else state.nextMatch(event.shiftKey ? -1 : 1)
         }}
       />
-      {matches && (
+      {found && (
         <>
           <span class="muted" role="status">
-            {matches.length === 0 ? 'none' : `${place < 0 ? '' : `${place + 1} of `}${matches.length}`}
+            {found.place >= 0 && `${found.place + 1} of `}
+            {found.count || 'none'}
+            {found.isPartial && ' so far'}
           </span>
           <IconButton
             icon="previous"
             label="Previous match"
-            disabled={matches.length === 0}
+            disabled={found.count === 0}
             onClick={() => state.nextMatch(-1)}
           />
           <IconButton
             icon="next"
             label="Next match"
-            disabled={matches.length === 0}
+            disabled={found.count === 0}
             onClick={() => state.nextMatch(1)}
           />
         </>
@@ -132,18 +141,20 @@ export function Toolbar({ state }: { state: TraceState }): VNode {
       <Toggle
         on={state.typical.value !== null}
         onChange={typical}
-        title="Compares with the same operations in the hour around this trace"
+        title="Compares each span with the same operation in the hour around this trace"
       >
-        Typical
+        Typical durations
       </Toggle>
       {isTree && whole && (
         <>
           <button
             type="button"
             class="quiet"
+            aria-label="Collapse a level"
+            title="Collapse a level"
             onClick={() => trace && (state.folds.value = foldLevel(trace, state.folds.value, 'fold'))}
           >
-            Collapse a level
+            Collapse
           </button>
           <button
             type="button"
@@ -163,6 +174,12 @@ export function Toolbar({ state }: { state: TraceState }): VNode {
               Reset zoom
             </button>
           )}
+        </span>
+      )}
+      {state.typical.value && (
+        <span class="muted explanation">
+          Span details and Operations now have the median and p95 of each operation in the hour around this
+          trace. Spans above p95 are marked slow.
         </span>
       )}
       {(failure.value || state.findError.value) && (

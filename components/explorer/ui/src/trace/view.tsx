@@ -5,16 +5,16 @@ import { lazyView } from '../parts/lazy'
 import { route } from '../route'
 import { TraceList } from './files/view'
 import { Grid } from './grid'
-import { Head } from './head'
+import { folded, Head } from './head'
 import { Minimap } from './minimap'
 import { NotFound, OpenTrace, Waiting } from './missing'
 import type { TraceData } from './model'
 import { Split } from './split'
 import { sourceOf, TraceState } from './state'
-import { OperationTable } from './table'
 import { Toolbar } from './toolbar'
 
 const Comparison = lazyView(async () => (await import('./compare')).Comparison)
+const OperationTable = lazyView(async () => (await import('./table')).OperationTable)
 const FlameGraph = lazyView(async () => (await import('./flame/view')).FlameGraph)
 const Conversation = lazyView(async () => (await import('./conversation/view')).Conversation)
 const Lists = lazyView(async () => (await import('./outline/lists')).Lists, 'waited')
@@ -88,9 +88,13 @@ export function TraceView(): VNode {
   }
   if (!trace) return <Waiting text={`Loading trace ${id}…`} />
   return (
-    <div class={`trace ${loading.state === 'loading' ? 'stale' : ''}`}>
+    <div class={`trace ${loading.state === 'loading' ? 'stale' : ''} ${folded.value ? 'folded' : ''}`}>
       <Head trace={trace} state={state} />
-      {outline ? <Lists key={outline} state={state} outline={outline} /> : <Minimap state={state} />}
+      {outline ? (
+        <Lists key={outline} state={state} outline={outline} />
+      ) : (
+        !folded.value && <Minimap state={state} />
+      )}
       <Toolbar state={state} />
       <Split spans={<Spans state={state} trace={trace} />} details={<Side state={state} />} />
     </div>

@@ -4,15 +4,17 @@ import { ApiError, fetchBytes, parseResponse, TooLarge } from '../api/http'
 import { parseConditions, type Term } from '../condition'
 import { BinarySpan, readBinary } from './binary'
 import { buildTrace } from './build'
+import { isTool, usageOf, type Usage } from './conversation/attributes'
 import { readTraceFile, summarize } from './files/read'
 import { FileError } from './files/text'
 import { filterSpans } from './filter'
 import { ByteText, findSpans } from './find'
 import { FLAG, type TraceData } from './model'
 import { readJson, writeJson } from './json'
-import { details, type TraceAnswer } from './otlp'
+import { details, valueText, type TraceAnswer } from './otlp'
 import { resourcesOf } from './resources'
 import type { FlatSpan, Spans } from './span'
+import { targetsOf } from './targets'
 import type { Answer, Numbered, Request } from './protocol'
 
 const OUTLINED = parseConditions('span.access.redacted=true')?.terms ?? []
@@ -111,6 +113,17 @@ function find(text: string, terms: Term[]): Uint32Array {
   return met.length > 0 ? Uint32Array.from(met) : findSpans(text, spans, bytes)
 }
 
+function agent(): Answer {
+  const [tools, usages] = [[] as number[], new Map<number, Usage>()]
+  spans.forEach((span, place) => {
+    const read = (key: string): string => valueText(span.attribute(key))
+    const usage = usageOf(read)
+    if (usage.tokens.some(Boolean)) usages.set(place, usage)
+    if (isTool(read)) tools.push(place)
+  })
+  return { type: 'agent', tools, usages }
+}
+
 async function answer(request: Request): Promise<Answer> {
   switch (request.type) {
     case 'load':
@@ -132,6 +145,10 @@ async function answer(request: Request): Promise<Answer> {
       const isCall = (i: number): boolean => MODEL_KEYS.some((key) => spans[i]?.attribute(key))
       return { type: 'found', spans: Uint32Array.from(spans.keys()).filter(isCall) }
     }
+    case 'agent':
+      return agent()
+    case 'targets':
+      return { type: 'targets', targets: targetsOf(spans) }
     case 'resources':
       return { type: 'resources', resources: resourcesOf(spans) }
     case 'json':

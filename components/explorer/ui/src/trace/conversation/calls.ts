@@ -3,6 +3,9 @@ import type { Attribute, SpanDetails } from '../model'
 import { utf8Length } from '../outline/api'
 import { modelFacts, readConversation, type Message } from '../panel/gen-ai'
 import { truncation, type Limit, type Limits } from '../panel/truncation'
+import type { Usage } from './attributes'
+
+export const FAILURE_KEYS = ['exception.message', 'exception.type', 'error.type']
 
 export interface CallSpan {
   /** Names the span to its source. */
@@ -13,6 +16,32 @@ export interface CallSpan {
   start: number
   length: number
   error: boolean
+  /** Why it has failed. */
+  failure?: string
+}
+
+/** What happened between calls: a tool, or another span in which a failure begins. */
+export interface Step extends CallSpan {
+  isTool: boolean
+}
+
+/** What a whole trace has besides its calls. */
+export interface Work {
+  /** In the order of their starts. */
+  steps: Step[]
+  models: Usage[]
+  /** What is left out. */
+  note: string
+}
+
+export function failureOf({
+  statusMessage,
+  attributes,
+  events,
+}: Pick<SpanDetails, 'attributes' | 'events'> & { statusMessage?: string }): string {
+  const all = [...events.flatMap((event) => event.attributes), ...attributes]
+  const values = FAILURE_KEYS.map((wanted) => all.find(({ key }) => key === wanted)?.value)
+  return statusMessage || (values.find(Boolean) ?? '')
 }
 
 export interface Call extends CallSpan {
@@ -35,6 +64,7 @@ export interface Source {
     signal: AbortSignal,
   ): Promise<{ spans: CallSpan[]; next?: string | undefined }>
   read(keys: string[], wanted: Wanted, signal: AbortSignal): Promise<Map<string, SpanDetails>>
+  work(signal: AbortSignal): Promise<Work>
   /** Selects the span. */
   show(key: string): void
 }
@@ -141,6 +171,7 @@ export async function readCalls(
     const call: Call = {
       ...span,
       facts: modelFacts(details.attributes),
+      failure: span.error ? failureOf(details) : '',
       prompt: undefined,
       answer: messages.filter(({ output }) => output).map((message) => ids.intern(message)),
       limit: messages.flatMap(({ sources }) => sources.map((item) => truncation(item, limits))).find(Boolean),

@@ -19,6 +19,7 @@ async function read(all: Attribute[][], remote: boolean): Promise<{ turns: Turn[
   const source: Source = {
     remote,
     page: async () => ({ spans: [] }),
+    work: async () => ({ steps: [], models: [], note: '' }),
     show: () => undefined,
     async read(keys, wanted) {
       if (wanted === 'all') whole.push(...keys.map(Number))

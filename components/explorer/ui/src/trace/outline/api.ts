@@ -22,6 +22,8 @@ export interface Row {
   descendantCount: number
   descendantErrorCount: number
   cycle?: boolean
+  /** It has a model or tokens. */
+  llm?: object
   /** It stands for a parent that is not in the trace. */
   missing?: boolean
   /** With ancestors: the group that it would be folded into, and the page that begins with it. */
@@ -99,6 +101,8 @@ export type Query = Record<string, string | number | undefined>
 
 /** The largest answer that the server gives. */
 const MAX_BYTES = 32 * 2 ** 20
+/** The largest page that the server gives. */
+export const MAX_PAGE = 1000
 export const RANGE_BYTES = 2 ** 20
 
 export const utf8Length = (text: string): number => new TextEncoder().encode(text).length
@@ -163,6 +167,23 @@ export class TraceApi {
       cursor = page.nextCursor
     } while (cursor)
     return found
+  }
+
+  /** The first spans of the trace, with the beginnings of some attributes. */
+  async firstSpans(
+    most: number,
+    keys: string[],
+    signal: AbortSignal,
+  ): Promise<{ spans: [Row, SpanDetails][]; isComplete: boolean }> {
+    const spans: [Row, SpanDetails][] = []
+    let cursor: string | undefined
+    do {
+      const query: Query = { limit: Math.min(MAX_PAGE, most - spans.length), maxValueBytes: 1024, cursor }
+      const page: Spans<Detailed> = await this.get('spans', query, signal, keys)
+      for (const row of page.spans) for (const read of readDetails(this.id, row)) spans.push([row, read])
+      cursor = page.nextCursor
+    } while (cursor && spans.length < most)
+    return { spans, isComplete: !cursor }
   }
 
   /** An attribute of which the beginning was loaded, with the next range of its value. */

@@ -1,14 +1,16 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useMemo } from 'preact/hooks'
 import { explain } from '../../api/http'
-import { count, duration } from '../../format'
+import { count, duration, percent } from '../../format'
 import { Failure, serviceClass } from '../../parts/common'
 import { Elided } from '../../parts/elided'
 import { useLoad } from '../../parts/load'
 import { change, route } from '../../route'
+import { quote } from '../../traceql'
 import type { TraceState } from '../state'
 import type { Row } from './api'
 import { findSpans } from './find'
+import { listedTotals, loadSums, timeOf, wholeTotals, type Total } from './operations'
 import type { Outline } from './outline'
 import './outline.css'
 
@@ -27,23 +29,22 @@ interface Listed {
   time: number
 }
 
-const listed = ({ ref, service, name, durationNanos }: Row, nanos = durationNanos): Listed => ({
+const listed = ({ ref, service, name, durationNanos }: Row): Listed => ({
   span: ref,
   service,
   name,
-  time: Number(nanos),
+  time: Number(durationNanos),
 })
 
-function Column(props: { title: string; shown: number; all: number; children: ComponentChildren }): VNode {
-  const { title, shown, all } = props
+const some = (shown: number, all: number): string =>
+  `${shown < all ? `${shown} of ` : ''}${all.toLocaleString('en')}`
+
+function Column(props: { title: string; note: string; children: ComponentChildren }): VNode {
+  const { title, note } = props
   return (
     <section aria-label={title}>
       <h2>
-        {title}{' '}
-        <span class="muted">
-          {shown < all && `${shown} of `}
-          {all.toLocaleString('en')}
-        </span>
+        {title} <span class="muted">{note} </span>
       </h2>
       <ul tabIndex={0}>{props.children}</ul>
     </section>
@@ -69,7 +70,7 @@ function SpanList(props: Props & { title: string; spans: Listed[]; all: number }
     void outline.reveal(span)
   }
   return (
-    <Column title={title} shown={spans.length} all={all}>
+    <Column title={title} note={some(spans.length, all)}>
       {spans.map(({ span, service, name, time }, i) => (
         <li key={i} class={serviceClass(service)}>
           <button
@@ -85,6 +86,63 @@ function SpanList(props: Props & { title: string; spans: Listed[]; all: number }
         </li>
       ))}
     </Column>
+  )
+}
+
+/** The critical path and the durations, added up by operation. A row leads to its longest span. */
+function Operations({ state, outline }: Props): VNode {
+  const { summary } = outline
+  const own = useMemo(() => listedTotals(summary), [])
+  const path = useMemo(() => {
+    const trace = state.trace.peek()
+    if (summary.criticalPath.length === summary.criticalPathCount) return timeOf(own.critical)
+    return (trace?.roots === 1 && trace.length[0]) || Number(summary.durationNanos)
+  }, [])
+  const sums = useLoad(own.isWhole ? null : 'sums', (signal) => loadSums(summary, signal))
+  const {
+    critical,
+    duration: longest,
+    isWhole,
+  } = useMemo(() => (sums.data ? wholeTotals(own, sums.data, path) : own), [sums.data])
+  const show = ({ example, service, name }: Total): void => {
+    state.panel.value = 'waterfall'
+    if (example) return void outline.reveal(example)
+    state.wantsLongest = true
+    state.searched.value = state.findText.value = `service=${quote(service)} name=${quote(name)}`
+  }
+  const rows = (totals: Total[], text: (time: number) => string): VNode[] =>
+    totals.map((total) => (
+      <li key={`${total.service} ${total.name}`} class={serviceClass(total.service)}>
+        <button
+          type="button"
+          tabIndex={-1}
+          title={`${total.service}: ${total.name}, ${duration(total.time)}`}
+          onClick={() => show(total)}
+        >
+          <span class="dot" /> <Elided text={total.name || 'unnamed'} />{' '}
+          {(total.count ?? 1) > 1 && <span class="times">×{total.count?.toLocaleString('en')} </span>}
+          <span class="muted">{text(total.time)}</span>
+        </button>
+      </li>
+    ))
+  const rest = 1 - timeOf(critical) / path
+  return (
+    <>
+      <Column title="Critical path" note="by operation">
+        {rows(critical, (time) => percent(time / path))}
+        {rest > 0.005 && (
+          <li class="rest">
+            {isWhole ? 'Other operations' : 'Shorter spans'} <span class="muted">{percent(rest)}</span>
+          </li>
+        )}
+      </Column>
+      <Column
+        title="Slowest spans"
+        note={isWhole ? 'sums by operation' : `the ${summary.slowestSpans.length} longest, added up`}
+      >
+        {rows(longest, duration)}
+      </Column>
+    </>
   )
 }
 
@@ -143,8 +201,6 @@ function Notices({ state, outline }: Props): VNode {
 export function Lists(props: Props): VNode {
   const { summary } = props.outline
   const text = props.state.searched.value
-  const path = summary.criticalPath.map((row) => listed(row, row.criticalNanos))
-  const plain = (rows: Row[]): Listed[] => rows.map((row) => listed(row))
   return (
     <div class="outline">
       <p class="muted">
@@ -158,16 +214,15 @@ export function Lists(props: Props): VNode {
       <div class="lists" onKeyDown={moveFocus}>
         {text && <Matches {...props} text={text} />}
         {summary.errorCount > 0 && (
-          <SpanList {...props} title="Errors" spans={plain(summary.errorSpans)} all={summary.errorCount} />
+          <SpanList
+            {...props}
+            title="Errors"
+            spans={summary.errorSpans.map(listed)}
+            all={summary.errorCount}
+          />
         )}
-        <SpanList {...props} title="Critical path" spans={path} all={summary.criticalPathCount} />
-        <SpanList
-          {...props}
-          title="Slowest spans"
-          spans={plain(summary.slowestSpans)}
-          all={summary.spanCount}
-        />
-        <Column title="Services" shown={summary.services.length} all={summary.serviceCount}>
+        <Operations {...props} />
+        <Column title="Services" note={some(summary.services.length, summary.serviceCount)}>
           {summary.services.map(({ service, spanCount, errorCount }) => (
             <li key={service} class={serviceClass(service)}>
               <span class="dot" /> <Elided text={service || 'no service name'} />
@@ -179,7 +234,7 @@ export function Lists(props: Props): VNode {
           ))}
         </Column>
         {summary.modelCount > 0 && (
-          <Column title="Tokens by model" shown={summary.models.length} all={summary.modelCount}>
+          <Column title="Tokens by model" note={some(summary.models.length, summary.modelCount)}>
             {summary.models.map(({ model, inputTokens, outputTokens }) => (
               <li key={model}>
                 <Elided text={model || 'unknown model'} />

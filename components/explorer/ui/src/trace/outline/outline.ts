@@ -2,13 +2,15 @@ import { batch, signal } from '@preact/signals'
 import type { Attribute, SpanDetails } from '../model'
 import { NO_FOLDS } from '../rows'
 import type { TraceState } from '../state'
-import { TraceApi, type Children, type Row, type Spans, type Summary } from './api'
+import { MAX_PAGE, TraceApi, type Children, type Row, type Spans, type Summary } from './api'
 import { flatten, List, type Entry, type Gap } from './tree'
 
 const PAGE = 200
 const ANCESTORS = 200
 /** Of each value, when a span is selected. */
 const VALUE_BYTES = 8192
+/** The gaps that are counted after one action. */
+const COUNTED = 6
 /** How far the first view follows spans that have no siblings. */
 const FIRST_LEVELS = 3
 
@@ -64,6 +66,22 @@ export class Outline {
     }
   }
 
+  /** The server does not tell a span's place among its siblings, so where a list has several gaps their spans are counted. */
+  private async countGaps(): Promise<void> {
+    for (let left = COUNTED; left > 0; left--) {
+      const gap = this.entries.findLast(
+        (entry): entry is Gap => entry.kind === 'more' && !entry.list.sizeOf(entry),
+      )
+      if (!gap || this.closed.aborted) return
+      const { list, cursor } = gap
+      list.measure(
+        gap,
+        await this.api.get<Children>('children', { ...list.query, cursor, limit: MAX_PAGE }, this.closed),
+      )
+      this.publish()
+    }
+  }
+
   /** Shows a failure, with a way to try again. */
   private async attempt(work: () => Promise<void>, wanted = this.closed): Promise<void> {
     this.failure.value = null
@@ -101,6 +119,7 @@ export class Outline {
       const loading = this.fetch(gap)
       this.publish()
       await loading.finally(() => this.publish())
+      await this.countGaps()
     })
   }
 
@@ -167,6 +186,7 @@ export class Outline {
       await this.fetch(siblings.gaps.get(null))
       this.publish()
       if (this.selected === node) this.state.shown.value++
+      await this.countGaps()
     })
   }
 

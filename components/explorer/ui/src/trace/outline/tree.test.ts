@@ -50,6 +50,18 @@ const leaves = (list: List): (Row | Gap)[] =>
       entry.kind === 'group' ? leaves(entry.list) : [entry.kind === 'span' ? entry.row : entry],
     )
 
+/** Each gap has as many spans as it says. The first one of a list that is not loaded stands for all. */
+function expectSizes(shown: (Row | Gap)[], count: number, seed: number): void {
+  const place = (leaf: Row | Gap | undefined, none: number): number =>
+    leaf && 'ref' in leaf ? parseInt(leaf.spanId, 16) : none
+  shown.forEach((leaf, i) => {
+    if (!('kind' in leaf) || leaf.after === null) return
+    const { count: said = 0, isExact = false } = leaf.list.sizeOf(leaf) ?? {}
+    const between = place(shown[i + 1], count) - place(shown[i - 1], -1) - 1
+    expect(isExact ? said : Math.max(said, between), `seed ${seed}`).toBe(between)
+  })
+}
+
 test('whatever is pinned and loaded in whichever order, each span ends up in one row', () => {
   for (let seed = 1; seed <= 300; seed++) {
     let state = seed
@@ -67,6 +79,9 @@ test('whatever is pinned and loaded in whichever order, each span ends up in one
       else if (gap) gap.list.fill(gap, page(all, gap))
       const refs = leaves(list).flatMap((leaf) => ('ref' in leaf ? [leaf.ref] : []))
       expect(new Set(refs).size, `seed ${seed}`).toBe(refs.length)
+      const measured = leaves(list).findLast((leaf) => 'kind' in leaf)
+      if (measured && !measured.list.sizeOf(measured)) measured.list.measure(measured, page(all, measured))
+      if (share === 0) expectSizes(leaves(list), all.length, seed)
       if (gaps.length === 0) break
     }
     const refs = leaves(list).map((leaf) => ('ref' in leaf ? leaf.ref : 'gap'))

@@ -39,7 +39,11 @@ export class List {
     if (group && !this.spans.has(row.ref)) return group.list.pin(row)
     const known = this.spans.has(row.ref)
     const node = this.add(row)
-    if (!known && this.isFlat()) this.setGap(node, row.cursor)
+    if (!known && this.isFlat()) {
+      // It divides one of them.
+      for (const gap of this.gaps.values()) gap.size = undefined
+      this.setGap(node, row.cursor)
+    }
     return node
   }
 
@@ -83,6 +87,20 @@ export class List {
     return this.groups.reduce((left, { row }) => left - row.spanCount, this.count - this.spans.size)
   }
 
+  /** Counts the spans of a gap in the page that begins at its cursor. */
+  measure(gap: Gap, { spans, nextCursor }: Children): void {
+    const rows = spans.filter(({ ref }) => ref !== gap.after?.row.ref)
+    const end = rows.findIndex(({ ref }) => this.spans.has(ref))
+    gap.size = { count: end < 0 ? rows.length : end, isExact: end >= 0 || !nextCursor }
+  }
+
+  /** The spans of a gap, as far as they are known. If all other gaps are counted, it has the rest. */
+  sizeOf(gap: Gap): Gap['size'] {
+    const others = [...this.gaps.values()].filter((other) => other !== gap)
+    if (gap.size?.isExact || !others.every(({ size }) => size?.isExact)) return gap.size
+    return { count: others.reduce((left, { size }) => left - (size?.count ?? 0), this.left()), isExact: true }
+  }
+
   /** In order of start, with missing parents last, as the server lists them. */
   entries(): Entry[] {
     const nodes = [...this.spans.values(), ...this.groups].toSorted(
@@ -92,7 +110,7 @@ export class List {
     )
     const gap = (after: SpanNode | null): Gap[] => {
       const found = this.gaps.get(after)
-      return found && this.left() > 0 ? [found] : []
+      return found && this.left() > 0 && this.sizeOf(found)?.count !== 0 ? [found] : []
     }
     return [
       ...gap(null),
@@ -122,13 +140,17 @@ export interface Gap {
   after: SpanNode | null
   cursor: string | undefined
   loading: boolean
+  /** Its spans, if they were counted; without `isExact`, the first page of them. */
+  size?: { count: number; isExact: boolean } | undefined
 }
 
 export type Entry = SpanNode | GroupNode | Gap
 
 function noteOf(entry: Entry): Note {
-  if (entry.kind === 'more')
-    return { kind: entry.loading ? 'loading' : 'more', count: entry.list.left(), below: 0, errors: 0 }
+  if (entry.kind === 'more') {
+    const { count = 0, isExact = false } = entry.list.sizeOf(entry) ?? {}
+    return { kind: entry.loading ? 'loading' : 'more', count, isLeast: !isExact, below: 0, errors: 0 }
+  }
   const { descendantCount: below, descendantErrorCount: errors } = entry.row
   if (entry.kind === 'span') return { kind: entry.row.missing ? 'missing' : 'span', count: 1, below, errors }
   const { spanCount: count, errorCount, durationNanos } = entry.row

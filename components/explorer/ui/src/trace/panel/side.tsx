@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { useMemo } from 'preact/hooks'
+import { useEffect, useMemo, useRef } from 'preact/hooks'
 import { count, duration, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
@@ -19,6 +19,7 @@ import { Messages } from './conversation'
 import { externalLinks } from './external'
 import { modelFacts, readConversation } from './gen-ai'
 import { LinkedFrom, Links } from './links'
+import { Phrase, usePhrase } from './marked'
 import { Text } from './value'
 
 /** Shows values as they were sent. */
@@ -65,10 +66,10 @@ function Facts({
     ['Kind', details.kind],
   ]
   if (typical)
-    facts.push([
-      'Typical duration',
-      `median ${duration(typical.median)}; 95 % below ${duration(typical.high)}`,
-    ])
+    facts.push(
+      ['Typical duration (median)', duration(typical.median)],
+      ['95 % below', duration(typical.high)],
+    )
   return <FactList facts={facts} />
 }
 
@@ -227,8 +228,21 @@ export function Side({ state }: { state: TraceState }): VNode {
     limits: attributeLimits.value,
     extend: (item) => outline?.extend(item),
   }
+  const phrase = usePhrase(state)
+  const panel = useRef<HTMLElement>(null)
+  // A prompt ends with its new messages. Only the panel scrolls: on a phone the page could, too.
+  useEffect(() => {
+    const [element, mark] = [
+      panel.current,
+      Array.from(panel.current?.querySelectorAll('.messages mark') ?? []).at(-1),
+    ]
+    if (element && mark)
+      element.scrollTop +=
+        mark.getBoundingClientRect().top - element.getBoundingClientRect().top - element.clientHeight / 2
+  }, [phrase, details?.id])
   return (
     <aside
+      ref={panel}
       class="side"
       id="span-details"
       tabIndex={0}
@@ -237,13 +251,15 @@ export function Side({ state }: { state: TraceState }): VNode {
     >
       {!details && entry && <Placeholder entry={entry} />}
       {details && trace && (
-        <Span
-          key={entry ?? `${trace.id} ${details.index}`}
-          state={state}
-          trace={trace}
-          details={details}
-          display={display}
-        />
+        <Phrase.Provider value={phrase}>
+          <Span
+            key={entry ?? `${trace.id} ${details.index}`}
+            state={state}
+            trace={trace}
+            details={details}
+            display={display}
+          />
+        </Phrase.Provider>
       )}
     </aside>
   )

@@ -1,7 +1,9 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
+import { useContext } from 'preact/hooks'
 import { count } from '../../format'
 import { formatJson } from './json'
+import { Marked, Phrase } from './marked'
 import { formatSql } from './sql'
 import { collapsedLines, formatStack, isStackTrace, type StackSection } from './stack'
 import type { Token } from './token'
@@ -28,13 +30,18 @@ function More({ open, what, onClick }: { open: boolean; what: string; onClick: (
   )
 }
 
-/** Text as it is, of which a long one shows its beginning. */
+/** Text as it is, of which a long one shows its beginning, or the part with the find text. */
 export function Text({ text, shown = CHARACTERS }: { text: string; shown?: number }): VNode {
   const open = useSignal(false)
-  if (text.length <= shown) return <>{text}</>
+  const phrase = useContext(Phrase)
+  if (text.length <= shown) return <Marked text={text} />
+  const { index = 0, 0: found = '' } = phrase?.exec(text) ?? {}
+  const from = index + found.length <= shown ? 0 : Math.max(0, index - shown / 4)
+  const to = Math.max(from + shown, index + found.length)
+  const part = `${from > 0 ? '…' : ''}${text.slice(from, to).toWellFormed()}${to < text.length ? '…' : ''}`
   return (
     <>
-      {open.value ? text : `${text.slice(0, shown).toWellFormed()}…`}{' '}
+      <Marked text={open.value ? text : part} />{' '}
       <More
         open={open.value}
         what={count(text.length, 'character')}

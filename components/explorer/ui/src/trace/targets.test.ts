@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest'
+import { readJson } from './json'
+import { targetsOf } from './targets'
+
+test.each<[name: string, kind: number, attributes: Record<string, string>, target: string | undefined]>([
+  ['GET', 3, { 'url.full': 'https://ada:secret@stock:5000/items/7?token=x' }, 'stock:5000/items/7'],
+  ['HTTP GET', 3, { 'net.peer.name': 'stock', 'http.target': '/items?id=7' }, 'stock/items'],
+  ['GET /items/{id}', 3, { 'http.url': 'http://stock/items/7' }, 'stock'],
+  ['SELECT', 3, { 'db.name': 'shop.db' }, 'shop.db'],
+  ['send', 4, { 'messaging.destination.name': 'orders', 'server.address': 'kafka' }, 'orders'],
+  ['POST pay.example/charge', 3, { 'server.address': 'pay.example' }, undefined],
+  ['GET', 2, { 'server.address': 'stock' }, undefined],
+])('%s of kind %i with %j', (name, kind, values, target) => {
+  const attributes = Object.entries(values).map(([key, stringValue]) => ({ key, value: { stringValue } }))
+  const { spans } = readJson({ resourceSpans: [{ scopeSpans: [{ spans: [{ name, kind, attributes }] }] }] })
+  expect(targetsOf(spans).get(0)).toBe(target)
+})
