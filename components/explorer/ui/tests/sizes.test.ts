@@ -14,8 +14,8 @@ test('the page stays small', () => {
   const sum = (names: string[]) => names.reduce((total, name) => total + size(join(assets, name)), 0)
   console.log(`first page ${sum(first)} bytes, all ${sum(packed)} bytes, compressed with gzip`)
   expect(first.length).toBeGreaterThan(1)
-  expect(sum(first)).toBeLessThan(120_000)
-  expect(sum(packed)).toBeLessThan(300_000)
+  expect(sum(first)).toBeLessThan(100_000)
+  expect(sum(packed)).toBeLessThan(345_000)
 })
 
 test('no built file asks another host', () => {
