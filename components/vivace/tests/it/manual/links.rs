@@ -13,7 +13,7 @@ const GENERATED: [&str; 3] = ["target", "node_modules", "dist"];
 /// The files besides Markdown that name pages.
 const SOURCES: [&str; 9] = ["rs", "py", "sh", "ts", "tsx", "yaml", "tpl", "txt", "json"];
 
-fn files(folder: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
+pub(super) fn files(folder: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

@@ -1,7 +1,8 @@
-//! The manual: its links, its index and its tutorial.
+//! The manual: its links, its index, its tutorial and its YAML.
 
 mod links;
 mod tutorial;
+mod yaml;
 
 use std::path::PathBuf;
 
