@@ -33,6 +33,8 @@ export interface Server extends Settings {
   truncated_attributes: number | null
   receivers: { name: string; endpoint: string; accepted_spans: number; refused_spans: number }[]
   discarded_spans: { reason: string; spans: number }[]
+  /** OTLP exports of metrics and logs since the start. Null where the process does not know. */
+  refused_signals: { signal: string; requests: number }[] | null
   /** Spans that are not in blocks yet, and by how much blocks lag behind. Null where the process does not know. */
   ingest: { lag_seconds: number | null; backlog_bytes: number | null }
   queries: { queue_length: number | null }

@@ -11,6 +11,11 @@ test('behind a proxy, with a prefix and tenants, up to the first span', async ()
   await page.getByRole('textbox', { name: /Tenant/ }).fill('blue')
   await page.getByRole('button', { name: 'Use it' }).click()
   await page.getByRole('heading', { name: 'No spans yet' }).waitFor()
+  await page.getByText('OTEL_EXPORTER_OTLP_HEADERS="x-scope-orgid=blue"').waitFor()
+  const endpoint = /ENDPOINT=(.+)/.exec(await page.getByRole('group', { name: 'Start' }).innerText())?.[1]
+  await fetch(`${endpoint}/v1/logs`, { method: 'POST' })
+  await page.getByRole('button', { name: 'Refresh' }).click()
+  await page.getByText('Refused 1 export of logs').waitFor()
   const command = (await page.locator('.command').textContent()) ?? ''
   expect(
     execFileSync('bash', ['-c', command], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }),
