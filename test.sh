@@ -193,7 +193,7 @@ inputs_of() {
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
-    chart) printf '%s\n' deploy core/testkit/install.sh core/config/src components/*/src components/*/*/src ;;
+    chart) printf '%s\n' deploy docs/operate/kubernetes.md core/testkit/install.sh core/config/src components/*/src components/*/*/src ;;
     image | packages) printf '%s\n' deploy docs .ci/lint core/testkit/install.sh LICENSE shards core/config/src components/vivace/src \
       components/explorer/dist components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
   esac
