@@ -155,7 +155,7 @@ soak_peers() {
 
 soak_explorer() {
   prepare_tests
-  VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser -- tests/looks tests/speed
+  VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser -- tests/looks tests/speed tests/application
 }
 
 soak_instructions() { instruction_counts; }

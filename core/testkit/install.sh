@@ -2,7 +2,7 @@
 # Installs a server or SDK for tests into a folder, without changing the system. Does nothing if it is there already.
 #   install.sh TOOL FOLDER                  FOLDER then goes into VIVACE_TEST_TOOL; see README.md
 #   install.sh python FOLDER REQUIREMENTS   a Python environment with these packages
-# Tools: caches, clients, collector, otelcol, etcd, kafka, prometheus, newer-prometheus, pyarrow, stores.
+# Tools: application, caches, clients, collector, otelcol, etcd, kafka, prometheus, newer-prometheus, pyarrow, stores.
 set -euo pipefail
 repo="$(cd "$(dirname "$0")/../.." && pwd)"
 
@@ -90,6 +90,9 @@ caches_start() {
     LD_LIBRARY_PATH="$target/usr/lib/$(uname -m)-linux-gnu" "$target/usr/bin/$program" --version >/dev/null 2>&1 || return 1
   done
 }
+
+# Express, Flask and their zero-code instrumentation.
+install_application() { python_and_node "$target" "$repo/components/explorer/tests/application"; }
 
 # memcached and Redis.
 install_caches() {

@@ -2,7 +2,7 @@
 # Checks, builds and tests the page. Installs what a fresh machine lacks.
 #   ./test.sh          everything, in a real browser, against the server that cargo has built (or VIVACE_BIN)
 #   ./test.sh quick    without a browser and a server
-#   ./test.sh short    in a browser, but for looks and speed; without the checks of `quick`
+#   ./test.sh short    in a browser, but for looks, speed and the real application; without the checks of `quick`
 set -euo pipefail
 cd "$(dirname "$0")"
 mode="${1:-all}"
