@@ -10,7 +10,7 @@ import { quote } from '../../traceql'
 import type { TraceState } from '../state'
 import type { Row } from './api'
 import { findSpans } from './find'
-import { listedTotals, loadSums, timeOf, wholeTotals, type Total } from './operations'
+import { addsUp, addUp, complete, loadSums, timeOf, type Total } from './operations'
 import type { Outline } from './outline'
 import './outline.css'
 
@@ -92,18 +92,23 @@ function SpanList(props: Props & { title: string; spans: Listed[]; all: number }
 /** The critical path and the durations, added up by operation. A row leads to its longest span. */
 function Operations({ state, outline }: Props): VNode {
   const { summary } = outline
-  const own = useMemo(() => listedTotals(summary), [])
-  const path = useMemo(() => {
+  const own = useMemo(() => {
+    const critical = addUp(summary.criticalPath, summary.criticalPathCount, (row) => row.criticalNanos)
+    const longest = addUp(summary.slowestSpans, summary.spanCount, (row) => row.durationNanos)
     const trace = state.trace.peek()
-    if (summary.criticalPath.length === summary.criticalPathCount) return timeOf(own.critical)
-    return (trace?.roots === 1 && trace.length[0]) || Number(summary.durationNanos)
+    const root = (trace?.roots === 1 && trace.length[0]) || Number(summary.durationNanos)
+    return { critical, longest, path: critical.isWhole ? timeOf(critical.list) : root }
   }, [])
-  const sums = useLoad(own.isWhole ? null : 'sums', (signal) => loadSums(summary, signal))
-  const {
-    critical,
-    duration: longest,
-    isWhole,
-  } = useMemo(() => (sums.data ? wholeTotals(own, sums.data, path) : own), [sums.data])
+  // Without an answer, the summary's lists stay.
+  const sums = useLoad(own.longest.isWhole ? null : 'sums', async (signal) => {
+    const [times = [], durations = [], counts = []] = await loadSums(summary, signal)
+    return {
+      ...own,
+      ...(addsUp(times, own.path) && { critical: complete(own.critical, times, counts) }),
+      ...(addsUp(counts, summary.spanCount) && { longest: complete(own.longest, durations, counts) }),
+    }
+  })
+  const { critical, longest, path } = sums.data ?? own
   const show = ({ example, service, name }: Total): void => {
     state.panel.value = 'waterfall'
     if (example) return void outline.reveal(example)
@@ -125,22 +130,23 @@ function Operations({ state, outline }: Props): VNode {
         </button>
       </li>
     ))
-  const rest = 1 - timeOf(critical) / path
+  const rest = 1 - timeOf(critical.list) / path
   return (
     <>
       <Column title="Critical path" note="by operation">
-        {rows(critical, (time) => percent(time / path))}
+        {rows(critical.list, (time) => percent(time / path))}
         {rest > 0.005 && (
           <li class="rest">
-            {isWhole ? 'Other operations' : 'Shorter spans'} <span class="muted">{percent(rest)}</span>
+            {critical.isWhole ? 'Other operations' : 'Shorter spans'}{' '}
+            <span class="muted">{percent(rest)}</span>
           </li>
         )}
       </Column>
       <Column
         title="Slowest spans"
-        note={isWhole ? 'sums by operation' : `the ${summary.slowestSpans.length} longest, added up`}
+        note={longest.isWhole ? 'sums by operation' : `the ${summary.slowestSpans.length} longest, added up`}
       >
-        {rows(longest, duration)}
+        {rows(longest.list, duration)}
       </Column>
     </>
   )

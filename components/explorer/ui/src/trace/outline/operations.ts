@@ -16,8 +16,7 @@ export interface Total {
 }
 
 export interface Totals {
-  critical: Total[]
-  duration: Total[]
+  list: Total[]
   /** They cover all spans, not only those of the summary. */
   isWhole: boolean
 }
@@ -30,48 +29,38 @@ const keyOf = ({ service, name }: Pick<Total, 'service' | 'name'>): string => op
 const byTime = (a: Total, b: Total): number => b.time - a.time
 export const timeOf = (totals: Total[]): number => totals.reduce((sum, { time }) => sum + time, 0)
 
-function addUp<T extends Row>(rows: T[], nanos: (row: T) => string): Total[] {
+/** The spans of a summary's list, of which there are `all`. */
+export function addUp<T extends Row>(rows: T[], all: number, nanos: (row: T) => string): Totals {
   const totals = new Map<string, Total>()
   for (const row of rows.toSorted((a, b) => Number(nanos(b)) - Number(nanos(a)))) {
     const { service, name, ref: example } = row
     const total = totals.get(keyOf(row)) ?? { service, name, example, time: 0 }
     totals.set(keyOf(row), { ...total, time: total.time + Number(nanos(row)), count: (total.count ?? 0) + 1 })
   }
-  return [...totals.values()].sort(byTime)
+  return { list: [...totals.values()].sort(byTime), isWhole: rows.length === all }
 }
 
-export const listedTotals = (summary: Summary): Totals => ({
-  critical: addUp(summary.criticalPath, (row) => row.criticalNanos),
-  duration: addUp(summary.slowestSpans, (row) => row.durationNanos),
-  isWhole: summary.slowestSpans.length === summary.spanCount,
-})
-
 /**
- * Completes the summary with the results of metrics queries. Those miss spans that are very new or were dropped, and the
- * critical path of a trace that is stored in pieces: they count only if they add up to `path`, the length of that path.
+ * Metrics miss spans that are very new or were dropped, and the critical path of a trace that is stored in pieces. So they
+ * count only if they add up to what the summary says.
  */
-export function wholeTotals(
-  listed: Totals,
-  [critical = [], duration = [], counts = []]: Total[][],
-  path: number,
-): Totals {
-  const found = timeOf(critical) / path
-  if (!(found <= 1 + TOLERANCE) || (critical.length < LISTED && found < 1 - TOLERANCE)) return listed
-  const spans = new Map(counts.map((total) => [keyOf(total), total.time]))
-  const complete = (totals: Total[], known: Total[]): Total[] =>
-    totals
-      .filter(({ time }) => time > 0)
-      .map((total) => ({
-        ...total,
-        count: spans.get(keyOf(total)),
-        example: known.find((other) => keyOf(other) === keyOf(total))?.example,
-      }))
-      .sort(byTime)
-  return {
-    critical: complete(critical, listed.critical),
-    duration: complete(duration, listed.duration),
-    isWhole: true,
-  }
+export function addsUp(sums: Total[], expected: number): boolean {
+  const share = timeOf(sums) / expected
+  return share <= 1 + TOLERANCE && (share >= 1 - TOLERANCE || sums.length === LISTED)
+}
+
+/** Sums of all spans, with their counts and the summary's examples. */
+export function complete(listed: Totals, sums: Total[], counts: Total[]): Totals {
+  const find = (list: Total[], total: Total): Total | undefined =>
+    list.find((other) => keyOf(other) === keyOf(total))
+  const list = sums
+    .filter(({ time }) => time > 0)
+    .map((total) => ({
+      ...total,
+      count: find(counts, total)?.time,
+      example: find(listed.list, total)?.example,
+    }))
+  return { list: list.sort(byTime), isWhole: true }
 }
 
 /** Critical times, durations and counts by operation. */
