@@ -27,11 +27,12 @@ const TITLES: [View, string][] = [
   ['causes', 'Causes'],
   ['map', 'Map'],
   ['sampling', 'Sampling'],
-  ['operations', 'Operations'],
+  ['operations', 'Status'],
 ]
 
 const VIEW: Record<View, (props: object) => VNode> = {
   overview: OverviewView,
+  service: lazyView(async () => (await import('./service/view')).ServiceView),
   search: SearchView,
   errors: lazyView(async () => (await import('./errors/view')).ErrorsView),
   causes: lazyView(async () => (await import('./causes/view')).CausesView),

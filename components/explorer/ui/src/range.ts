@@ -24,6 +24,8 @@ export interface Range {
   end: number
 }
 
+export const lengthOf = ({ start, end }: Range): number => end - start
+
 const UNITS: Record<string, number> = { m: 60, h: 3600, d: 86400 }
 
 /** `from=1h` is the last hour; `from` and `to` in milliseconds since 1970 stay as they are. */

@@ -4,6 +4,7 @@ import { redact } from './auth/credential'
 
 export const VIEWS = [
   'overview',
+  'service',
   'causes',
   'search',
   'errors',
@@ -17,7 +18,7 @@ export type Params = Record<string, string | undefined>
 
 export interface Route {
   view: View
-  /** What follows the view: the id of a trace, or a tab. */
+  /** What follows the view: the id of a trace, the name of a service, or a tab. */
   id: string
   params: Record<string, string>
 }

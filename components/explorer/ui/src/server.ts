@@ -25,7 +25,9 @@ export interface Settings {
 
 /** `ui/server.json`, which needs the scope `operator`. */
 export interface Server extends Settings {
+  /** The version of Tempo that it is compatible with. */
   version: string
+  vivace_version: string
   revision: string
   /** Empty when the server is ready, else the answer of `/ready`. */
   not_ready: string

@@ -41,12 +41,20 @@ export function serviceColour(service: string): number {
   return colour
 }
 
-/** Gives the first ten services of a page different colours. Of two with one colour, the later gets another, and keeps it. */
+/** The colours of at most ten services. Of two with one colour, the later gets a free one. */
+export function distinctColours(services: string[]): number[] {
+  const wanted = services.map(serviceColour)
+  const free = Array.from({ length: COLOURS }, (_, i) => i).filter((colour) => !wanted.includes(colour))
+  return wanted.map((colour, i) => (wanted.indexOf(colour) < i ? (free.shift() ?? colour) : colour))
+}
+
+/** Gives the first ten services of a page different colours, which they keep. */
 export function distinguish(services: string[]): void {
   const shown = [...new Set(services)].slice(0, COLOURS)
-  const wanted = shown.map(serviceColour)
-  const free = Array.from({ length: COLOURS }, (_, i) => i).filter((colour) => !wanted.includes(colour))
-  const doubles = shown.filter((_, i) => wanted.indexOf(wanted[i] ?? 0) < i)
-  for (const service of doubles) colours.set(service, free.shift() ?? 0)
-  if (doubles.length > 0 && colours.size <= MAX_STORED) save()
+  const before = shown.map(serviceColour)
+  const changed = distinctColours(shown).flatMap((colour, i) =>
+    colour === before[i] ? [] : [[shown[i] ?? '', colour] as const],
+  )
+  for (const [service, colour] of changed) colours.set(service, colour)
+  if (changed.length > 0 && colours.size <= MAX_STORED) save()
 }

@@ -49,6 +49,17 @@ export function useSpans(spans: () => Span[]): Open {
 export const texts = (locator: Locator): ReturnType<typeof expect.poll<string[]>> =>
   expect.poll(async () => (await locator.allInnerTexts()).map((text) => text.replace(/\s+/g, ' ').trim()))
 
+/** The same with durations rounded to one digit, as quantiles are exact to 2.2 % only. */
+export const roughTexts = (locator: Locator): ReturnType<typeof expect.poll<string[]>> =>
+  expect.poll(async () =>
+    (await locator.allInnerTexts()).map((text) =>
+      text
+        .replace(/\s+/g, ' ')
+        .replace(/[\d.]+(?= m?s\b)/g, (value) => String(Number(Number(value).toPrecision(1))))
+        .trim(),
+    ),
+  )
+
 /** The page has no accessibility violations in either colour scheme, and fits a phone. */
 export async function expectAccessible(page: Page): Promise<void> {
   await texts(page.locator('.stale, :text-is("Loading…"):visible')).toEqual([])

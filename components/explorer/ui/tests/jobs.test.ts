@@ -12,10 +12,12 @@ const SLOW_PAYMENT = '#/search?q=' + encodeURIComponent('{ name = "POST /checkou
 test('1: is tracing working at all', async () => {
   const page = await open('')
   await page
-    .getByText(/spans per second/)
+    .getByText(/requests to \d+ services/)
     .first()
     .waitFor()
-  await expect.poll(() => page.getByRole('list', { name: 'Spans per second' }).textContent()).toContain('web')
+  await expect
+    .poll(() => page.getByRole('list', { name: 'Requests per second' }).textContent())
+    .toContain('web')
 })
 
 test('2: why was this request slow', async () => {
@@ -33,7 +35,7 @@ test('2: why was this request slow', async () => {
 test('3: which attribute do the slow ones share', async () => {
   const page = await open('')
   // The charts push the heat map down as they load.
-  await page.locator('.legend').nth(2).waitFor()
+  await page.locator('.legend').nth(3).waitFor()
   const area = page.locator('.heat-area')
   const box = await area.boundingBox()
   if (!box) throw new Error('no heat map')
@@ -58,7 +60,7 @@ test('4: what changed since the deploy', async () => {
 test('5: the trace of a log line', async () => {
   const page = await open('')
   await page
-    .getByText(/spans per second/)
+    .getByText(/requests to \d+ services/)
     .first()
     .waitFor()
   await page.keyboard.press('/')
@@ -72,7 +74,7 @@ test('5: the trace of a log line', async () => {
 test('5: a span id alone', async () => {
   const page = await open('')
   await page
-    .getByText(/spans per second/)
+    .getByText(/requests to \d+ services/)
     .first()
     .waitFor()
   await page.keyboard.press('/')

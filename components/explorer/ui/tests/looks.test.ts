@@ -17,6 +17,7 @@ const VIEWS: [name: string, hash: string, ready: string, then?: (page: Page) => 
       await page.getByRole('region', { name: 'Differences' }).waitFor()
     },
   ],
+  ['a service', '#/service/checkout', '.map-table'],
   ['search', '#/search?q=%7B%20status%20%3D%20error%20%7D&cols=span.payment.provider', '.results'],
   ['a refused search', '#/search?q=%7Bfoo%7D', '.query-error'],
   [

@@ -3,12 +3,13 @@ import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { fleet } from '../dev/fleet.mjs'
 import { id, KIND, type Span } from '../dev/otlp.mjs'
-import { expectAccessible, MINUTE, span, texts, useSpans, windowAt } from './fixture'
+import { expectAccessible, MINUTE, roughTexts, span, texts, useSpans, windowAt } from './fixture'
 
 const SMALL = windowAt(0)
 const LARGE = windowAt(1)
 const SHARED = windowAt(2)
 const RENAMED = windowAt(3)
+const MERGED = windowAt(4)
 
 /** Each span is the child of the one before. The root is missing, as it is for a reader who may not see its service. */
 function chain(start: number, ...parts: Partial<Span>[]): Span[] {
@@ -49,6 +50,9 @@ const open = useSpans(() => [
     chain(SHARED + MINUTE, { ...web, traceState: 'ot=th:8' }, { ...api, service }),
   ),
   ...chain(SHARED + MINUTE, { ...web, name: 'lost' }),
+  ...Array.from({ length: 40 }, (_, i) =>
+    chain(MERGED + MINUTE, { ...web, ...(i === 0 && { name: 'export', ms: 9000 }) }, api),
+  ).flat(),
   ...call({ 'http.url': 'http://api:8080/a' }, {}, api),
   ...call({ 'http.url': 'http://api:8080/b' }),
   ...call({ 'http.url': 'https://psp.example/pay' }, { error: 'declined' }),
@@ -65,7 +69,7 @@ const rows = (page: Page) => page.getByRole('region', { name: 'Connections' }).l
 
 test('edges have the rate, errors and latency of all calls, also in traces without a root', async () => {
   const page = await open('map', SMALL)
-  await texts(rows(page)).toEqual([
+  await roughTexts(rows(page)).toEqual([
     'web api 0.5/s 10 % 10 ms all failed',
     'api cache redis database 0.5/s 0 % 10 ms all',
     'jobs kafka queue worker 0.0017/s 0 % 10 ms all',
@@ -74,10 +78,17 @@ test('edges have the rate, errors and latency of all calls, also in traces witho
     'worker mail.example external 0.0017/s 0 % 10 ms all',
   ])
   await texts(page.getByText(/comes from a sample of \d+ traces/)).toHaveLength(1)
-  await expect.poll(() => page.locator('.map-label').allTextContents()).toContain('0.5/s · 10 ms10 % errors')
+  await expect
+    .poll(() => page.locator('.map-label').allTextContents())
+    .toContainEqual(expect.stringMatching(/^0\.5\/s · [\d.]+ ms10 % errors$/))
   await expectAccessible(page)
   await page.getByRole('link', { name: 'failed' }).click()
   await texts(page.locator('.result-head b')).toEqual(['30 traces'])
+})
+
+test('the p95 of an edge is that of all its kinds of calls together', async () => {
+  const page = await open('map', MERGED)
+  await roughTexts(rows(page)).toEqual(['web api 0.067/s 0 % 10 ms all'])
 })
 
 test('a filter leaves the whole traces that match it', async () => {
@@ -88,7 +99,7 @@ test('a filter leaves the whole traces that match it', async () => {
 
 test('weighted calls that a sample splits between services are marked', async () => {
   const page = await open('map', SHARED, { q: '{} with(extrapolate=true)' })
-  await texts(rows(page)).toEqual(['web a ≈ 0.01/s 0 % 10 ms all', 'web b ≈ 0.0033/s 0 % 10 ms all'])
+  await roughTexts(rows(page)).toEqual(['web a ≈ 0.01/s 0 % 10 ms all', 'web b ≈ 0.0033/s 0 % 10 ms all'])
   await page.getByText(/Not drawn: ≈\s1 call with an unknown target/).waitFor()
 })
 
@@ -107,7 +118,7 @@ test('targets are found under old and new attribute names, and in URLs', async (
       'jobs kafka queue worker',
     ].map((edge) => `${edge} 0.0017/s 0 % 10 ms all`),
   ]
-  await texts(rows(page)).toEqual(expect.arrayContaining(expected))
+  await roughTexts(rows(page)).toEqual(expect.arrayContaining(expected))
   await expect.poll(() => rows(page).count()).toBe(expected.length)
 })
 
@@ -123,4 +134,13 @@ test('of 200 services the failing one is drawn, and any other is found by name',
   await texts(rows(page)).toHaveLength(3)
   await page.getByRole('region', { name: 'Service map' }).getByRole('link', { name: /^auth/ }).press('Enter')
   await texts(page.locator('.map-head h2')).toEqual([expect.stringMatching(/^auth Showing 12 of 199/)])
+  await page.getByRole('link', { name: 'Service page' }).click()
+  await texts(page.getByRole('region', { name: 'Callers' }).locator('tbody tr')).toHaveLength(25)
+
+  await page.getByRole('link', { name: 'Overview' }).click()
+  const services = page.getByRole('region', { name: 'Services' }).getByRole('link')
+  await texts(services.first()).toEqual(['shipping-198'])
+  await texts(services).toHaveLength(8)
+  await page.getByRole('searchbox', { name: 'Find a service' }).fill('billing-14')
+  await texts(services).toEqual(['billing-14', 'billing-140', 'billing-147'])
 })

@@ -139,7 +139,7 @@ const rows = (page: Page, name: string) => page.getByRole('region', { name }).lo
 test('the overview estimates the visible traffic, groups it, and compares by weight', async () => {
   const page = await open('overview')
   await texts(page.locator('.state [role=status]')).toEqual([
-    '≈ 1,600 spans (640 stored) from 3 services, ≈ 2.7 spans per second',
+    '≈ 800 requests to 3 services, ≈ 1.3 per second · ≈ 1,600 spans (640 stored)',
   ])
   await texts(page.locator('.coverage')).toEqual([expect.stringMatching(/only some spans.*are estimates/)])
   await texts(rows(page, 'Endpoints')).toContainEqual(expect.stringMatching(/^checkout cart ≈ 0.67 0 %/))
@@ -161,7 +161,7 @@ test('the overview estimates the visible traffic, groups it, and compares by wei
 
 test('without weights the counts are those of stored spans, and say so', async () => {
   const page = await open('overview', { q: '{} with(extrapolate=false)' })
-  await texts(page.locator('.state b')).toEqual(['640 spans'])
+  await texts(page.locator('.state b')).toEqual(['320 requests'])
   await page.getByText('counts cover stored spans only').waitFor()
 })
 

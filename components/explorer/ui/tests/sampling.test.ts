@@ -286,9 +286,9 @@ test('recommendations are previewed, applied and dismissed', async () => {
 test('a dropped trace is found before sampling, explained and pinned', async () => {
   const page = await open('shop', 'overview')
   await texts(page.locator('.state [role=status]')).toEqual(like('≈ 180 spans (60 stored)'))
-  await texts(page.locator('h2 .estimated')).toHaveLength(4)
+  await texts(page.locator('h2 .estimated')).toHaveLength(5)
   await button(page, 'Before sampling').click()
-  await texts(page.locator('.state [role=status]')).toEqual(like(/^200 spans from/))
+  await texts(page.locator('.state [role=status]')).toEqual(like(/^200 requests to/))
   await texts(page.locator('.estimated, .stale, .notice')).toEqual([])
 
   await page.goto(`${url}#/search?${new URLSearchParams({ tenant: 'shop', q: '{ name = "job 2" }' })}`)

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, inject, test } from 'vitest'
 import { POLICY } from '../dev/front.mjs'
+import { texts } from './fixture'
 import { usePages } from './pages'
 
 const open = usePages()
@@ -21,7 +22,13 @@ test('behind a proxy, with a prefix and tenants, up to the first span', async ()
     execFileSync('bash', ['-c', command], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }),
   ).toContain('200 OK')
   await page.getByRole('list', { name: 'Newest traces' }).getByRole('link', { name: 'hello' }).waitFor()
-  await page.getByRole('link', { name: 'Operations', exact: true }).click()
+  await fetch(`${/http:\S+(?=\/v1\/traces)/.exec(command)?.[0]}/v1/logs`, { method: 'POST' })
+  await page.getByRole('link', { name: 'Status', exact: true }).click()
+  await texts(page.locator('.ready')).toEqual([
+    expect.stringMatching(/^Ready Vivace \d\S+, compatible with Tempo 3/),
+  ])
+  await texts(page.getByRole('list', { name: 'Refused exports' })).toEqual(['logs 1 request'])
+  await page.getByText('OTEL_LOGS_EXPORTER=none').waitFor()
   await page.getByRole('button', { name: 'Parts of the server' }).click()
   await page.getByText('query-frontend').waitFor()
 })

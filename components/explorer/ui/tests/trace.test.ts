@@ -85,7 +85,7 @@ test('stack traces, SQL and JSON are formatted, and a truncated value says so', 
   expect(await findings(page)).toEqual([])
   await page.getByRole('button', { name: 'Raw' }).click()
   await value('cart.state').getByText('{"id":4611686018427387905,').waitFor()
-  await page.getByRole('link', { name: 'Operations', exact: true }).click()
+  await page.getByRole('link', { name: 'Status', exact: true }).click()
   await page.getByText(/\d+ attributes exceeded max_attribute_bytes \(2,048 bytes/).waitFor()
 })
 
@@ -306,7 +306,7 @@ test('when the server stops, the page says when it was last seen', async () => {
   const page = await openPage('#/trace?tenant=blue', {}, front.url)
   try {
     await page.clock.install()
-    await page.getByRole('link', { name: 'Operations', exact: true }).click()
+    await page.getByRole('link', { name: 'Status', exact: true }).click()
     await titled(page, 'Ready')
   } finally {
     front.close()

@@ -35,15 +35,22 @@ interface Answer extends Status {
 const STEPS = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 900, 1800, 3600]
 const POINTS = 120
 const DAY = 86400
+const ROLLUP = 10
 
 /** Metrics reach less far back than searches. The newest part of the range that they take. */
 export function metricsRange({ start, end }: Range): Range {
   const longest = settings.value?.limits.metrics_max_duration_seconds || DAY
-  return { start: Math.max(start, end - longest + 1), end }
+  return { start: Math.max(start, end - longest), end }
 }
 
-export const stepFor = ({ start, end }: Range): number =>
-  STEPS.find((step) => (end - start) / step <= POINTS) ?? 3600
+/** Rollups answer a query for one value only if its range begins at a multiple of their interval. */
+export const aligned = ({ start, end }: Range): Range => ({ start: Math.ceil(start / ROLLUP) * ROLLUP, end })
+
+/** At a low `rate`, steps of a few seconds would have one span or none, and show nothing but chance. */
+export function stepFor({ start, end }: Range, rate = Infinity): number {
+  const calm = STEPS.findLast((step) => step <= Math.min(ROLLUP, (end - start) / 12, 30 / rate)) ?? 1
+  return STEPS.find((step) => step >= calm && (end - start) / step <= POINTS) ?? 3600
+}
 
 const readLabels = (labels: OtlpAttribute[] = []): Labels =>
   Object.fromEntries(labels.map((label) => [label.key ?? '', valueText(label.value)]))
@@ -59,9 +66,9 @@ export async function rangeQuery(
   query: string,
   range: Range,
   signal: AbortSignal,
-  options: { unfinished?: boolean; maxSeries?: number } = {},
+  options: { unfinished?: boolean; maxSeries?: number; step?: number } = {},
 ): Promise<Chart> {
-  const step = stepFor(range)
+  const step = options.step ?? stepFor(range)
   const answer = await fetchJson<Answer>(
     apiUrl('metrics/query_range', {
       q: withHint(query, 'exemplars=false'),
@@ -139,33 +146,19 @@ export async function storedSpans(query: string, range: Range, signal: AbortSign
 export const groupKey = (labels: Labels, by: string[]): string =>
   by.map((attribute) => labels[attribute] ?? 'nil').join('\0')
 
-export const byClause = (by: string[]): string => (by.length > 0 ? ` by(${by.join(', ')})` : '')
+export const byClause = (by: string[]): string => (by.length > 0 ? ` by(${[...new Set(by)].join(', ')})` : '')
 
-const quantileQueries = (query: string, quantiles: number[], by: string[]): [string, string] => [
-  metricsQuery(query, '', `quantile_over_time(duration, ${quantiles.join(', ')})${byClause(by)}`),
-  metricsQuery(query, '', `max_over_time(duration)${byClause(by)}`),
-]
+const quantileQuery = (query: string, quantiles: number[], by: string[]): string =>
+  metricsQuery(query, '', `quantile_over_time(duration, ${quantiles.join(', ')})${byClause(by)}`)
 
-/**
- * Quantiles of the duration, in seconds. The server estimates them from buckets that are powers of two, which gives 17.2 s
- * for one span of 9 s, so they are capped at the longest span.
- */
-export async function instantQuantiles(
+/** Quantiles of the duration, in seconds. */
+export const instantQuantiles = (
   query: string,
   quantiles: number[],
   by: string[],
   range: Range,
   signal: AbortSignal,
-): Promise<Value[]> {
-  const [estimates = [], maxima = []] = await Promise.all(
-    quantileQueries(query, quantiles, by).map((text) => instantQuery(text, range, signal)),
-  )
-  const longest = new Map(maxima.map(({ labels, value }) => [groupKey(labels, by), value]))
-  return estimates.map((estimate) => ({
-    ...estimate,
-    value: Math.min(estimate.value, longest.get(groupKey(estimate.labels, by)) ?? Infinity),
-  }))
-}
+): Promise<Value[]> => instantQuery(quantileQuery(query, quantiles, by), range, signal)
 
 /** The same over time. An interval without spans has no value, although the server says 0. */
 export async function rangeQuantiles(
@@ -173,20 +166,10 @@ export async function rangeQuantiles(
   quantiles: number[],
   by: string[],
   range: Range,
+  step: number,
   signal: AbortSignal,
 ): Promise<Chart> {
-  const [estimates, maxima] = quantileQueries(query, quantiles, by)
-  const [chart, caps] = await Promise.all([
-    rangeQuery(estimates, range, signal),
-    rangeQuery(maxima, range, signal, { unfinished: true }),
-  ])
-  const longest = new Map(caps.series.map(({ labels, values }) => [groupKey(labels, by), values]))
-  const series = chart.series.map((one) => {
-    const cap = longest.get(groupKey(one.labels, by))
-    return {
-      ...one,
-      values: one.values.map((value, i) => (value ? Math.min(value, cap?.[i] ?? value) : null)),
-    }
-  })
-  return { ...chart, series }
+  const chart = await rangeQuery(quantileQuery(query, quantiles, by), range, signal, { step })
+  for (const one of chart.series) one.values = one.values.map((value) => value || null)
+  return chart
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { groupErrors } from './groups'
+import { echoQuery, groupErrors } from './groups'
 import { template, templatePattern } from './template'
 
 const shown = (parts: ReturnType<typeof template>) =>
@@ -61,6 +61,20 @@ test('errors are grouped by exception, else by status message, else by operation
     'statusMessage = "port 80 closed"',
     'statusMessage = "" && name = "GET /"',
   ])
+})
+
+test('errors that only pass on those of a child come last, however many they are', () => {
+  const all = [failed('a', 340, 'payment failed'), failed('b', 100, 'HTTP 502'), failed('c', 85, 'timeout 1')]
+  const groups = groupErrors(all, false, [failed('a', 339, 'payment failed'), failed('b', 50, 'HTTP 502')])
+  expect(groups.map(({ count, isEcho }) => [count, isEcho])).toEqual([
+    [100, false],
+    [85, false],
+    [340, true],
+  ])
+  expect(echoQuery('{ .a = 1 } with(x=1)')).toBe(
+    '{ status = error } < { .a = 1 && status = error } with(x=1)',
+  )
+  expect(echoQuery('{} | count() > 1')).toBe('{ status = error } < { status = error }')
 })
 
 test('of a truncated list nothing is unmasked', () => {

@@ -9,7 +9,7 @@ import {
   type Series,
   type Value,
 } from '../api/metrics'
-import { metricsQuery, spansQuery } from '../query'
+import { isPipeline, metricsQuery, narrow, splitQuery, spansQuery } from '../query'
 import type { Range } from '../range'
 import { quote } from '../traceql'
 import { commonTemplate, template, templatePattern, type Part } from './template'
@@ -22,6 +22,9 @@ const PAGE = 1000
 const MAX_PAGES = 3
 /** Groups that one page takes out of the next: those with the most distinct messages. */
 const EXCLUDED = 5
+/** Not all of a group's spans: they are counted by two queries, between which spans arrive. */
+const ECHO_SHARE = 0.9
+const CODES = ['span.http.response.status_code', 'span.http.status_code', 'span.rpc.grpc.status_code']
 
 /** Failed spans with the same exception type and message template; without an exception, the same status message. */
 export interface ErrorGroup {
@@ -37,6 +40,8 @@ export interface ErrorGroup {
   /** A lower bound if the list is truncated. */
   count: number
   variants: number
+  /** Its spans have a failed child, whose error they pass on. */
+  isEcho: boolean
 }
 
 export interface ErrorGroups {
@@ -63,20 +68,33 @@ function conditionOf(labels: Labels, parts: Part[]): string {
   return `${TYPE} = ${(labels[TYPE] ?? 'nil') === 'nil' ? 'nil' : quote(type)} && ${MESSAGE} ${(labels[MESSAGE] ?? 'nil') === 'nil' ? '= nil' : comparison}`
 }
 
-/** Groups counts by message, the largest group first. Unless `truncated`, only parts that really vary stay masked. */
-export function groupErrors(values: Value[], truncated: boolean): ErrorGroup[] {
+function templateOf({ labels }: Value): { key: string; parts: Part[] } {
+  const parts = template(label(labels, hasException(labels) ? MESSAGE : 'statusMessage'))
+  return { key: conditionOf(labels, parts), parts }
+}
+
+/**
+ * Groups counts by message. Groups in which failures begin come first, then the largest. `echoes` count the spans that have a
+ * failed child. Unless `truncated`, only parts that really vary stay masked.
+ */
+export function groupErrors(values: Value[], truncated: boolean, echoes: Value[] = []): ErrorGroup[] {
+  const echoed = new Map<string, number>()
+  for (const echo of echoes) {
+    const { key } = templateOf(echo)
+    echoed.set(key, (echoed.get(key) ?? 0) + echo.value)
+  }
   const members = new Map<string, (Value & { parts: Part[] })[]>()
   for (const value of values) {
-    const parts = template(label(value.labels, hasException(value.labels) ? MESSAGE : 'statusMessage'))
-    const key = conditionOf(value.labels, parts)
+    const { key, parts } = templateOf(value)
     const list = members.get(key) ?? []
     list.push({ ...value, parts })
     members.set(key, list)
   }
-  const groups = [...members.values()].map((list): ErrorGroup => {
+  const groups = [...members].map(([key, list]): ErrorGroup => {
     const { labels = {}, parts: first = [] } = list.sort((a, b) => b.value - a.value)[0] ?? {}
     const parts = truncated ? first : commonTemplate(list.map((member) => member.parts))
     const type = label(labels, TYPE)
+    const count = sum(list.map(({ value }) => value))
     return {
       condition: conditionOf(labels, parts),
       exception: hasException(labels),
@@ -84,11 +102,15 @@ export function groupErrors(values: Value[], truncated: boolean): ErrorGroup[] {
       parts,
       operation: type || parts.some(({ text }) => text) ? undefined : (labels['name'] ?? ''),
       services: [...new Set(list.map((member) => member.labels['resource.service.name'] ?? ''))],
-      count: sum(list.map(({ value }) => value)),
+      count,
       variants: list.length,
+      isEcho: (echoed.get(key) ?? 0) >= ECHO_SHARE * count,
     }
   })
-  return groups.sort((a, b) => b.count - a.count || a.condition.localeCompare(b.condition))
+  return groups.sort(
+    (a, b) =>
+      Number(a.isEcho) - Number(b.isEcho) || b.count - a.count || a.condition.localeCompare(b.condition),
+  )
 }
 
 /** Counts failed spans by message: the `PAGE` most frequent ones. */
@@ -105,12 +127,22 @@ async function countMessages(
   return values.filter(({ value }) => value > 0)
 }
 
+/** The failed spans that have a failed child. A pipeline cannot be part of a relation; then those of all traces count. */
+export function echoQuery(query: string): string {
+  const { spans, hints } = splitQuery(query)
+  const failed = narrow(spans, 'status = error')
+  return `{ status = error } < ${isPipeline(failed) ? '{ status = error }' : failed} ${hints}`.trim()
+}
+
 /**
  * Finds the error groups of a query. One error with an id in its message can fill a whole response. Then exceptions and
  * status messages are requested apart, without the groups that have the most distinct messages.
  */
 export async function loadGroups(query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> {
-  const first = await countMessages(query, [], BY, range, signal)
+  const [first, echoes] = await Promise.all([
+    countMessages(query, [], BY, range, signal),
+    countMessages(echoQuery(query), [], BY, range, signal),
+  ])
   const found = new Map(first.map((value) => [groupKey(value.labels, BY), value]))
   const truncated = first.length >= PAGE
   let incomplete = truncated
@@ -137,7 +169,7 @@ export async function loadGroups(query: string, range: Range, signal: AbortSigna
     }
     incomplete = Math.max(exceptions.length, statuses.length) >= PAGE
   }
-  return { groups: groupErrors([...found.values()], truncated), truncated, incomplete }
+  return { groups: groupErrors([...found.values()], truncated, echoes), truncated, incomplete }
 }
 
 export const groupQuery = (query: string, group: ErrorGroup): string =>
@@ -150,6 +182,8 @@ export interface Trend {
   firstSeen: number | undefined
   /** Unix seconds: the end of the last interval with one. */
   lastSeen: number
+  /** For a group without a message, the status codes of its spans: `HTTP 502`. */
+  codes: string[]
 }
 
 /** `untyped` says that some exceptions have no type. It takes a second query to tell those from status messages. */
@@ -162,7 +196,11 @@ export async function loadTrend(
 ): Promise<Trend> {
   const count = (condition: string): Promise<Chart> =>
     rangeQuery(
-      metricsQuery(groupQuery(query, group), condition, `count_over_time() by(${TYPE})`),
+      metricsQuery(
+        groupQuery(query, group),
+        condition,
+        `count_over_time()${byClause([TYPE, ...(group.operation === undefined ? [] : CODES)])}`,
+      ),
       range,
       signal,
       { unfinished: true },
@@ -175,8 +213,17 @@ export async function loadTrend(
   const total = (list: Series[], i: number): number => sum(list.map(({ values }) => values[i] ?? 0))
   const counts = times.map((_, i) => Math.max(0, total(own, i) - total(others?.series ?? [], i)))
   const first = counts.findIndex((count) => count > 0)
+  const codes = own
+    .filter(({ values }) => sum(values) > 0)
+    .sort((a, b) => sum(b.values) - sum(a.values))
+    .flatMap(({ labels }) =>
+      CODES.filter((key) => label(labels, key)).map(
+        (key) => `${key.includes('grpc') ? 'gRPC status' : 'HTTP'} ${labels[key]}`,
+      ),
+    )
   return {
     counts,
+    codes: [...new Set(codes)],
     lastSeen: Math.min(range.end, times.findLast((_, i) => counts[i]) ?? range.end),
     firstSeen: first > 0 ? (times[first] ?? 0) - step : undefined,
   }

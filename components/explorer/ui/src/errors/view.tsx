@@ -6,13 +6,17 @@ import { search, withTypedError } from '../api/search'
 import { FilterBar } from '../filter/bar'
 import { QueryFailure } from '../filter/query-failure'
 import { ago, clock, count, timestamp } from '../format'
+import { fitted, loadActivity, type Activity } from '../overview/activity'
 import { MetricsLimit } from '../overview/metrics-limit'
+import { DataTime } from '../overview/notices'
 import { about, scope } from '../overview/scope'
-import { Failure, serviceClass } from '../parts/common'
+import { Failure } from '../parts/common'
+import { Latest } from '../parts/latest'
 import { useLoad } from '../parts/load'
 import type { Range } from '../range'
 import { link, route } from '../route'
 import { traceLink } from '../search/links'
+import { ServiceLink } from '../service/link'
 import { groupQuery, loadGroups, loadTrend, MESSAGE, TYPE, type ErrorGroup, type ErrorGroups } from './groups'
 import { isRest } from './template'
 import './errors.css'
@@ -21,11 +25,13 @@ import './errors.css'
 const ROWS = 15
 const BARS = 40
 const SERVICES = 3
+const CODES = 3
 
 /** A result with the filter and range that it belongs to. */
 interface Result extends ErrorGroups {
   query: string
   range: Range
+  activity: Activity
 }
 
 function Sparkline({ counts }: { counts: number[] }): VNode {
@@ -54,11 +60,19 @@ function Sparkline({ counts }: { counts: number[] }): VNode {
   )
 }
 
-function Message({ group }: { group: ErrorGroup }): VNode {
+function Message({ group, codes }: { group: ErrorGroup; codes: string[] }): VNode {
   if (group.operation !== undefined) {
     return (
       <>
-        {group.operation || 'unnamed'} <span class="muted">(no message)</span>
+        {group.operation || 'unnamed'}{' '}
+        {codes.length > 0 ? (
+          <b>
+            {codes.slice(0, CODES).join(', ')}
+            {codes.length > CODES && ', …'}
+          </b>
+        ) : (
+          <span class="muted">(no message)</span>
+        )}
       </>
     )
   }
@@ -100,21 +114,22 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
       )
     return { ...trend, example }
   })
-  const { counts, firstSeen, example } = loaded.data ?? {}
+  // A trend that is fitted to the data begins after the start of the range.
+  const begin = loaded.data && range.start > result.activity.whole.start ? range.start : undefined
+  const { counts, firstSeen = begin, example, codes = [] } = loaded.data ?? {}
   const { from, to } = route.value.params
   return (
     <tr>
       <td class="error-message">
         <a href={link('search', { q: spans, from, to })} title="Show these traces">
-          <Message group={group} />
+          <Message group={group} codes={codes} />
         </a>
         <div class="services muted">
           {group.services.slice(0, SERVICES).map((service) => (
-            <span key={service} class={serviceClass(service)}>
-              <span class="dot" /> {service || 'no service name'}
-            </span>
+            <ServiceLink key={service} service={service} />
           ))}
           {group.services.length > SERVICES && <span>and {group.services.length - SERVICES} more</span>}
+          {group.isEcho && <span>passes on the error of a child span</span>}
         </div>
         {loaded.error !== undefined && !loaded.loading && (
           <Failure error={loaded.error} retry={loaded.retry} />
@@ -148,7 +163,9 @@ function Groups({ result }: { result: Result }): VNode {
     <section class="card">
       <h2>
         {count(groups.length, 'error group')}{' '}
-        <span class="muted">Failed spans by exception type and message, or else by status message</span>
+        <span class="muted">
+          Failed spans by exception or status message. Those in which failures begin come first
+        </span>
       </h2>
       <table class="error-groups" aria-label="Error groups">
         <thead>
@@ -184,16 +201,15 @@ function Groups({ result }: { result: Result }): VNode {
 
 /** Failed spans, grouped by what went wrong. */
 export function ErrorsView(): VNode {
-  const { typed, spans, range, key } = scope.value
-  const loaded = useLoad<Result>(key, async (signal) => ({
-    ...(await withTypedError(typed, range, signal, loadGroups(spans, range, signal))),
-    query: spans,
-    range,
-  }))
+  const { typed, spans, range, key, fit } = scope.value
+  const loaded = useLoad<Result>(`${key} ${fit}`, async (signal) => {
+    const both = Promise.all([loadGroups(spans, range, signal), loadActivity(spans, range, signal)])
+    const [groups, activity] = await withTypedError(typed, range, signal, both)
+    return { ...groups, query: spans, range: (fit && fitted(activity)) || range, activity }
+  })
   useEffect(() => {
     document.title = 'Errors · Vivace'
   }, [])
-  const result = loaded.error === undefined ? loaded.data : undefined
   return (
     <div class="page">
       <h1 class="hidden">Errors</h1>
@@ -202,13 +218,19 @@ export function ErrorsView(): VNode {
       {loaded.error !== undefined && !loaded.loading && (
         <QueryFailure error={loaded.error} retry={loaded.retry} />
       )}
-      {!result && loaded.loading && <p class="empty muted">Loading…</p>}
-      {result?.groups.length === 0 && <p class="empty">No failed spans match in this time range.</p>}
-      {result && result.groups.length > 0 && (
-        <div class={loaded.loading ? 'stale' : ''}>
-          <Groups result={result} />
-        </div>
-      )}
+      {!loaded.data && loaded.loading && <p class="empty muted">Loading…</p>}
+      <Latest loaded={loaded}>
+        {(result) =>
+          result.groups.length === 0 ? (
+            <p class="empty">No failed spans match in this time range.</p>
+          ) : (
+            <>
+              <DataTime activity={result.activity} charts />
+              <Groups result={result} />
+            </>
+          )
+        }
+      </Latest>
     </div>
   )
 }

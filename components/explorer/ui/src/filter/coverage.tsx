@@ -18,7 +18,7 @@ export function Coverage(): VNode | null {
     estimated && !weighted && 'Counts, rates and percentiles are estimated from a sample of the spans.',
     sampled.value && !unsampled && !weighted && 'This tenant is sampled, and counts cover stored spans only.',
     ((sampled.value && !unsampled) || weighted) &&
-      ['overview', 'search'].includes(route.value.view) &&
+      ['overview', 'service', 'search'].includes(route.value.view) &&
       'Lists of traces are not weighted.',
   ].filter(Boolean)
   return notes.length > 0 ? <p class="coverage muted">{notes.join(' ')}</p> : null

@@ -1,13 +1,11 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
-import { duration } from '../format'
+import { errorRatio } from '../api/figures'
 import { serviceClass } from '../parts/common'
-import { link, route } from '../route'
 import type { Edge, Graph, MapNode, Subgraph } from './graph'
 import { layOut, LINE_HEIGHT, NODE, type Point } from './layout'
-import { errorRatio, p95 } from './stats'
-import { errorText, nodeName, nodeType, rateText } from './text'
+import { errorText, focusLink, nodeName, nodeType, p95Text, rateText } from './text'
 
 /** Below this scale text is too small, and the diagram scrolls instead. */
 const MIN_SCALE = 0.8
@@ -16,8 +14,6 @@ const FAILING = 0.01
 const LETTER_WIDTH = 6
 const RADIUS = { service: 6, database: 21, queue: 0, external: 6 }
 
-export const focusLink = (node?: MapNode): string => link('map', { ...route.value.params, node: node?.id })
-
 /** Names often differ only at one end, so the middle is left out. */
 function shorten(text: string, length: number): string {
   const letters = [...text]
@@ -25,9 +21,9 @@ function shorten(text: string, length: number): string {
   return `${letters.slice(0, length / 2).join('')}…${letters.slice(1 - length / 2).join('')}`
 }
 
-function EdgeLabel({ edge, x, y, seconds }: Point & { edge: Edge; seconds: number }): VNode {
+function EdgeLabel({ edge, x, y }: Point & { edge: Edge }): VNode {
   const { stats } = edge
-  const figures = `${edge.estimated ? '≈ ' : ''}${rateText(stats.count, seconds)} · ${duration(p95(stats))}`
+  const figures = `${edge.estimated ? '≈ ' : ''}${rateText(edge)} · ${p95Text(stats)}`
   const width = figures.length * LETTER_WIDTH
   const height = LINE_HEIGHT * (stats.errors > 0 ? 2 : 1)
   return (
@@ -52,16 +48,10 @@ function EdgeLabel({ edge, x, y, seconds }: Point & { edge: Edge; seconds: numbe
   )
 }
 
-function NodeBox({
-  node,
-  x,
-  y,
-  hidden,
-  seconds,
-}: Point & { node: MapNode; hidden: number; seconds: number }): VNode {
+function NodeBox({ node, x, y, hidden }: Point & { node: MapNode; hidden: number }): VNode {
   const { kind, stats } = node
   const handles = kind === 'service' && stats.count > 0
-  const details = handles ? `${rateText(stats.count, seconds)} · ${duration(p95(stats))}` : nodeType(node)
+  const details = handles ? `${rateText(node)} · ${p95Text(stats)}` : nodeType(node)
   return (
     <g transform={`translate(${x - NODE.width / 2} ${y - NODE.height / 2})`}>
       <title>{`${nodeName(node)}, ${nodeType(node)}${stats.errors > 0 ? `, ${errorText(stats)} errors` : ''}`}</title>
@@ -85,13 +75,8 @@ function NodeBox({
 }
 
 /** Draws a part of the graph. Pointing at a node highlights its edges; a click focuses on it. */
-export function Diagram(props: {
-  graph: Graph
-  shown: Subgraph
-  focus: MapNode | undefined
-  seconds: number
-}): VNode {
-  const { graph, shown, focus, seconds } = props
+export function Diagram(props: { graph: Graph; shown: Subgraph; focus: MapNode | undefined }): VNode {
+  const { graph, shown, focus } = props
   const { width, height, nodes, edges } = useMemo(() => layOut(shown), [shown])
   const pointed = useSignal<MapNode | null>(null)
   const frame = useRef<HTMLDivElement>(null)
@@ -142,7 +127,7 @@ export function Diagram(props: {
           })}
           {edges.map(({ edge, x, y }) => (
             <g key={edge.from.id + edge.to.id} class={faded(edge)}>
-              <EdgeLabel edge={edge} x={x} y={y} seconds={seconds} />
+              <EdgeLabel edge={edge} x={x} y={y} />
             </g>
           ))}
         </g>
@@ -159,7 +144,7 @@ export function Diagram(props: {
               node={node}
               x={x}
               y={y}
-              seconds={seconds}
+
               hidden={undrawn.filter(({ from, to }) => from === node || to === node).length}
             />
           </a>

@@ -10,12 +10,16 @@ export interface MapNode {
   system: string
   /** For a service, the requests and messages that it handles; for others, the calls to them. */
   stats: Stats
+  /** Of a service, for how long it has sent spans. */
+  seconds: number
 }
 
 export interface Edge {
   from: MapNode
   to: MapNode
   stats: Stats
+  /** The time that its rate is taken over. */
+  seconds: number
   /** Some calls were split between several callees by their shares in a sample. */
   estimated: boolean
   /** TraceQL conditions; a span of this edge meets one of them. */
@@ -31,7 +35,7 @@ export class Graph {
 
   node(kind: NodeKind, name: string, system = ''): MapNode {
     const id = [kind, ...(system ? [system] : []), name].join(':')
-    const node = this.nodes.get(id) ?? { id, kind, name, system, stats: emptyStats() }
+    const node = this.nodes.get(id) ?? { id, kind, name, system, stats: emptyStats(), seconds: 0 }
     this.nodes.set(id, node)
     return node
   }
@@ -42,14 +46,37 @@ export class Graph {
 
   connect(from: MapNode, to: MapNode, stats: Stats, condition: string, estimated = false): void {
     const key = edgeKey(from, to)
-    const edge = this.edges.get(key) ?? { from, to, stats: emptyStats(), estimated: false, conditions: [] }
+    const edge = this.edges.get(key) ?? {
+      from,
+      to,
+      stats: emptyStats(),
+      seconds: 0,
+      estimated: false,
+      conditions: [],
+    }
     this.edges.set(key, edge)
     addStats(edge.stats, stats)
     edge.estimated ||= estimated
     edge.conditions.push(condition)
     if (to.kind !== 'service') addStats(to.stats, stats)
   }
+
+  /** An edge lasts as long as its caller, or as its callee if that has answered the calls within a shorter time. */
+  setTimes(secondsOf: (service: string) => number): void {
+    for (const node of this.nodes.values()) if (node.kind === 'service') node.seconds = secondsOf(node.name)
+    for (const edge of this.edges.values()) {
+      const { from, to, stats } = edge
+      const isAnswered = to.kind === 'service' && stats.count <= 1.1 * to.stats.count
+      edge.seconds = Math.min(from.seconds || to.seconds, isAnswered ? to.seconds : Infinity)
+    }
+  }
 }
+
+/** Kinds of calls that one query names: more would exceed the URL limit of common proxies. */
+export const MAX_CONDITIONS = 10
+
+export const edgeCondition = ({ conditions }: Edge): string =>
+  conditions.length === 1 ? conditions.join() : `((${conditions.slice(0, MAX_CONDITIONS).join(') || (')}))`
 
 export interface Subgraph {
   nodes: MapNode[]

@@ -1,10 +1,12 @@
+import { loadQuantiles } from '../api/figures'
+import { loadActivity, timeOf, type Activity } from '../overview/activity'
+import { isRequest } from '../overview/scope'
 import { inMatchingTraces } from '../query'
-import type { Range } from '../range'
+import { lengthOf, type Range } from '../range'
 import {
   ADDRESS,
   callCondition,
   CALLS,
-  HANDLERS,
   isSet,
   labelCondition,
   OLD_ADDRESS,
@@ -15,13 +17,13 @@ import {
   type Answer,
   type Call,
 } from './callees'
-import { Graph, type MapNode } from './graph'
+import { byImportance, edgeCondition, Graph, MAX_CONDITIONS, type MapNode } from './graph'
 import { splitByCallee } from './split'
 import { addStats, loadStats, type Group } from './stats'
 
 export interface ServiceMap {
   graph: Graph
-  range: Range
+  activity: Activity
   /** Traces that were read to find out which service answers a call. */
   sampledTraces: number
   /** Calls that are not drawn: no span answers them in the sample, and they name no peer. */
@@ -74,7 +76,7 @@ type Measure = (condition: string, by: string[]) => Promise<Group[]>
 
 const unset = (attributes: string[]): string[] => attributes.map((attribute) => `${attribute} = nil`)
 
-/** A histogram takes one name at a time. The next one is asked for only if some spans lack this one. */
+/** A query takes one name at a time. The next one is asked for only if some spans lack this one. */
 async function addSource(graph: Graph, source: Source, measure: Measure): Promise<void> {
   for (const [i, name] of source.names.entries()) {
     const condition = [source.condition, ...unset(source.names.slice(0, i))].join(' && ')
@@ -107,7 +109,9 @@ async function loadCalls(measure: Measure): Promise<Call[]> {
 /** Adds the edges of a call. False if nothing tells where it leads. */
 export function addCall(graph: Graph, call: Call): boolean {
   const from = graph.node('service', call.labels[SERVICE] ?? '')
-  const condition = `(kind = client || kind = producer) && ${callCondition(call)}`
+  // Calls that are known by their name leave out those of the same name that have a target.
+  const untargeted = targetOf(call) === undefined ? unset(TARGETS.flat()) : []
+  const condition = ['(kind = client || kind = producer)', callCondition(call), ...untargeted].join(' && ')
   const peerNode = (name: string): MapNode =>
     graph.nodes.get(`service:${name}`) ?? graph.node('external', name)
   // A service that answers some calls to a host is also the target of those that it misses.
@@ -127,6 +131,28 @@ export function addCall(graph: Graph, call: Call): boolean {
   return peer !== undefined
 }
 
+/** Edges whose p95 gets a query of its own. */
+const MAX_MERGED = 8
+
+/** Quantiles do not add up, so an edge with several kinds of calls has only a bound until the server is asked for it. */
+async function measureMerged(graph: Graph, query: string, range: Range, signal: AbortSignal): Promise<void> {
+  const merged = [...graph.edges.values()]
+    .filter(({ stats, conditions }) => stats.isBound && conditions.length <= MAX_CONDITIONS)
+    .sort(byImportance)
+  await Promise.all(
+    merged.slice(0, MAX_MERGED).map(async (edge) => {
+      const quantile = await loadQuantiles(
+        inMatchingTraces(query, edgeCondition(edge)),
+        [0.95],
+        [],
+        range,
+        signal,
+      )
+      edge.stats = { ...edge.stats, p95: quantile('', 0.95), isBound: false }
+    }),
+  )
+}
+
 /** The service map of the traces in which the query matches a span. */
 export async function loadMap(
   query: string,
@@ -136,9 +162,10 @@ export async function loadMap(
 ): Promise<ServiceMap> {
   const graph = new Graph()
   const measure: Measure = (condition, by) => loadStats(inMatchingTraces(query, condition), by, range, signal)
-  const [calls, services] = await Promise.all([
+  const [calls, services, activity] = await Promise.all([
     loadCalls(measure),
-    measure(HANDLERS, [SERVICE]),
+    measure(isRequest(), [SERVICE]),
+    loadActivity(inMatchingTraces(query, 'true'), range, signal),
     ...SOURCES.map((source) => addSource(graph, source, measure)),
   ])
   for (const { labels, stats } of services)
@@ -149,5 +176,7 @@ export async function loadMap(
   ])
   let unknownCalls = 0
   for (const call of calls) if (!addCall(graph, call)) unknownCalls += call.stats.count
-  return { graph, range, sampledTraces, unknownCalls }
+  await measureMerged(graph, query, range, signal)
+  graph.setTimes((service) => lengthOf(timeOf(activity, service)))
+  return { graph, activity, sampledTraces, unknownCalls }
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Graph, neighbourhood, summary } from './graph'
 import { layOut, NODE } from './layout'
 import { addCall } from './load'
-import { emptyStats, p95 } from './stats'
+import { addStats, emptyStats } from './stats'
 
 const stats = (count: number, errors = 0) => ({ ...emptyStats(), count, errors })
 const call = (labels: object, callees: [callee: string, weight: number, failed?: boolean][] = []) => ({
@@ -14,13 +14,27 @@ const call = (labels: object, callees: [callee: string, weight: number, failed?:
 const edgesOf = (graph: Graph) =>
   [...graph.edges.values()].map(({ to, stats, estimated }) => [to.id, stats.count, stats.errors, estimated])
 
-test('p95 is never above the longest span', () => {
-  expect(p95({ ...stats(1), buckets: new Map([[17.18, 1]]), longest: 9 })).toBe(9e9)
-  const buckets = new Map([
-    [1, 90.5],
-    [4, 9.5],
-  ])
-  expect(p95({ ...stats(100), buckets, longest: 4 }) / 1e9).toBeCloseTo(2 * 2 ** (4.5 / 9.5))
+test('the p95 of calls that differ is only a bound', () => {
+  const total = emptyStats()
+  for (const p95 of [1, 1]) addStats(total, { ...stats(5), p95 })
+  expect(total).toMatchObject({ count: 10, p95: 1, isBound: false })
+  addStats(total, { ...stats(5), p95: 0.5 })
+  expect(total).toMatchObject({ count: 15, p95: 1, isBound: true })
+})
+
+test('the rate of an edge is over the time of a new callee, unless the calls are older than its spans', () => {
+  const graph = new Graph()
+  const web = graph.node('service', 'web')
+  for (const [name, calls] of [
+    ['new', 36],
+    ['instrumented', 2000],
+  ] as const) {
+    addStats(graph.node('service', name).stats, stats(36))
+    graph.connect(web, graph.node('service', name), stats(calls), '')
+  }
+  graph.connect(graph.node('queue', 'jobs'), graph.node('service', 'new'), stats(500), '')
+  graph.setTimes((service) => (service === 'web' ? 3600 : 60))
+  expect([...graph.edges.values()].map(({ seconds }) => seconds)).toEqual([60, 3600, 60])
 })
 
 test('calls with several callees are split by the sample, and marked', () => {

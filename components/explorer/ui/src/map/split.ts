@@ -1,4 +1,4 @@
-import { addStats, emptyStats, type Stats } from './stats'
+import type { Stats } from './stats'
 
 /** One call of the sample. */
 interface Sampled<Callee> {
@@ -28,10 +28,7 @@ export function splitByCallee<Callee>(stats: Stats, answers: Sampled<Callee>[]):
   for (const callee of all?.keys() ?? []) {
     const errors = stats.errors * (failed?.get(callee) ?? 0)
     const count = errors + (stats.count - stats.errors) * (sound?.get(callee) ?? 0)
-    if (count === 0) continue
-    const part = emptyStats()
-    addStats(part, stats, count / stats.count)
-    parts.set(callee, { ...part, count, errors })
+    if (count > 0) parts.set(callee, { ...stats, count, errors })
   }
   return parts
 }

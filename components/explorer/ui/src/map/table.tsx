@@ -1,14 +1,13 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { duration } from '../format'
+import { errorRatio } from '../api/figures'
 import { scope } from '../overview/scope'
 import { SortHead, type Column } from '../parts/table'
-import { inMatchingTraces } from '../query'
+import { inMatchingTraces, spansQuery } from '../query'
 import { link, route } from '../route'
-import { focusLink } from './diagram'
-import { byImportance, type Edge, type MapNode } from './graph'
-import { errorRatio, p95 } from './stats'
-import { errorText, nodeName, nodeType, rateText } from './text'
+import { ServiceLink } from '../service/link'
+import { byImportance, edgeCondition, type Edge, type MapNode } from './graph'
+import { errorText, focusLink, nodeName, nodeType, p95Text, rateText } from './text'
 
 interface Row {
   edge: Edge
@@ -24,18 +23,15 @@ const COLUMNS: Column<Row>[] = [
   { key: 'to', title: 'To' },
   { key: 'rate', title: 'Rate' },
   { key: 'errors', title: 'Errors' },
-  { key: 'p95', title: 'p95', hint: 'The 95th percentile of the duration, estimated from histogram buckets' },
+  { key: 'p95', title: 'p95', hint: 'The 95th percentile of the duration' },
 ]
 const ROWS = 25
-/** Kinds of calls that a link to an edge's traces names. */
-const MAX_CONDITIONS = 10
 
-function tracesLink({ conditions }: Edge, failed: boolean): string {
+function tracesLink(edge: Edge, failed: boolean): string {
   const { from, to } = route.value.params
-  const any =
-    conditions.length === 1 ? conditions.join() : `((${conditions.slice(0, MAX_CONDITIONS).join(') || (')}))`
+  const any = edgeCondition(edge)
   return link('search', {
-    q: inMatchingTraces(scope.value.spans, failed ? `${any} && status = error` : any),
+    q: inMatchingTraces(spansQuery(scope.value.typed), failed ? `${any} && status = error` : any),
     from,
     to,
   })
@@ -43,13 +39,19 @@ function tracesLink({ conditions }: Edge, failed: boolean): string {
 
 const NodeCell = ({ node }: { node: MapNode }): VNode => (
   <td>
-    <a href={focusLink(node)}>{nodeName(node)}</a>{' '}
-    {node.kind !== 'service' && <span class="muted">{nodeType(node)}</span>}
+    {node.kind === 'service' ? (
+      <ServiceLink service={node.name} />
+    ) : (
+      <>
+        <a href={focusLink(node)}>{nodeName(node)}</a> <span class="muted">{nodeType(node)}</span>
+      </>
+    )}
   </td>
 )
 
-/** Every edge, also those that the diagram has no room for. */
-export function EdgeTable({ edges, seconds }: { edges: Edge[]; seconds: number }): VNode {
+/** Every edge, also those that the diagram has no room for. `ends` are those that get a column. */
+export function EdgeTable(props: { title: string; edges: Edge[]; ends: ('from' | 'to')[] }): VNode {
+  const { title, edges, ends } = props
   const sort = useSignal<{ key: keyof Row; down: boolean }>({ key: 'errors', down: true })
   const limit = useSignal(ROWS)
   const { key, down } = sort.value
@@ -61,9 +63,9 @@ export function EdgeTable({ edges, seconds }: { edges: Edge[]; seconds: number }
         edge,
         from: from.name,
         to: to.name,
-        rate: stats.count,
+        rate: stats.count / edge.seconds,
         errors: errorRatio(stats),
-        p95: p95(stats),
+        p95: stats.p95,
       }
     })
     .sort((a, b) => {
@@ -71,14 +73,23 @@ export function EdgeTable({ edges, seconds }: { edges: Edge[]; seconds: number }
         key === 'from' || key === 'to' ? a[key].localeCompare(b[key]) : Number(a[key]) - Number(b[key])
       return down ? -order : order
     })
+  const columns = COLUMNS.filter((column, i) => i > 1 || ends.some((end) => end === column.key))
+  if (rows.length === 0) {
+    return (
+      <section class="card">
+        <h2>{title}</h2>
+        <p class="muted card-empty">None that the traces show</p>
+      </section>
+    )
+  }
   return (
     <section class="card">
-      <h2>Connections</h2>
-      <div class="scroll" tabIndex={0} role="region" aria-label="Connections">
+      <h2>{title}</h2>
+      <div class="scroll" tabIndex={0} role="region" aria-label={title}>
         <table class="map-table">
           <thead>
             <tr>
-              {COLUMNS.map((column) => (
+              {columns.map((column) => (
                 <SortHead
                   key={column.key}
                   column={column}
@@ -90,18 +101,19 @@ export function EdgeTable({ edges, seconds }: { edges: Edge[]; seconds: number }
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, limit.value).map(({ edge, p95: nanos }) => (
+            {rows.slice(0, limit.value).map(({ edge }) => (
               <tr key={edge.from.id + edge.to.id}>
-                <NodeCell node={edge.from} />
-                <NodeCell node={edge.to} />
+                {ends.map((end) => (
+                  <NodeCell key={end} node={edge[end]} />
+                ))}
                 <td class="number">
                   {edge.estimated && '≈ '}
-                  {rateText(edge.stats.count, seconds)}
+                  {rateText(edge)}
                 </td>
                 <td class={`number ${edge.stats.errors > 0 ? 'error-text' : 'muted'}`}>
                   {errorText(edge.stats)}
                 </td>
-                <td class="number">{duration(nanos)}</td>
+                <td class="number">{p95Text(edge.stats)}</td>
                 <td class="map-traces">
                   <a href={tracesLink(edge, false)}>all</a>{' '}
                   {edge.stats.errors > 0 && <a href={tracesLink(edge, true)}>failed</a>}

@@ -1,13 +1,23 @@
-import { number } from '../format'
-import type { MapNode } from './graph'
-import { errorRatio, type Stats } from './stats'
+import { errorRatio } from '../api/figures'
+import { number, percent, seconds } from '../format'
+import { link, route } from '../route'
+import { serviceName } from '../service/link'
+import type { Edge, MapNode } from './graph'
+import type { Stats } from './stats'
 
-export const nodeName = ({ name }: MapNode): string => name || 'no service name'
+export const nodeName = ({ name }: MapNode): string => serviceName(name)
+
+export function focusLink(node?: MapNode): string {
+  const { q, from, to } = route.value.params
+  return link('map', { q, from, to, node: node?.id })
+}
 
 /** `service`, `postgresql database`, `kafka queue`. */
 export const nodeType = ({ kind, system, name }: MapNode): string =>
   system && system !== name ? `${system} ${kind}` : kind
 
-export const rateText = (count: number, seconds: number): string => `${number(count / seconds)}/s`
+export const rateText = (of: Edge | MapNode): string => `${number(of.stats.count / of.seconds)}/s`
 
-export const errorText = (stats: Stats): string => `${number(errorRatio(stats) * 100)} %`
+export const errorText = (stats: Stats): string => percent(errorRatio(stats))
+
+export const p95Text = ({ p95, isBound }: Stats): string => `${isBound ? '≤ ' : ''}${seconds(p95)}`

@@ -6,17 +6,21 @@ import { QueryFailure } from '../filter/query-failure'
 import { useTyped } from '../filter/use-typed'
 import { count } from '../format'
 import { MetricsLimit } from '../overview/metrics-limit'
-import { about, isService, scope } from '../overview/scope'
+import { DataTime, Unnamed } from '../overview/notices'
+import { isService, scope } from '../overview/scope'
 import { Combobox } from '../parts/combobox'
+import { Latest } from '../parts/latest'
 import { useLoad } from '../parts/load'
 import { addCondition } from '../query'
 import { go, link, route } from '../route'
-import { restricted } from '../tenants'
-import { Diagram, focusLink } from './diagram'
+import { distinguish } from '../service-colour'
+import { serviceLink } from '../service/link'
+import { Diagram } from './diagram'
 import { neighbourhood, summary, type Graph, type MapNode, type NodeKind } from './graph'
 import { loadMap, type ServiceMap } from './load'
+import { Method } from './method'
 import { EdgeTable } from './table'
-import { nodeName, nodeType } from './text'
+import { focusLink, nodeName, nodeType } from './text'
 import './map.css'
 
 const KINDS: [NodeKind, string][] = [
@@ -25,6 +29,9 @@ const KINDS: [NodeKind, string][] = [
   ['queue', 'queue'],
   ['external', 'external peer'],
 ]
+
+const servicesOf = (nodes: MapNode[]): string[] =>
+  nodes.flatMap(({ kind, name }) => (kind === 'service' ? name : []))
 
 function inventory({ nodes }: Graph): string {
   const kinds = [...nodes.values()].map(({ kind }) => kind)
@@ -61,35 +68,21 @@ function Find({ graph }: { graph: Graph }): VNode {
   )
 }
 
-/** Says what is measured and what comes from a sample. */
-function Method({ map }: { map: ServiceMap }): VNode {
-  const estimated = [...map.graph.edges.values()].some((edge) => edge.estimated)
-  return (
-    <p class="muted small">
-      Edges show rate, p95 duration and errors of all client, producer and consumer spans in the matching
-      traces.
-      {map.sampledTraces > 0 &&
-        ` Which service answers a call comes from a sample of ${count(map.sampledTraces, 'trace')}.`}
-      {estimated &&
-        ` ≈ marks calls that are split between services by their ${scope.value.weighted ? 'weighted ' : ''}shares in that sample; they share one p95.`}
-      {map.unknownCalls > 0 &&
-        ` Not drawn: ${about()}${count(Math.round(map.unknownCalls), 'call')} with an unknown target.`}
-      {restricted.value &&
-        ' A service that your access policy hides is an external peer or an unknown target here.'}
-    </p>
-  )
-}
-
 function MapCards({ map }: { map: ServiceMap }): VNode {
-  const { graph, range } = map
+  const { graph } = map
   const { q = '', from, to, node } = route.value.params
   const focus = graph.nodes.get(node ?? '')
-  const shown = useMemo(() => (focus ? neighbourhood(graph, focus) : summary(graph)), [graph, focus])
+  const shown = useMemo(() => {
+    const part = focus ? neighbourhood(graph, focus) : summary(graph)
+    distinguish(servicesOf(part.nodes))
+    return part
+  }, [graph, focus])
   const edges = [...graph.edges.values()].filter((edge) => !focus || edge.from === focus || edge.to === focus)
-  const seconds = range.end - range.start
   const filtered = focus?.kind === 'service' && { q: addCondition(q, isService(focus.name)), from, to }
   return (
     <>
+      <DataTime activity={map.activity} rates />
+      <Unnamed services={servicesOf([...graph.nodes.values()])} />
       <section class="card">
         <header class="card-head map-head">
           <h2>
@@ -102,7 +95,7 @@ function MapCards({ map }: { map: ServiceMap }): VNode {
               </span>
             )}
           </h2>
-          {filtered && <a href={link('overview', filtered)}>Charts</a>}
+          {filtered && <a href={serviceLink(focus.name)}>Service page</a>}
           {filtered && <a href={link('causes', filtered)}>Why is it slow?</a>}
           {filtered && <a href={link('errors', filtered)}>Error groups</a>}
           {focus && (
@@ -112,10 +105,10 @@ function MapCards({ map }: { map: ServiceMap }): VNode {
           )}
           <Find graph={graph} />
         </header>
-        {shown.nodes.length > 0 && <Diagram graph={graph} shown={shown} focus={focus} seconds={seconds} />}
+        {shown.nodes.length > 0 && <Diagram graph={graph} shown={shown} focus={focus} />}
         <Method map={map} />
       </section>
-      {edges.length > 0 && <EdgeTable edges={edges} seconds={seconds} />}
+      {edges.length > 0 && <EdgeTable title="Connections" ends={['from', 'to']} edges={edges} />}
     </>
   )
 }
@@ -129,7 +122,6 @@ export function MapView(): VNode {
   useEffect(() => {
     document.title = 'Service map · Vivace'
   }, [])
-  const map = loaded.error === undefined ? loaded.data : undefined
   return (
     <div class="page">
       <h1 class="hidden">Service map</h1>
@@ -138,18 +130,19 @@ export function MapView(): VNode {
       {loaded.error !== undefined && !loaded.loading && (
         <QueryFailure error={loaded.error} retry={loaded.retry} />
       )}
-      {!map && loaded.loading && <p class="empty muted">Loading…</p>}
-      {map?.graph.nodes.size === 0 && (
-        <p class="empty">
-          Nothing to draw in this time range. The map needs spans of kind client, server, producer or
-          consumer.
-        </p>
-      )}
-      {map && map.graph.nodes.size > 0 && (
-        <div class={`cards ${loaded.loading ? 'stale' : ''}`}>
-          <MapCards map={map} />
-        </div>
-      )}
+      {!loaded.data && loaded.loading && <p class="empty muted">Loading…</p>}
+      <Latest loaded={loaded}>
+        {(map) =>
+          map.graph.nodes.size > 0 ? (
+            <MapCards map={map} />
+          ) : (
+            <p class="empty">
+              Nothing to draw in this time range. The map needs root spans, or spans of kind client, server,
+              producer or consumer.
+            </p>
+          )
+        }
+      </Latest>
     </div>
   )
 }

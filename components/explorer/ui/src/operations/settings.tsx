@@ -42,13 +42,18 @@ export function Settings({ prefix }: { prefix: string }): VNode {
   const pages = [
     { title: 'Changed settings', path: 'status/config?mode=diff', read: plain, accept: 'text/plain' },
     {
-      title: `Limits of ${name}`,
+      title: tenant.value ? `Limits of tenant ${name}` : 'Ingestion and query limits',
       path: `status/overrides/${encodeURIComponent(name)}`,
       read: limitsText,
       accept: 'application/json',
     },
     { title: 'Parts of the server', path: 'status/services', read: plain, accept: 'text/plain' },
-    { title: 'Jobs on blocks', path: 'status/backendscheduler', read: plain, accept: 'text/plain' },
+    {
+      title: 'Compaction and retention jobs',
+      path: 'status/backendscheduler',
+      read: plain,
+      accept: 'text/plain',
+    },
   ]
   const page = pages.find(({ title }) => title === shown.value)
   return (

@@ -59,6 +59,28 @@ function Truncated({ server }: { server: Server }): VNode | null {
   )
 }
 
+/** Zero-code instrumentation sends metrics and logs to the same endpoint, unless it is told not to. */
+function RefusedSignals({ server }: { server: Server }): VNode | null {
+  const refused = server.refused_signals?.filter(({ requests }) => requests > 0) ?? []
+  if (refused.length === 0) return null
+  return (
+    <>
+      <h3>Refused exports</h3>
+      <ul class="list" aria-label="Refused exports">
+        {refused.map(({ signal, requests }) => (
+          <li key={signal}>
+            {signal} <b class="error-text">{count(requests, 'request')}</b>
+          </li>
+        ))}
+      </ul>
+      <p class="small">
+        Vivace takes only traces. Set <code>OTEL_METRICS_EXPORTER=none</code> and{' '}
+        <code>OTEL_LOGS_EXPORTER=none</code> in the applications, or send those signals elsewhere.
+      </p>
+    </>
+  )
+}
+
 function Receivers({ now, before }: { now: Snapshot; before: Snapshot | undefined }): VNode {
   const seconds = before ? (now.at - before.at) / 1000 : 0
   const discarded = now.server.discarded_spans.filter(({ spans }) => spans > 0)
@@ -111,6 +133,7 @@ function Receivers({ now, before }: { now: Snapshot; before: Snapshot | undefine
         </ul>
       )}
       <Truncated server={now.server} />
+      <RefusedSignals server={now.server} />
     </section>
   )
 }
@@ -176,7 +199,8 @@ function Status(): VNode {
                 ? 'Not ready'
                 : 'Ready'}{' '}
             <span class="muted">
-              version {now.server.version}, {now.server.revision.slice(0, 9)}
+              Vivace {now.server.vivace_version}, compatible with Tempo {now.server.version}, revision{' '}
+              {now.server.revision.slice(0, 9)}
             </span>
           </h1>
           {lost && <p class="notice">The numbers below are from {ago(now.at)}.</p>}
@@ -195,12 +219,12 @@ function Status(): VNode {
 /** The server itself, read only. */
 export function OperationsView(): VNode {
   useEffect(() => {
-    document.title = 'Operations · Vivace'
+    document.title = 'Status · Vivace'
   }, [])
   if (mayOperate()) return <Status />
   return (
     <section class="empty">
-      <h1>Operations needs the scope operator</h1>
+      <h1>Status needs the scope operator</h1>
       <p>
         The server's status covers all tenants. {identity.value?.name} has {identity.value?.scopes.join(', ')}
         , which is enough for the other views.

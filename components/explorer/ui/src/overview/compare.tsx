@@ -1,23 +1,24 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
+import { loadCounts } from '../api/figures'
 import { instantQuery, storedSpans } from '../api/metrics'
 import { readSides } from '../causes/sides'
 import { CausesSummary } from '../causes/summary'
-import { clock, count, duration, number } from '../format'
+import { clock, count, duration, percent } from '../format'
 import { Failure, IconButton } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { addCondition, metricsQuery, type Condition } from '../query'
-import { change, link, route } from '../route'
-import { differences, type Difference } from './differences'
+import { change, link } from '../route'
+import { differences, isMore, type Difference } from './differences'
+import { SERVICE, VERSION } from './groups'
 import { boxConditions, writeBox, type Box, type Heat } from './heat'
 import { about, filterBy, scope } from './scope'
+import type { Survey } from './survey'
 
 /** Values of each attribute that the server keeps on each side. */
 const VALUES = 50
 const SHOWN = 15
-
-const percent = (part: number | null): string => (part === null ? 'rare' : `${number(part * 100)} %`)
 
 /** What is compared, in words. */
 function boxText(box: Box, heat: Heat): string {
@@ -43,27 +44,36 @@ function Share({ part, kind }: { part: number | null; kind: 'selected' | 'others
       title={part === null ? `Not among the ${VALUES} most frequent values` : undefined}
     >
       <span class="share-bar" style={{ width: `${(part ?? 0) * 100}%` }} />
-      <span class="share-text">{percent(part)}</span>
+      <span class="share-text">{part === null ? 'rare' : percent(part)}</span>
     </div>
   )
 }
 
-function Row({ item, box }: { item: Difference; box: Box }): VNode {
+/** A value in words. A version means nothing without the services that have it. */
+type Naming = (item: Difference) => string
+
+function Row(props: { item: Difference; box: Box; requests: string; name: Naming }): VNode {
+  const { item, box, name } = props
   const condition: Condition = { attribute: item.attribute, operator: '=', value: item.literal }
-  const query = [...boxConditions(box), condition].reduce(addCondition, scope.value.requests)
+  const query = [...boxConditions(box), condition].reduce(addCondition, props.requests)
+  const same = item.same
+    .toSorted((a, b) => Number(b.attribute === VERSION) - Number(a.attribute === VERSION))
+    .map((other) => `${other.attribute} = ${name(other)}`)
   const what = `${item.attribute} = ${item.value}`
   return (
     <tr>
       <td>
         <span class="muted">{item.attribute}</span>
         <br />
-        {item.value || '(empty)'}
-        {item.same.length > 0 && (
-          <span class="muted small" title={item.same.join('\n')}>
-            {' '}
-            and {item.same.slice(0, 2).join(', ')}
-            {item.same.length > 2 && ` and ${item.same.length - 2} more`}
-          </span>
+        {name(item)} {!isMore(item) && <span class="badge">less frequent</span>}
+        {same.length === 1 && <p class="muted same">and {same[0]}</p>}
+        {same.length > 1 && (
+          <details class="muted same">
+            <summary>
+              and {same[0]}, and {same.length - 1} more
+            </summary>
+            {same.slice(1).join(', ')}
+          </details>
         )}
       </td>
       <td class="shares">
@@ -91,8 +101,9 @@ function Row({ item, box }: { item: Difference; box: Box }): VNode {
 }
 
 /** What the spans in the box share, and the others do not. */
-export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose: () => void }): VNode {
-  const { range, key, requests, weighted } = scope.value
+export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: () => void }): VNode {
+  const { survey, box, heat, onClose } = props
+  const { range, key, requests, weighted, all } = survey
   const conditions = boxConditions(box)
   const filter = conditions.length === 0 ? '{}' : conditions.reduce(addCondition, '')
   const query = metricsQuery(
@@ -102,13 +113,19 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
   )
   const loaded = useLoad(key + query, async (signal) => {
     const within = { start: Math.max(range.start, box.from), end: Math.min(range.end, box.to) }
-    const [series, stored] = await Promise.all([
+    const selected = within.start < within.end && conditions.reduce(addCondition, requests)
+    const [series, stored, versions] = await Promise.all([
       instantQuery(query, range, signal),
-      weighted && within.start < within.end
-        ? storedSpans(conditions.reduce(addCondition, requests), within, signal)
-        : undefined,
+      weighted && selected ? storedSpans(selected, within, signal) : undefined,
+      selected ? loadCounts(selected, [SERVICE, VERSION], within, signal) : [],
     ])
-    return { ...differences(series, stored), stored }
+    const name: Naming = ({ attribute, value }) => {
+      const own = attribute === VERSION ? versions.filter(({ labels }) => labels[VERSION] === value) : []
+      const services = own.slice(0, 3).map(({ labels }) => labels[SERVICE])
+      if (own.length > services.length) services.push(`and ${own.length - services.length} more`)
+      return `${value || '(empty)'}${own.length > 0 ? ` of ${services.join(', ')}` : ''}`
+    }
+    return { ...differences(series, stored), stored, name }
   })
   const found = loaded.data
   const section = useRef<HTMLElement>(null)
@@ -116,12 +133,11 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
   useEffect(() => {
     if (loadedOnce) section.current?.scrollIntoView({ block: 'nearest' })
   }, [loadedOnce, query])
-  const words = scope.value.all ? 'span' : 'request'
-  const traces = conditions.reduce(addCondition, scope.value.spans)
-  const { q, from, to } = route.value.params
-  const causes = { q, from, to, box: writeBox(box), spans: scope.value.all ? 'all' : undefined }
+  const words = all ? 'span' : 'request'
+  const traces = conditions.reduce(addCondition, survey.spans)
+  const causes = { ...scope.value.links, box: writeBox(box), spans: all ? 'all' : undefined }
   return (
-    <section ref={section} class="compare" aria-label="Comparison">
+    <section ref={section} class="card compare" aria-label="Comparison">
       <header>
         <h2>
           {found ? `${about()}${count(Math.round(found.selected), words)} ` : ''}
@@ -129,6 +145,7 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
           {found ? (
             <span class="muted">
               {' '}
+              {found.selected > 0 && `(${percent(found.selected / (found.selected + found.others))}) `}
               compared with the other {about()}
               {Math.round(found.others).toLocaleString('en')}
             </span>
@@ -178,7 +195,13 @@ export function Compare({ box, heat, onClose }: { box: Box; heat: Heat; onClose:
             </thead>
             <tbody>
               {found.list.slice(0, SHOWN).map((item) => (
-                <Row key={`${item.attribute} ${item.value}`} item={item} box={box} />
+                <Row
+                  key={`${item.attribute} ${item.value}`}
+                  item={item}
+                  box={box}
+                  requests={requests}
+                  name={found.name}
+                />
               ))}
             </tbody>
           </table>

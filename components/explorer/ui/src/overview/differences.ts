@@ -10,8 +10,10 @@ export interface Difference {
   selected: number | null
   others: number | null
   count: number
-  /** Others that are on just as many spans: most often the same fact in other words. */
-  same: string[]
+  /** On how many of the other spans it is. */
+  baseline: number
+  /** Values that are on just as many spans of both sides: most often the same fact in other words. */
+  same: Difference[]
 }
 
 export interface Differences {
@@ -33,8 +35,8 @@ const NOTABLE = 0.05
 const NEVER = new Set(['span:childCount'])
 
 /**
- * Reads the answer to `compare`: which values the selected spans have more or less often than the others. The largest
- * difference of shares comes first. With sampling weights, `stored` is the number of selected spans that the counts rest on.
+ * Reads the answer to `compare`: which values the selected spans have more often than the others, then which they have less
+ * often. With sampling weights, `stored` is the number of selected spans that the counts rest on.
  */
 export function differences(series: Value[], stored?: number): Differences {
   const totals = new Map<string, number>()
@@ -72,25 +74,50 @@ export function differences(series: Value[], stored?: number): Differences {
       selected: share(selection, totals.get(`selection_total ${attribute}`)),
       others: share(baseline, totals.get(`baseline_total ${attribute}`)),
       count: selection ?? 0,
-      same: [] as string[],
+      baseline: baseline ?? 0,
+      same: [] as Difference[],
     }))
     .filter(({ count, value }) => value !== 'nil' && count >= least)
-    .sort((a, b) => difference(b) - difference(a) || b.count - a.count)
-  const told: Difference[] = []
+    .filter((item) => difference(item) >= NOTABLE)
+    .sort((a, b) => Number(isMore(b)) - Number(isMore(a)) || weight(b) - weight(a) || b.count - a.count)
+  let told: Difference[] = []
+  const frequent = new Set(list.filter(isMore).map(({ attribute }) => attribute))
   for (const item of list) {
-    if (difference(item) < 0.05) break
     // What is less frequent here follows from what is more frequent.
-    if (!isMore(item) && told.some((d) => d.attribute === item.attribute && isMore(d))) continue
-    const twin = told.find(
-      (d) => d.count === item.count && d.selected === item.selected && d.others === item.others,
+    if (!isMore(item) && frequent.has(item.attribute)) continue
+    // A value may join two rows: the name of a span is as frequent as its route, and is also the name of the root.
+    const [twin, ...joined] = told.filter((row) =>
+      [row, ...row.same].some((other) => saysTheSame(item, other)),
     )
-    if (twin) twin.same.push(`${item.attribute} = ${item.value || '(empty)'}`)
-    else told.push(item)
+    if (twin) twin.same.push(...joined.flatMap((row) => [row, ...row.same]), item)
+    told = twin ? told.filter((row) => !joined.includes(row)) : [...told, item]
   }
-  return { selected, others, list: told }
+  return { selected, others, list: told.map(withBestName) }
 }
 
-const isMore = ({ selected, others }: Difference): boolean => (selected ?? 0) > (others ?? 0)
+/** Of values that say the same, a route or a name says it best. */
+function withBestName(row: Difference): Difference {
+  const all = [row, ...row.same]
+  const best =
+    ['span.http.route', 'name'].flatMap((key) => all.filter(({ attribute }) => attribute === key))[0] ?? row
+  return { ...best, same: all.filter((item) => item !== best) }
+}
 
-export const difference = ({ selected, others }: Difference): number =>
-  Math.abs((selected ?? 0) - (others ?? 0))
+export const isMore = ({ selected, others }: Difference): boolean => (selected ?? 0) > (others ?? 0)
+
+const difference = ({ selected, others }: Difference): number => Math.abs((selected ?? 0) - (others ?? 0))
+
+/** Grows with the difference of the shares, and with their ratio: 33 % against 2 % says more than 100 % against 65 %. */
+const weight = (item: Difference): number =>
+  difference(item) * Math.abs(Math.log(((item.selected ?? 0) + 0.01) / ((item.others ?? 0) + 0.01)))
+
+const ROOTS: Record<string, string> = { rootName: 'name', rootServiceName: 'resource.service.name' }
+/** Traces at the ends of the range have only some of their spans in it. */
+const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= 0.02 * Math.max(a, b)
+
+function saysTheSame(a: Difference, b: Difference): boolean {
+  if (isMore(a) !== isMore(b)) return false
+  if (a.value === b.value && (ROOTS[a.attribute] === b.attribute || ROOTS[b.attribute] === a.attribute))
+    return true
+  return isNear(a.count, b.count) && isNear(a.baseline, b.baseline)
+}

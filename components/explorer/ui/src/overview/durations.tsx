@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { rangeQuery } from '../api/metrics'
 import { inputText, inputTime } from '../filter/range-picker'
-import { clock } from '../format'
+import { clock, percent } from '../format'
 import { Estimated, Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { metricsQuery } from '../query'
@@ -12,6 +12,7 @@ import type { Deploy } from './deploys'
 import { readBox, readHeat, slowest, writeBox, type Box, type Heat } from './heat'
 import { HeatMap } from './heat-map'
 import { scope } from './scope'
+import type { Survey } from './survey'
 
 const SLOW = 0.05
 const DEPLOYS = 3
@@ -23,8 +24,12 @@ function Since({ heat, onPick }: { heat: Heat; onPick: (at: number) => void }): 
   const text = useSignal<string | null>(null)
   if (text.value === null) {
     return (
-      <button type="button" onClick={() => (text.value = inputText(Math.round((start + end) / 2)))}>
-        Since …
+      <button
+        type="button"
+        title="Compares everything since a time with everything before"
+        onClick={() => (text.value = inputText(Math.round((start + end) / 2)))}
+      >
+        Compare since a time
       </button>
     )
   }
@@ -58,9 +63,14 @@ function Buttons({ heat, deploys }: { heat: Heat; deploys: Deploy[] }): VNode {
   const since = (at: number) => select({ from: at, to: heat.times.at(-1) ?? 0, low: 0, high: 0 })
   return (
     <>
-      <button type="button" disabled={slow === null} onClick={() => slow && select(slow)}>
+      <button type="button" disabled={slow === null} onClick={() => slow && select(slow.box)}>
         Slowest 5 %
       </button>
+      {(!slow || slow.share > SLOW) && (
+        <span class="muted">
+          {slow ? `The slowest band has ${percent(slow.share)}` : 'All durations are in one band'}
+        </span>
+      )}
       {deploys.slice(0, DEPLOYS).map((deploy) => (
         <button
           type="button"
@@ -77,44 +87,43 @@ function Buttons({ heat, deploys }: { heat: Heat; deploys: Deploy[] }): VNode {
 }
 
 /** The heat map, and what is shared by the spans in a box of it. */
-export function Durations({ deploys }: { deploys: Deploy[] }): VNode {
-  const { range, key, requests, all, estimated } = scope.value
-  const loaded = useLoad(key + requests, async (signal) =>
-    readHeat(await rangeQuery(metricsQuery(requests, '', 'histogram_over_time(duration)'), range, signal)),
+export function Durations({ survey, deploys }: { survey: Survey; deploys: Deploy[] }): VNode {
+  const { key, requests, range, step, all } = survey
+  const query = metricsQuery(requests, '', 'histogram_over_time(duration)')
+  // A slowdown that has just begun is in the interval that has not ended.
+  const loaded = useLoad(key, async (signal) =>
+    readHeat(await rangeQuery(query, range, signal, { step, unfinished: true })),
   )
   const heat = loaded.data
   const box = readBox(route.value.params['box'])
   return (
-    <section class="card">
-      <header class="card-head">
-        <h2>
-          {all ? 'Spans' : 'Requests'} by duration {estimated && <Estimated />}{' '}
-          <span class="muted">Drag a box to see what is special about it</span>
-        </h2>
-        {heat && heat.total > 0 && <Buttons heat={heat} deploys={deploys} />}
-      </header>
-      {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
-      {heat && heat.total > 0 && (
-        <div class={loaded.loading ? 'stale' : ''}>
-          <HeatMap
-            heat={heat}
-            box={box}
-            onBox={(next) => change({ box: writeBox(next) })}
-            marks={deploys.map((deploy) => deploy.at)}
-          />
-        </div>
-      )}
-      {heat && heat.total === 0 && (
-        <p class="muted card-empty">
-          No {all ? 'spans' : 'spans of kind server'} in this time.{' '}
-          {!all && (
-            <button type="button" class="link" onClick={() => change({ spans: 'all' })}>
-              Count all spans
-            </button>
-          )}
-        </p>
-      )}
-      {heat && box && <Compare box={box} heat={heat} onClose={closeCompare} />}
-    </section>
+    <>
+      <section class="card">
+        <header class="card-head">
+          <h2>
+            {all ? 'Spans' : 'Requests'} by duration {scope.value.estimated && <Estimated />}{' '}
+            <span class="muted">Drag a box to see what is special about it</span>
+          </h2>
+        </header>
+        {loaded.error !== undefined && !loaded.loading && (
+          <Failure error={loaded.error} retry={loaded.retry} />
+        )}
+        {heat && heat.total > 0 && (
+          <div class={loaded.loading ? 'stale' : ''}>
+            <div class="card-head">
+              <Buttons heat={heat} deploys={deploys} />
+            </div>
+            <HeatMap
+              heat={heat}
+              box={box}
+              onBox={(next) => change({ box: writeBox(next) })}
+              marks={deploys.map((deploy) => deploy.at)}
+            />
+          </div>
+        )}
+        {heat && heat.total === 0 && <p class="muted card-empty">None of them has a duration</p>}
+      </section>
+      {heat && box && <Compare survey={survey} box={box} heat={heat} onClose={closeCompare} />}
+    </>
   )
 }

@@ -1,22 +1,28 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { byClause, instantQuantiles, instantQuery, type Value } from '../api/metrics'
-import { duration, number } from '../format'
+import { errorRatio, loadCounts, loadQuantiles, type Counted } from '../api/figures'
+import { aligned } from '../api/metrics'
+import { duration, number, percent } from '../format'
 import { Failure, serviceClass } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { SortHead, type Column } from '../parts/table'
-import { addCondition, isUnsampled, metricsQuery, unweighted } from '../query'
-import type { Range } from '../range'
+import { addCondition, isUnsampled, unweighted, type Condition } from '../query'
+import { lengthOf } from '../range'
 import { link, route } from '../route'
-import { about, equals, filterBy, isService, scope } from './scope'
+import { serviceLink, serviceName } from '../service/link'
+import { timeOf } from './activity'
+import { SERVICE } from './groups'
+import { about, equals, filterBy, isService } from './scope'
+import type { Survey } from './survey'
 
 interface Endpoint {
   service: string
   name: string
+  kinds: string[]
   rate: number
   count: number
   errors: number
-  /** 95th percentile, nanoseconds; null where there was nothing. */
+  /** 95th percentile, nanoseconds; null where there was too little. */
   now: number
   before: number | null
   change: number
@@ -25,61 +31,57 @@ interface Endpoint {
 /** Fewer stored spans than this say little about a percentile. */
 const ENOUGH = 10
 const SHOWN = 12
-const BY = ['resource.service.name', 'name']
+const BY = [SERVICE, 'name']
 
-const keyOf = ({ labels }: Value): string => `${labels['resource.service.name']}\0${labels['name']}`
-const byKey = (values: Value[]): Map<string, number> =>
-  new Map(values.map((value) => [keyOf(value), value.value]))
+const byKey = (groups: Counted[] = []): Map<string, number> =>
+  new Map(groups.map(({ key, count }) => [key, count]))
 
 async function load(
-  query: string,
-  weighted: boolean,
-  range: Range,
+  { requests, weighted, range, activity }: Survey,
   signal: AbortSignal,
 ): Promise<Endpoint[]> {
-  const length = range.end - range.start
-  const earlier = { start: range.start - length, end: range.start }
-  // Spans before sampling do not reach back that far.
-  const hasEarlier = !isUnsampled(query)
-  const counting = `count_over_time()${byClause(BY)}`
-  const counts = metricsQuery(query, '', counting)
-  const stored = weighted ? unweighted(counts) : counts
-  const [now, before, countNow, storedNow, storedBefore, errors] = await Promise.all([
-    instantQuantiles(query, [0.95], BY, range, signal),
-    hasEarlier ? instantQuantiles(query, [0.95], BY, earlier, signal).then(byKey) : byKey([]),
-    instantQuery(counts, range, signal).then(byKey),
-    weighted ? instantQuery(stored, range, signal).then(byKey) : undefined,
-    hasEarlier ? instantQuery(stored, earlier, signal).then(byKey) : byKey([]),
-    instantQuery(metricsQuery(query, 'status = error', counting), range, signal).then(byKey),
+  const earlier = aligned({ start: range.start - Math.max(60, lengthOf(range)), end: range.start })
+  // Spans before sampling do not reach back that far, and data that begin within the range have no time before.
+  const hasEarlier = !isUnsampled(requests) && activity.time.start === activity.whole.start
+  const stored = weighted ? unweighted(requests) : requests
+  const [groups, now, storedNow, before, storedBefore] = await Promise.all([
+    loadCounts(requests, BY, range, signal),
+    loadQuantiles(requests, [0.95], BY, range, signal),
+    weighted ? loadCounts(stored, BY, range, signal).then(byKey) : undefined,
+    hasEarlier ? loadQuantiles(requests, [0.95], BY, earlier, signal) : undefined,
+    hasEarlier ? loadCounts(stored, BY, earlier, signal).then(byKey) : byKey(),
   ])
-  return now.map((value) => {
-    const key = keyOf(value)
-    const spans = countNow.get(key) ?? 0
-    const old = (storedBefore.get(key) ?? 0) >= ENOUGH ? (before.get(key) ?? 0) * 1e9 : null
-    const nanos = value.value * 1e9
+  return groups.map((group) => {
+    const { key, labels, count } = group
+    const service = labels[SERVICE] ?? ''
+    const old = before && (storedBefore.get(key) ?? 0) >= ENOUGH ? before(key, 0.95) * 1e9 : null
+    const nanos = now(key, 0.95) * 1e9
     return {
-      service: value.labels['resource.service.name'] ?? '',
-      name: value.labels['name'] ?? '',
-      rate: spans / length,
-      count: spans,
-      // Spans may arrive between the two queries.
-      errors: spans > 0 ? Math.min(1, (errors.get(key) ?? 0) / spans) : 0,
+      service,
+      name: labels['name'] ?? '',
+      kinds: [...group.kinds],
+      rate: count / lengthOf(timeOf(activity, service)),
+      count,
+      errors: errorRatio(group),
       now: nanos,
       before: old,
-      change: old === null || ((storedNow ?? countNow).get(key) ?? 0) < ENOUGH ? 0 : nanos - old,
+      change: old === null || (storedNow?.get(key) ?? count) < ENOUGH ? 0 : nanos - old,
     }
   })
 }
+
+/** A proxy's call may have the name of the request that it passes on, but has another kind. */
+const conditionsOf = ({ service, name, kinds }: Endpoint): Condition[] => [
+  ...(kinds.length === 1 ? [{ attribute: 'kind', operator: '=', value: kinds.join() }] : []),
+  isService(service),
+  equals('name', name),
+]
 
 const COLUMNS: Column<Endpoint>[] = [
   { key: 'name', title: 'Endpoint' },
   { key: 'rate', title: 'Per second' },
   { key: 'errors', title: 'Errors' },
-  {
-    key: 'now',
-    title: 'p95',
-    hint: 'The 95th percentile of the duration, estimated from histogram buckets',
-  },
+  { key: 'now', title: 'p95', hint: 'The 95th percentile of the duration' },
   { key: 'change', title: 'Change', hint: 'Against the same length of time before' },
 ]
 
@@ -97,11 +99,10 @@ function Change({ endpoint }: { endpoint: Endpoint }): VNode {
 }
 
 /** Which endpoint got worse: those whose slow requests have grown most come first. */
-export function Endpoints(): VNode {
-  const { range, key, requests, all, weighted } = scope.value
+export function Endpoints({ survey }: { survey: Survey }): VNode {
   const sort = useSignal<{ key: keyof Endpoint; down: boolean }>({ key: 'change', down: true })
-  const every = useSignal(false)
-  const loaded = useLoad(key + requests, (signal) => load(requests, weighted, range, signal))
+  const limit = useSignal(SHOWN)
+  const loaded = useLoad(survey.key, (signal) => load(survey, signal))
   const column = sort.value.key
   const list = [...(loaded.data ?? [])].sort((a, b) => {
     const order =
@@ -112,16 +113,20 @@ export function Endpoints(): VNode {
   })
   // Rates such as 0.00028 per second are hard to read.
   const sparse = list.every(({ rate }) => rate < 0.01)
-  const columns = sparse ? COLUMNS.with(1, { key: 'count', title: 'Count' }) : COLUMNS
+  const hasEarlier = list.some(({ before }) => before !== null)
+  const columns = (sparse ? COLUMNS.with(1, { key: 'count', title: 'Count' }) : COLUMNS).slice(
+    0,
+    hasEarlier ? undefined : -1,
+  )
   const { from, to } = route.value.params
   const only = (endpoint: Endpoint) => ({
-    q: [isService(endpoint.service), equals('name', endpoint.name)].reduce(addCondition, requests),
+    q: conditionsOf(endpoint).reduce(addCondition, survey.spans),
     from,
     to,
   })
   return (
     <section class="card">
-      <h2>{all ? 'Operations' : 'Endpoints'}</h2>
+      <h2>{survey.all ? 'Operations' : 'Endpoints'}</h2>
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       {loaded.data && list.length === 0 && <p class="muted card-empty">None in this time</p>}
       {list.length > 0 && (
@@ -143,7 +148,7 @@ export function Endpoints(): VNode {
               </tr>
             </thead>
             <tbody>
-              {(every.value ? list : list.slice(0, SHOWN)).map((endpoint) => (
+              {list.slice(0, limit.value).map((endpoint) => (
                 <tr key={`${endpoint.service}\0${endpoint.name}`}>
                   <td class={`endpoint ${serviceClass(endpoint.service)}`}>
                     <span class="dot" />{' '}
@@ -155,19 +160,25 @@ export function Endpoints(): VNode {
                     >
                       {endpoint.name || 'unnamed'}
                     </button>{' '}
-                    <span class="muted">{endpoint.service}</span>
+                    {route.value.view !== 'service' && (
+                      <a class="muted" href={serviceLink(endpoint.service)}>
+                        {serviceName(endpoint.service)}
+                      </a>
+                    )}
                   </td>
                   <td class="number">
                     {about()}
                     {sparse ? Math.round(endpoint.count) : number(endpoint.rate)}
                   </td>
                   <td class={`number ${endpoint.errors > 0 ? 'error-text' : 'muted'}`}>
-                    {number(endpoint.errors * 100)} %
+                    {percent(endpoint.errors)}
                   </td>
                   <td class="number">{duration(endpoint.now)}</td>
-                  <td class="number">
-                    <Change endpoint={endpoint} />
-                  </td>
+                  {hasEarlier && (
+                    <td class="number">
+                      <Change endpoint={endpoint} />
+                    </td>
+                  )}
                   <td class="endpoint-links">
                     <a href={link('search', { ...only(endpoint), order: 'slowest' })}>slow traces</a>{' '}
                     <a href={link('causes', only(endpoint))} title="Why is it slow?">
@@ -180,9 +191,9 @@ export function Endpoints(): VNode {
           </table>
         </div>
       )}
-      {list.length > SHOWN && (
-        <button type="button" class="quiet" onClick={() => (every.value = !every.value)}>
-          {every.value ? `First ${SHOWN}` : `All ${list.length}`}
+      {list.length > limit.value && (
+        <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
+          Show more of {list.length}
         </button>
       )}
     </section>

@@ -1,34 +1,38 @@
 import type { VNode } from 'preact'
-import { instantQuery } from '../api/metrics'
+import { byClause, groupKey, instantQuery, type Value } from '../api/metrics'
 import { search } from '../api/search'
 import { ago, timestamp } from '../format'
 import { Failure, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { addCondition, metricsQuery, spansQuery } from '../query'
-import { link, route } from '../route'
+import { link } from '../route'
 import { mainSpan, traceLink } from '../search/links'
+import { serviceLink, serviceName } from '../service/link'
 import { about, equals, isService, scope } from './scope'
+import type { Survey } from './survey'
 
 const TRACES = 8
 const OPERATIONS = 6
+const BY = ['resource.service.name', 'name']
 
 /** Which operations fail, and the newest failed traces. A trace opens where its failure begins. */
-export function Errors(): VNode {
-  const { range, key, spans } = scope.value
+export function Errors({ survey }: { survey: Survey }): VNode {
+  const { range, key, spans } = survey
   const failed = spansQuery(spans, 'status = error')
   const traces = useLoad(key, (signal) =>
     search(failed, range, { limit: TRACES }, signal).then((page) => page.traces),
   )
   const operations = useLoad(key, (signal) =>
-    instantQuery(
-      metricsQuery(failed, '', 'count_over_time() by(resource.service.name, name)'),
-      range,
-      signal,
-    ),
+    instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(BY)}`), range, signal),
   )
-  const { q, from, to } = route.value.params
-  const top = (operations.data ?? []).sort((a, b) => b.value - a.value).slice(0, OPERATIONS)
+  const { q, from, to } = scope.value.links
+  // Callers pass a failure on, and would lead the list. The newest traces tell where failures begin, without a further query.
+  const origins = new Set(traces.data?.map(mainSpan).map((span) => `${span?.service}\0${span?.name}`))
+  const isOrigin = ({ labels }: Value): number => Number(origins.has(groupKey(labels, BY)))
+  const top = (operations.data ?? [])
+    .toSorted((a, b) => isOrigin(b) - isOrigin(a) || b.value - a.value)
+    .slice(0, OPERATIONS)
   const error = traces.error ?? operations.error
   return (
     <section class="card">
@@ -86,7 +90,9 @@ export function Errors(): VNode {
                   >
                     <span class="dot" /> {name || 'unnamed'}
                   </a>{' '}
-                  <span class="muted">{service}</span>
+                  <a class="muted" href={serviceLink(service)}>
+                    {serviceName(service)}
+                  </a>
                   <b>
                     {about()}
                     {Math.round(value).toLocaleString('en')}

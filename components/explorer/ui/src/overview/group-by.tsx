@@ -5,13 +5,13 @@ import { resolveKey } from '../filter/typed'
 import { useTyped } from '../filter/use-typed'
 import { Combobox } from '../parts/combobox'
 import { Toggle } from '../parts/common'
-import { change } from '../route'
-import { grouping, SERVICE } from './groups'
+import { change, route } from '../route'
+import { grouping, SERVICE, VERSION } from './groups'
 import { scope } from './scope'
 
 const PRESETS: [title: string, by: string][] = [
   ['Service', SERVICE],
-  ['Version', `${SERVICE} resource.service.version`],
+  ['Version', `${SERVICE} ${VERSION}`],
   ['Operation', 'name'],
 ]
 
@@ -22,10 +22,11 @@ export function GroupBy(): VNode {
   const typed = useTyped()
   const chosen = grouping().join(' ')
   const custom = chosen !== '' && !PRESETS.some(([, by]) => by === chosen)
-  const choices: typeof PRESETS = custom ? [...PRESETS, [chosen, chosen]] : PRESETS
+  const presets = PRESETS.slice(route.value.view === 'service' && chosen !== SERVICE ? 1 : 0)
+  const choices: typeof PRESETS = custom ? [...presets, [chosen, chosen]] : presets
   return (
     <>
-      <div class="group-by" role="group" aria-label="Group by">
+      <div class="choices" role="group" aria-label="Group by">
         <span class="muted">Group by</span>
         {choices.map(([title, by]) => (
           <Toggle key={by} on={by === chosen} onChange={(on) => change({ by: on ? by : undefined })}>

@@ -1,9 +1,22 @@
+import type { Counted } from '../api/figures'
 import type { Labels, Series } from '../api/metrics'
 import { readAttributes, type Condition } from '../query'
 import { route } from '../route'
 import { COLOURS } from '../service-colour'
 
 export const SERVICE = 'resource.service.name'
+export const VERSION = 'resource.service.version'
+/** Lines of a chart. With the failing groups they are as many as there are colours. */
+export const SHOWN = 6
+
+export const busiest = (groups: Counted[]): Counted[] =>
+  groups.filter(({ count }) => count > 0).slice(0, SHOWN)
+
+export const failing = (groups: Counted[]): Counted[] =>
+  groups
+    .filter(({ errors }) => errors > 0)
+    .sort((a, b) => b.errors - a.errors)
+    .slice(0, COLOURS - SHOWN)
 
 /** The attributes that the charts are grouped by; empty for the default. */
 export const grouping = (): string[] => readAttributes(route.value.params['by'])

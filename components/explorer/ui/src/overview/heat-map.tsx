@@ -141,7 +141,7 @@ export function HeatMap(props: {
           <thead>
             <tr>
               <th>Duration up to</th>
-              <th class="number">Spans</th>
+              <th class="number">Count</th>
             </tr>
           </thead>
           <tbody>

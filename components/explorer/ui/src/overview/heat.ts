@@ -52,18 +52,22 @@ export function readHeat(chart: Chart): Heat {
 export const bucketTotal = (heat: Heat, bucket: number): number =>
   heat.counts[bucket]?.reduce((a, b) => a + b, 0) ?? 0
 
-/** The box above the lowest border that no more than this share of the spans exceed. Null if the slowest bucket holds more. */
-export function slowest(heat: Heat, share: number): Box | null {
-  let above = 0
+/**
+ * The slowest buckets that have at most `wanted` of the spans, and the share that they have. Buckets are coarse: where that
+ * leaves nothing, or only outliers above a slow band, one more is taken. Null if all spans are in one bucket.
+ */
+export function slowest(heat: Heat, wanted: number): { box: Box; share: number } | null {
+  let share = 0
   let low = 0
   for (let bucket = heat.bounds.length - 1; bucket > 0; bucket--) {
-    above += bucketTotal(heat, bucket)
-    if (above > share * heat.total) break
+    const more = share + bucketTotal(heat, bucket) / heat.total
+    if (more > wanted && share > 0 && (share >= wanted / 5 || more > 0.5)) break
+    share = more
     low = heat.bounds[bucket - 1] ?? 0
+    if (share > wanted) break
   }
-  return low === 0
-    ? null
-    : { from: (heat.times[0] ?? 0) - heat.step, to: heat.times.at(-1) ?? 0, low, high: 0 }
+  const box = { from: (heat.times[0] ?? 0) - heat.step, to: heat.times.at(-1) ?? 0, low, high: 0 }
+  return low === 0 ? null : { box, share }
 }
 
 /** The durations of a box as conditions: longer than `low`, at most `high`. */

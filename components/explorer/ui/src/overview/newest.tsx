@@ -4,22 +4,22 @@ import { ago, count, duration, timestamp } from '../format'
 import { Failure, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
-import { link, route } from '../route'
+import { link } from '../route'
 import { traceLink } from '../search/links'
 import { scope } from './scope'
+import type { Survey } from './survey'
 
 const TRACES = 8
 
 /** The newest traces that match the filter, whatever the kind of their spans. */
-export function Newest(): VNode {
-  const { range, key, spans } = scope.value
+export function Newest({ survey }: { survey: Survey }): VNode {
+  const { range, key, spans } = survey
   const loaded = useLoad(key, (signal) => search(spans, range, { limit: TRACES }, signal))
-  const { from, to, q } = route.value.params
   return (
     <section class="card">
       <header class="card-head">
         <h2>Newest traces</h2>
-        <a href={link('search', { q, from, to })}>All traces</a>
+        <a href={link('search', scope.value.links)}>All traces</a>
       </header>
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       <ul class="list" aria-label="Newest traces">

@@ -4,6 +4,7 @@ import { deploys } from './deploys'
 import { differences } from './differences'
 import { readBox, readHeat, slowest, writeBox } from './heat'
 import { durationText } from './scope'
+import { requestCondition } from './survey'
 
 const chart = (series: Omit<Series, 'literals'>[]): Chart => ({
   times: [60, 120, 180],
@@ -32,8 +33,29 @@ test('the heat map has all buckets between the first and the last', () => {
   expect(heat.bounds).toEqual([2 ** 20, 2 ** 21, 2 ** 22, 2 ** 23])
   expect(heat.counts[1]).toEqual([0, 0, 0])
   expect(heat.total).toBe(98)
-  expect(slowest(heat, 0.05)).toEqual({ from: 0, to: 180, low: 2 ** 20, high: 0 })
-  expect(slowest(heat, 0.01)).toBeNull()
+  expect(slowest(heat, 0.05)).toEqual({ box: { from: 0, to: 180, low: 2 ** 20, high: 0 }, share: 3 / 98 })
+})
+
+test.each([
+  ['a slow band of more than 5 %', [70, 0, 30], 0.3],
+  ['a band that most requests are in', [10, 90], 0.9],
+  ['a slow band below an outlier', [700, 299, 1], 0.3],
+  ['outliers above most requests', [100, 897, 3], 0.003],
+  ['one bucket', [100], undefined],
+])('the slowest requests, of %s', (_, counts, share) => {
+  const series = counts.map((count, i) => ({
+    labels: { __bucket: String(2 ** (20 + i) / 1e9) },
+    values: [count, 0, 0],
+  }))
+  expect(slowest(readHeat(chart(series)), 0.05)?.share).toEqual(share && expect.closeTo(share, 5))
+})
+
+test('requests are selected by their kinds alone, unless some are roots of another kind', () => {
+  const condition = (...kinds: string[]) =>
+    requestCondition(kinds.map((kind) => ({ kinds: new Set([kind]) })))
+  expect(condition('server', 'server')).toBe('kind = server')
+  expect(condition('server', 'consumer')).toBe('(kind = server || kind = consumer)')
+  expect(condition('server', 'internal')).toContain('nestedSetParent < 0')
 })
 
 test('a box survives the address', () => {
@@ -58,12 +80,39 @@ test('a deploy is a new version of a service that had another', () => {
   expect(found).toEqual([{ service: 'a', version: '2', at: 120 }])
 })
 
+const value = (side: string, attribute: string, text: string, count: number): Value => ({
+  labels: { __meta_type: side, [attribute]: text },
+  literals: { __meta_type: `"${side}"`, [attribute]: `"${text}"` },
+  value: count,
+})
+
+test('values that say the same are one row, and frequent ones come before rare ones', () => {
+  const attribute = (name: string, totals: number[], values: Record<string, number[]>): Value[] =>
+    ['selection', 'baseline'].flatMap((side, i) => [
+      value(`${side}_total`, name, 'nil', totals[i]!),
+      ...Object.entries(values).map(([text, counts]) => value(side, name, text, counts[i]!)),
+    ])
+  const { list } = differences([
+    ...attribute('span.cached', [300, 20_000], { yes: [20, 19_000] }),
+    ...attribute('version', [300, 20_000], { old: [200, 19_600], new: [100, 400] }),
+    ...attribute('rootName', [300, 20_000], { pay: [300, 6500] }),
+    ...attribute('name', [300, 20_000], { pay: [100, 1300] }),
+    ...attribute('span.route', [100, 7000], { '/pay': [100, 1301] }),
+    ...attribute('span.method', [100, 7000], { POST: [100, 1301] }),
+    ...attribute('span.tier', [300, 20_000], { free: [300, 13_000] }),
+  ])
+  expect(
+    list.map((row) =>
+      [row, ...row.same]
+        .map(({ attribute }) => attribute)
+        .sort()
+        .join(' '),
+    ),
+  ).toEqual(['name rootName span.method span.route', 'version', 'span.tier', 'span.cached'])
+  expect(list[0]?.attribute).toBe('name')
+})
+
 test('differences are shares of the spans that have the attribute', () => {
-  const value = (side: string, attribute: string, text: string, count: number): Value => ({
-    labels: { __meta_type: side, [attribute]: text },
-    literals: { __meta_type: `"${side}"`, [attribute]: `"${text}"` },
-    value: count,
-  })
   const found = differences([
     value('selection_total', 'name', 'nil', 100),
     value('baseline_total', 'name', 'nil', 1000),

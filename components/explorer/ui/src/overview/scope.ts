@@ -1,40 +1,51 @@
-import { computed, signal } from '@preact/signals'
-import { metricsRange } from '../api/metrics'
+import { computed } from '@preact/signals'
+import { aligned, metricsRange } from '../api/metrics'
 import { addCondition, isWeighted, readsSample, spansQuery, type Condition } from '../query'
-import { currentRange, refreshes } from '../range'
+import { currentRange, isRelative, refreshes } from '../range'
 import { change, route } from '../route'
-import { sampled } from '../tenants'
+import { restricted, sampled } from '../tenants'
 import { quote } from '../traceql'
 
-/** False while no matching span is of kind server: then all spans count. */
-export const hasRequests = signal(true)
+/**
+ * The condition for a request: a span in which a service answers a call or takes a message, or a root, as of a job. Rollups
+ * know roots by their nested set, which under a label policy would have to be computed for every trace.
+ */
+export const isRequest = (): string =>
+  `(kind = server || kind = consumer || ${restricted.value ? 'span:parentID = "0000000000000000"' : 'nestedSetParent < 0'})`
 
-/** What the overview looks at: the filter, its time, and whether only requests count or every span. */
+/** What the views with metrics look at: the filter and its time. */
 export const scope = computed(() => {
-  refreshes.value
-  const { params } = route.value
-  const spans = spansQuery(params['q'] ?? '')
-  const all = params['spans'] === 'all' || !hasRequests.value
+  const { view, id, params } = route.value
+  const { q: typed = '', from, to } = params
+  const query = view === 'service' ? addCondition(typed, isService(id)) : typed
+  const spans = spansQuery(query)
   const asked = currentRange()
   const range = metricsRange(asked)
   const weighted = isWeighted(spans, sampled.value)
   return {
     /** The query as it was typed. */
-    typed: params['q'] ?? '',
+    typed,
+    /** On the page of a service, that query narrowed to it. */
+    query,
+    /** For links to other views of the same spans. */
+    links: { q: query, from, to },
     /** All spans that the filter lets through, with the query's hints. */
     spans,
-    /** Those that stand for work: requests that a service answers, or everything. */
-    requests: all ? spans : spansQuery(spans, 'kind = server'),
-    all,
+    /** Rates and durations are wanted of every span, not only of requests. */
+    all: params['spans'] === 'all',
     /** Spans count by their sampling weights. */
     weighted,
     /** Counts are not exact. */
     estimated: weighted || readsSample(spans),
-    range,
+    range: isRelative(params) ? aligned(range) : range,
     cut: range.start > asked.start,
-    key: JSON.stringify([params['q'], params['from'], params['to'], refreshes.value, weighted]),
+    /** Charts may leave out time without data, unless the user has chosen both ends. */
+    mayFit: isRelative(params),
+    fit: isRelative(params) && params['fit'] !== 'no',
+    key: JSON.stringify([query, from, to, refreshes.value, weighted]),
   }
 })
+export type Scope = typeof scope.value
 
 /** Stands before a count, if that is an estimate. */
 export const about = (): string => (scope.value.estimated ? '≈\u00a0' : '')

@@ -1,26 +1,32 @@
 import type { VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { instantQuery, rangeQuery, storedSpans, sum } from '../api/metrics'
-import { withTypedError } from '../api/search'
+import { sum } from '../api/metrics'
 import { FilterBar } from '../filter/bar'
 import { QueryFailure } from '../filter/query-failure'
-import { count, duration, number } from '../format'
+import { count, duration, number, percent } from '../format'
 import { Toggle } from '../parts/common'
+import { Latest } from '../parts/latest'
 import { useLoad } from '../parts/load'
-import { metricsQuery, splitQuery } from '../query'
-import { rangeText } from '../range'
-import { change, link, route } from '../route'
+import { splitQuery } from '../query'
+import { lengthOf, rangeText } from '../range'
+import { change, link } from '../route'
 import { MetricsChart } from '../search/metrics-chart'
-import { cutoffSeconds, server } from '../server'
+import { cutoffSeconds } from '../server'
+import { ServiceLink } from '../service/link'
+import { timeOf } from './activity'
 import { Charts } from './charts'
 import { deploys } from './deploys'
 import { Durations } from './durations'
 import { Endpoints } from './endpoints'
 import { Errors } from './errors'
+import { FigureTable } from './figure-table'
 import { GroupBy } from './group-by'
+import { SERVICE } from './groups'
 import { MetricsLimit } from './metrics-limit'
 import { Newest } from './newest'
-import { about, hasRequests, scope } from './scope'
+import { DataTime, Discarded, Unnamed } from './notices'
+import { about, scope } from './scope'
+import { loadSurvey, type Survey } from './survey'
 import { Welcome } from './welcome'
 
 /** With fewer spans than this the traces themselves say more than the charts, and come first. */
@@ -30,7 +36,7 @@ function Nothing(): VNode {
   const cutoff = cutoffSeconds()
   return (
     <section class="empty">
-      <h1>No spans match</h1>
+      <h1>{scope.value.typed ? 'No spans match' : 'This service has no spans in this time'}</h1>
       <p>
         Looked from {rangeText(scope.value.range)}.
         {cutoff > 0 && ` Spans of the last ${duration(cutoff * 1e9)} do not count yet.`}
@@ -39,115 +45,142 @@ function Nothing(): VNode {
         <button type="button" class="primary" onClick={() => change({ from: '24h', to: undefined })}>
           Look at 24 hours
         </button>
-        <button type="button" onClick={() => change({ q: undefined })}>
-          Drop the filters
-        </button>
+        {scope.value.typed && (
+          <button type="button" onClick={() => change({ q: undefined })}>
+            Drop the filters
+          </button>
+        )}
       </p>
     </section>
   )
 }
 
-/** Spans that clients believe to be stored, and that are not. */
-function Discarded(): VNode | null {
-  const reasons = server.value?.discarded_spans.filter(({ spans }) => spans > 0) ?? []
-  if (reasons.length === 0) return null
+function Totals({ survey }: { survey: Survey }): VNode {
+  const { services, all, weighted, spanCount, storedSpans, activity } = survey
+  const total = sum(services.map((service) => service.count))
+  const errors = sum(services.map((service) => service.errors))
+  const rate = total / lengthOf(activity.time)
+  const stored = weighted && ` (${storedSpans.toLocaleString('en')} stored)`
+  const { query, typed } = scope.value
   return (
-    <p class="notice">
-      Discarded since the server started:{' '}
-      {reasons.map(({ reason, spans }) => `${count(spans, 'span')} (${reason})`).join(', ')}.{' '}
-      <a href={link('operations')}>Operations</a>
+    <p role="status">
+      <b>
+        {about()}
+        {count(Math.round(total), all ? 'span' : 'request')}
+      </b>
+      {all && stored}
+      {query === typed && ` ${all ? 'from' : 'to'} ${count(services.length, 'service')}`}
+      {rate >= 0.01 && `, ${about()}${number(rate)} per second`}
+      {errors > 0 && `, ${percent(errors / total)} failed`}
+      {!all && (
+        <span class="muted">
+          {' '}
+          · {about()}
+          {count(spanCount, 'span')}
+          {stored}
+        </span>
+      )}
     </p>
   )
 }
 
-/** The first page: is it working, what is slow, what do the slow ones share. */
-export function OverviewView(): VNode {
-  const { typed, spans, range, key, all, weighted } = scope.value
-  const total = useLoad(key, async (signal) => {
-    const query = metricsQuery(spans, '', 'count_over_time() by(resource.service.name, kind)')
-    const requests = Promise.all([
-      instantQuery(query, range, signal),
-      weighted ? storedSpans(spans, range, signal) : undefined,
-    ])
-    const [groups, stored] = await withTypedError(typed, range, signal, requests)
-    const active = groups.filter(({ value }) => value > 0)
-    hasRequests.value = active.some(({ labels }) => labels['kind'] === 'server')
-    // Counts are fractional when spans have sampling weights.
-    const estimate = Math.round(sum(active.map(({ value }) => value)))
-    return {
-      services: new Set(active.map(({ labels }) => labels['resource.service.name'])).size,
-      spans: estimate,
-      stored: stored ?? estimate,
-    }
-  })
-  const versions = useLoad(key, async (signal) =>
-    deploys(
-      await rangeQuery(
-        metricsQuery(spans, '', 'rate() by(resource.service.name, resource.service.version)'),
-        range,
-        signal,
-      ),
-    ),
+interface Parts {
+  /** Stands beside the heat map. */
+  table: (survey: Survey) => VNode
+  /** Stands below the endpoints. */
+  more?: (survey: Survey) => VNode
+}
+
+function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
+  const { query, links, all } = scope.value
+  const found = deploys(survey.activity.versions)
+  const few = survey.storedSpans < FEW_SPANS
+  return (
+    <>
+      <div class="state">
+        <Totals survey={survey} />
+        <a
+          class="button"
+          href={link('causes', links)}
+          title="Ranks the services that explain a change against the time before"
+        >
+          Why is it slow?
+        </a>
+        <div class="group-by">
+          <GroupBy />
+          {survey.hasRequests && (
+            <Toggle
+              on={all}
+              onChange={(on) => change({ spans: on ? 'all' : undefined })}
+              title="Otherwise they are those of requests: server, consumer and root spans"
+            >
+              Rates and durations of all spans
+            </Toggle>
+          )}
+        </div>
+      </div>
+      <DataTime activity={survey.activity} rates charts />
+      <MetricsLimit />
+      <Discarded />
+      <Unnamed services={survey.services.map(({ key }) => key)} />
+      {splitQuery(query).metrics && <MetricsChart query={query} />}
+      {few && <Newest survey={survey} />}
+      <Charts survey={survey} marks={found.map((deploy) => deploy.at)} />
+      <div class="cards beside-heat">
+        {table(survey)}
+        <Durations survey={survey} deploys={found} />
+      </div>
+      <div class="cards two">
+        <div class="cards">
+          <Endpoints survey={survey} />
+          {more?.(survey)}
+        </div>
+        <div class="cards">
+          <Errors survey={survey} />
+          {!few && <Newest survey={survey} />}
+        </div>
+      </div>
+    </>
   )
+}
+
+/** The requests that the filter lets through: are they answered, which are slow, and what do those share. */
+export function Dashboard(parts: Parts): VNode {
+  const { key, query, all, fit } = scope.value
+  const loaded = useLoad(`${key} ${all} ${fit}`, (signal) => loadSurvey(scope.value, signal))
+  const isEmpty = loaded.data?.storedSpans === 0
+  return (
+    <>
+      <FilterBar />
+      {loaded.error !== undefined && !loaded.loading && (
+        <QueryFailure error={loaded.error} retry={loaded.retry} />
+      )}
+      {isEmpty && loaded.error === undefined && (query ? <Nothing /> : <Welcome />)}
+      {!isEmpty && <Latest loaded={loaded}>{(survey) => <Cards survey={survey} {...parts} />}</Latest>}
+    </>
+  )
+}
+
+const services = (survey: Survey): VNode => (
+  <FigureTable
+    title="Service"
+    survey={survey}
+    by={SERVICE}
+    groups={survey.services}
+    timeOf={(service) => timeOf(survey.activity, service)}
+    name={({ key }) => <ServiceLink service={key} />}
+  />
+)
+
+/** The first page. */
+export function OverviewView(): VNode {
   useEffect(() => {
     document.title = 'Overview · Vivace'
   }, [])
-  const found = versions.data ?? []
-  const marks = found.map((deploy) => deploy.at)
-  const rate = (total.data?.spans ?? 0) / (range.end - range.start)
-  const { from, to } = route.value.params
-  const few = (total.data?.stored ?? 0) < FEW_SPANS
   return (
     <div class="page">
       <h1 class="hidden">Overview</h1>
-      <FilterBar />
-      {total.error !== undefined && !total.loading && (
-        <QueryFailure error={total.error} retry={total.retry} />
-      )}
-      {total.error === undefined && total.data?.stored === 0 && (typed ? <Nothing /> : <Welcome />)}
-      {total.error === undefined && total.data && total.data.stored > 0 && (
-        <>
-          <div class="state">
-            <p role="status">
-              <b>
-                {about()}
-                {count(total.data.spans, 'span')}
-              </b>
-              {weighted && ` (${total.data.stored.toLocaleString('en')} stored)`} from{' '}
-              {count(total.data.services, 'service')}
-              {rate >= 0.1 && `, ${about()}${number(rate)} spans per second`}
-            </p>
-            {hasRequests.value && (
-              <Toggle
-                on={all}
-                onChange={(on) => change({ spans: on ? 'all' : undefined })}
-                title="Durations and endpoints are those of spans of kind server, unless all spans count"
-              >
-                Count all spans
-              </Toggle>
-            )}
-            <a
-              class="button"
-              href={link('causes', { q: typed, from, to })}
-              title="Ranks the services that explain a change against the time before"
-            >
-              Why is it slow?
-            </a>
-            <GroupBy />
-          </div>
-          <MetricsLimit />
-          <Discarded />
-          {splitQuery(typed).metrics && <MetricsChart query={typed} />}
-          {few && <Newest />}
-          <Charts marks={marks} />
-          <Durations deploys={found} />
-          <div class="cards two">
-            <Endpoints />
-            <Errors />
-          </div>
-          {!few && <Newest />}
-        </>
-      )}
+      <Dashboard table={services} />
     </div>
   )
 }

@@ -84,7 +84,7 @@ export function LineChart(props: {
   useEffect(() => {
     if (!target.current || width === 0 || times.length === 0) return
     const ticks = timeTicks({ start: times[0] ?? 0, end: times.at(-1) ?? 0 }, width - AXIS)
-    const stacked = props.stacked && times.length > 1
+    const stacked = props.stacked && lines.length > 1 && times.length > 1
     const drawn = stacked ? stack(lines) : uncover(lines)
     const axis = { stroke: colour('muted'), font: '11px system-ui, sans-serif', ticks: { show: false } }
     const grid = { stroke: colour('line'), width: 1 }
@@ -92,6 +92,7 @@ export function LineChart(props: {
       {
         width,
         height,
+        padding: [10, 4, 0, 0],
         legend: { show: false },
         cursor: { y: false, sync: { key: 'overview' }, points: { size: 6 }, drag: { x: !props.fixed } },
         scales: {
@@ -121,7 +122,7 @@ export function LineChart(props: {
             stroke: colour(line.colour),
             width: stacked ? 0 : 1.5,
             points: { show: false, size: 5, fill: colour(line.colour), filter: () => isolated(line.values) },
-            ...(stacked && { fill: colour(line.colour) }),
+            ...(props.stacked && { fill: colour(line.colour) + (stacked ? '' : '30') }),
             ...(line.dashed && { dash: [5, 4] }),
           })),
         ],
@@ -173,7 +174,7 @@ export function LineChart(props: {
         </span>
       </h2>
       <div ref={box}>
-        <div ref={target} aria-hidden="true" />
+        <div ref={target} style={{ height: `${height}px` }} aria-hidden="true" />
       </div>
       <ul class="legend" aria-label={title}>
         {lines.map((line) => {

@@ -1,12 +1,20 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { tenant } from '../api/client'
+import { route } from '../route'
 
 export interface Loaded<T> {
   data: T | undefined
   error: unknown
   loading: boolean
+  /** After a failure: when `data` was loaded, if that was for the same tenant, filter and range. */
+  outdated?: number | undefined
   retry: () => void
+}
+
+function selection(): string {
+  const { id, params } = route.peek()
+  return JSON.stringify([tenant.peek(), id, params['q'], params['from'], params['to']])
 }
 
 /**
@@ -27,6 +35,7 @@ export function useLoad<T>(
   const answered = useRef(known !== undefined)
   const wanted = JSON.stringify([key, tries.value, tenant.value])
   const started = useRef(wanted)
+  const last = useRef({ selection: '', at: 0 })
   useEffect(() => {
     started.current = wanted
     if (key === null || answered.current) {
@@ -35,12 +44,16 @@ export function useLoad<T>(
     }
     const abort = new AbortController()
     state.value = { ...state.peek(), loading: true }
+    const asked = selection()
     load(abort.signal).then(
       (data) => {
-        if (!abort.signal.aborted) state.value = { data, error: undefined, loading: false }
+        if (abort.signal.aborted) return
+        last.current = { selection: asked, at: Date.now() }
+        state.value = { data, error: undefined, loading: false }
       },
       (error: unknown) => {
-        if (!abort.signal.aborted) state.value = { data: state.peek().data, error, loading: false }
+        const outdated = last.current.selection === asked ? last.current.at : undefined
+        if (!abort.signal.aborted) state.value = { data: state.peek().data, error, loading: false, outdated }
       },
     )
     return () => abort.abort()

@@ -4,6 +4,7 @@ import { number, seconds } from '../format'
 import { MetricsLimit } from '../overview/metrics-limit'
 import { scope } from '../overview/scope'
 import { Failure } from '../parts/common'
+import { Latest } from '../parts/latest'
 import { LineChart, type Line } from '../parts/line-chart'
 import { useLoad } from '../parts/load'
 import { mask, splitQuery } from '../query'
@@ -48,20 +49,23 @@ export function MetricsChart({ query }: { query: string }): VNode {
     const note = series.length > SHOWN ? `The ${SHOWN} largest of ${series.length} series.` : undefined
     return { times, lines, format: isDuration ? seconds : number, note }
   })
-  if (loaded.error !== undefined && !loaded.loading)
-    return <Failure error={loaded.error} retry={loaded.retry} />
-  if (!loaded.data?.lines.length) {
-    return (
-      <section class="card">
-        <h2>{TITLE}</h2>
-        <p class="muted card-empty">{loaded.data ? 'No series' : 'Loading…'}</p>
-      </section>
-    )
-  }
   return (
-    <div class={loaded.loading ? 'stale' : ''}>
-      <LineChart title={TITLE} height={240} estimated={scope.value.estimated} {...loaded.data} />
+    <>
+      {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
+      {!loaded.data && loaded.loading && <p class="card card-empty muted">Loading…</p>}
+      <Latest loaded={loaded}>
+        {(chart) =>
+          chart.lines.length > 0 ? (
+            <LineChart title={TITLE} height={240} estimated={scope.value.estimated} {...chart} />
+          ) : (
+            <section class="card">
+              <h2>{TITLE}</h2>
+              <p class="muted card-empty">No series</p>
+            </section>
+          )
+        }
+      </Latest>
       {route.value.view === 'search' && <MetricsLimit />}
-    </div>
+    </>
   )
 }

@@ -1,0 +1,26 @@
+import type { VNode } from 'preact'
+import { count } from '../format'
+import { about, scope } from '../overview/scope'
+import { restricted } from '../tenants'
+import type { ServiceMap } from './load'
+
+/** Says what is measured and what comes from a sample. */
+export function Method({ map }: { map: ServiceMap }): VNode {
+  const edges = [...map.graph.edges.values()]
+  const estimated = edges.some((edge) => edge.estimated)
+  return (
+    <p class="muted small">
+      Connections show rate, p95 duration and errors of all client, producer and consumer spans in the
+      matching traces.
+      {map.sampledTraces > 0 &&
+        ` Which service answers a call comes from a sample of ${count(map.sampledTraces, 'trace')}.`}
+      {estimated &&
+        ` ≈ marks calls that are split between services by their ${scope.value.weighted ? 'weighted ' : ''}shares in that sample; they share one p95.`}
+      {edges.some(({ stats }) => stats.isBound) && ' ≤ marks the highest p95 of several kinds of calls.'}
+      {map.unknownCalls > 0 &&
+        ` Not drawn: ${about()}${count(Math.round(map.unknownCalls), 'call')} with an unknown target.`}
+      {restricted.value &&
+        ' A service that your access policy hides is an external peer or an unknown target here.'}
+    </p>
+  )
+}

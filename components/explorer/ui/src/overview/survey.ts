@@ -1,0 +1,75 @@
+/** What the overview and a service's page find out first, and all their parts build on. */
+import { loadCounts, type Counted } from '../api/figures'
+import { stepFor, storedSpans, sum } from '../api/metrics'
+import { withTypedError } from '../api/search'
+import { spansQuery } from '../query'
+import { lengthOf, type Range } from '../range'
+import { distinguish } from '../service-colour'
+import { fitted, loadActivity, type Activity } from './activity'
+import { busiest, failing, SERVICE } from './groups'
+import { isRequest, type Scope } from './scope'
+
+export interface Survey {
+  /** Differs from that of every other survey. */
+  key: string
+  /** All spans that the filter lets through. */
+  spans: string
+  /** Those that rates and durations are about: requests, or with `all` every span. */
+  requests: string
+  all: boolean
+  hasRequests: boolean
+  weighted: boolean
+  /** What the charts cover, and their step. */
+  range: Range
+  step: number
+  activity: Activity
+  /** `requests` by service, the busiest first. A service that has only other spans has a count of 0. */
+  services: Counted[]
+  spanCount: number
+  storedSpans: number
+}
+
+let surveys = 0
+
+/** Where no root of another kind exists, a plain condition selects the same requests, and is faster. */
+export function requestCondition(services: Pick<Counted, 'kinds'>[]): string {
+  const kinds = [...new Set(services.flatMap((service) => [...service.kinds]))].sort()
+  if (kinds.some((kind) => kind !== 'server' && kind !== 'consumer')) return isRequest()
+  return kinds.length === 1 ? `kind = ${kinds[0]}` : '(kind = server || kind = consumer)'
+}
+
+export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Survey> {
+  const { typed, spans, range: asked, weighted } = scope
+  const [ofSpans, ofRequests, activity, stored] = await withTypedError(
+    typed,
+    asked,
+    signal,
+    Promise.all([
+      loadCounts(spans, [SERVICE], asked, signal),
+      loadCounts(spansQuery(spans, isRequest()), [SERVICE], asked, signal),
+      loadActivity(spans, asked, signal),
+      weighted ? storedSpans(spans, asked, signal) : undefined,
+    ]),
+  )
+  const all = scope.all || ofRequests.length === 0
+  const serving = new Set(ofRequests.map(({ key }) => key))
+  const idle = ofSpans.filter(({ key }) => !serving.has(key)).map((one) => ({ ...one, count: 0, errors: 0 }))
+  const services = all ? ofSpans : [...ofRequests, ...idle]
+  distinguish([...busiest(services), ...failing(services), ...services].map(({ key }) => key))
+  const range = (scope.fit && fitted(activity)) || asked
+  const spanCount = Math.round(sum(ofSpans.map(({ count }) => count)))
+  return {
+    key: String(surveys++),
+    spans,
+    requests: all ? spans : spansQuery(spans, requestCondition(ofRequests)),
+    all,
+    hasRequests: ofRequests.length > 0,
+    weighted,
+    range,
+    step: stepFor(range, sum(services.map(({ count }) => count)) / lengthOf(activity.time)),
+    activity,
+    services,
+    spanCount,
+    storedSpans: stored ?? spanCount,
+  }
+}

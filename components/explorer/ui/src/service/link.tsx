@@ -1,0 +1,23 @@
+import type { VNode } from 'preact'
+import { serviceClass } from '../parts/common'
+import { readConditions, writeConditions } from '../query'
+import { link, route, type Params } from '../route'
+
+/** Conditions that belong to one service, and would leave nothing of another. */
+const OWN = /^((resource)?\.service\.(name|version)|(span:)?name)$/
+
+export const serviceName = (service: string): string => service || 'no service name'
+
+/** The page of a service, by default with the time and the filter of this page. */
+export function serviceLink(service: string, { q = '', from, to }: Params = route.value.params): string {
+  const others = readConditions(q)?.filter(({ attribute }) => !OWN.test(attribute))
+  return link('service', { q: others ? writeConditions(others) : q, from, to }, service)
+}
+
+export function ServiceLink({ service, params }: { service: string; params?: Params }): VNode {
+  return (
+    <a class={`service-link ${serviceClass(service)}`} href={serviceLink(service, params)}>
+      <span class="dot" /> {serviceName(service)}
+    </a>
+  )
+}
