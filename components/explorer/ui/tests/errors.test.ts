@@ -75,6 +75,9 @@ test('errors are grouped with count, trend, first seen and an example', async ()
   await page.goBack()
   await page.locator('tr', { hasText: 'NotFound' }).getByRole('link', { name: /ago/ }).click()
   await page.locator('#span-details').getByText('order 29 of').first().waitFor()
+  await page.locator('#span-details').getByRole('link', { name: 'api', exact: true }).click()
+  await page.getByRole('heading', { level: 1, name: 'api' }).waitFor()
+  await page.getByRole('region', { name: 'Endpoints' }).waitFor()
 })
 
 test('exceptions without a type, and messages that begin with an empty line, have their own groups', async () => {

@@ -8,6 +8,14 @@ const OWN = /^((resource)?\.service\.(name|version)|(span:)?name)$/
 
 export const serviceName = (service: string): string => service || 'no service name'
 
+const HALF_HOUR = 1_800_000
+
+/** The hour around a time, or the default range if that has it. */
+export function around(ms: number): Params {
+  const at = Math.round(ms)
+  return Date.now() - at < HALF_HOUR ? {} : { from: String(at - HALF_HOUR), to: String(at + HALF_HOUR) }
+}
+
 /** The page of a service, by default with the time and the filter of this page. */
 export function serviceLink(service: string, { q = '', from, to }: Params = route.value.params): string {
   const others = readConditions(q)?.filter(({ attribute }) => !OWN.test(attribute))

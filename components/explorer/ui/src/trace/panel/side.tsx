@@ -5,6 +5,7 @@ import { count, duration, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
 import { settings } from '../../server'
+import { around, ServiceLink, serviceName } from '../../service/link'
 import { attributeLimits } from '../../tenants'
 import { extent } from '../bar'
 import { focusSpans } from '../focus'
@@ -130,7 +131,13 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
           Raw
         </Toggle>
         <p>
-          <span class="dot" /> {details.service || 'no service name'}
+          {state.file.value ? (
+            <>
+              <span class="dot" /> {serviceName(details.service)}
+            </>
+          ) : (
+            <ServiceLink service={details.service} params={around(trace.startMs)} />
+          )}
         </p>
         <h2>{details.name || 'unnamed'}</h2>
         {details.status === 'error' && (
