@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use vivace_config::blocks::query_frontend::{QueryFrontend, Slo};
+use vivace_config::blocks::query_frontend::{Quantiles, QueryFrontend, Slo};
 
 use crate::limits;
 use crate::metrics::Objective;
@@ -42,6 +42,7 @@ pub struct MetricsConfig {
     pub max_exemplars: u32,
     /// 0: any.
     pub max_series: u32,
+    pub quantiles: Quantiles,
     pub max_query_bytes: usize,
     pub concurrent_jobs: usize,
     pub objective: Objective,
@@ -108,6 +109,7 @@ impl QueryConfig {
                 max_intervals: metrics.max_intervals,
                 max_exemplars: metrics.max_exemplars,
                 max_series: metrics.max_response_series,
+                quantiles: metrics.quantiles,
                 max_query_bytes,
                 concurrent_jobs: jobs(metrics.concurrent_jobs),
                 objective: objective(&metrics.slo),

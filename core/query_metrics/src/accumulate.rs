@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::exponential::Step;
+use crate::histogram::Histograms;
 use crate::limits::MAX_POINTS;
 
 /// Values by interval that may still be kept.
@@ -203,24 +205,24 @@ impl<T: Slot> Window<T> {
     /// False: there is no room for it.
     #[inline(always)]
     pub(crate) fn add(&mut self, interval: u32, value: T, room: &mut Room) -> bool {
+        let slot = self.slot(interval, room);
+        slot.map(|slot| slot.merge(value)).is_some()
+    }
+
+    /// It is made if it is not there. None: there is no room for it.
+    #[inline(always)]
+    pub(crate) fn slot(&mut self, interval: u32, room: &mut Room) -> Option<&mut T> {
         let index = interval.wrapping_sub(self.first) as usize;
-        if let Some(slot) = self.slots.get_mut(index) {
-            slot.merge(value);
-            return true;
+        if index < self.slots.len() {
+            return self.slots.get_mut(index);
         }
-        self.grow_and_add(interval, value, room)
+        self.new_slot(interval, room)
     }
 
     #[cold]
-    fn grow_and_add(&mut self, interval: u32, value: T, room: &mut Room) -> bool {
-        if !self.cover(interval, room) {
-            return false;
-        }
-        let index = interval.wrapping_sub(self.first) as usize;
-        if let Some(slot) = self.slots.get_mut(index) {
-            slot.merge(value);
-        }
-        true
+    fn new_slot(&mut self, interval: u32, room: &mut Room) -> Option<&mut T> {
+        self.cover(interval, room).then_some(())?;
+        self.slots.get_mut((interval - self.first) as usize)
     }
 
     /// Makes a slot for an interval if it has none.
@@ -282,19 +284,28 @@ impl<T: Slot> Window<T> {
     }
 }
 
-/// Counts by bucket; `quantile` has their numbers.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Buckets {
+/// Windows by power of two: counts by the numbers that `quantile` has, or tiles by octave.
+#[derive(Clone, Debug)]
+pub(crate) struct Buckets<T> {
     /// Ascending numbers.
-    windows: Vec<(u8, Window<Count>)>,
+    windows: Vec<(u16, Window<T>)>,
     /// A bit for each of the numbers below 64.
     present: u64,
 }
 
-impl Buckets {
+impl<T> Default for Buckets<T> {
+    fn default() -> Self {
+        Self {
+            windows: Vec::new(),
+            present: 0,
+        }
+    }
+}
+
+impl<T: Slot> Buckets<T> {
     /// It is made if it is not there.
     #[inline(always)]
-    pub(crate) fn window(&mut self, number: u8) -> &mut Window<Count> {
+    pub(crate) fn window(&mut self, number: u16) -> &mut Window<T> {
         if number >= 64 {
             return self.search(number);
         }
@@ -307,7 +318,7 @@ impl Buckets {
         &mut self.windows[place].1
     }
 
-    fn search(&mut self, number: u8) -> &mut Window<Count> {
+    fn search(&mut self, number: u16) -> &mut Window<T> {
         let found = self.windows.binary_search_by_key(&number, |one| one.0);
         let (Ok(place) | Err(place)) = found;
         if found.is_err() {
@@ -317,7 +328,7 @@ impl Buckets {
     }
 
     #[cold]
-    fn insert(&mut self, place: usize, number: u8) {
+    fn insert(&mut self, place: usize, number: u16) {
         self.windows.insert(place, (number, Window::default()));
     }
 
@@ -329,10 +340,25 @@ impl Buckets {
         first.unwrap_or(0)..ends.max().unwrap_or(0)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (u8, &Window<Count>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u16, &Window<T>)> {
         self.windows
             .iter()
             .map(|(exponent, window)| (*exponent, window))
+    }
+
+    pub(crate) fn points(&self) -> usize {
+        self.iter().map(|(_, window)| window.points()).sum()
+    }
+}
+
+impl Buckets<Count> {
+    /// False: some of it had no room.
+    fn merge(&mut self, other: &Self, room: &mut Room) -> bool {
+        let mut fits = true;
+        for (exponent, window) in other.iter() {
+            fits &= self.window(exponent).merge(window, room);
+        }
+        fits
     }
 }
 
@@ -343,7 +369,8 @@ pub(crate) enum Points {
     Least(Window<Least>),
     Greatest(Window<Greatest>),
     Total(Window<Total>),
-    Buckets(Buckets),
+    Buckets(Buckets<Count>),
+    Histograms(Histograms),
 }
 
 /// What was read of a span.
@@ -358,6 +385,7 @@ pub(crate) enum Reading {
         spans: u64,
     },
     Bucket(u8),
+    Step(Step),
 }
 
 impl Points {
@@ -385,28 +413,33 @@ impl Points {
                 window.add(interval, Total::of_nanos(sum, spans, weight), room)
             }
             (Self::Buckets(buckets), Reading::Bucket(exponent)) => {
-                let window = buckets.window(exponent);
+                let window = buckets.window(exponent.into());
                 window.add(interval, Count(weight), room)
             }
+            (Self::Histograms(histograms), Reading::Step(step)) => {
+                histograms.add(interval, step, weight, room)
+            }
             // A leaf reads what its function takes.
-            (Self::Least(_) | Self::Greatest(_) | Self::Total(_) | Self::Buckets(_), _) => true,
+            _ => true,
         }
     }
 
     /// False: some of it had no room. Points of another function are ignored.
     pub(crate) fn merge(&mut self, other: &Self, room: &mut Room) -> bool {
+        // A process of release 0.2 answers with powers of two, whatever it is asked for.
+        if let (Self::Histograms(histograms), Self::Buckets(_)) = (&*self, other) {
+            *self = Self::Buckets(histograms.powers_of_two());
+        }
         match (self, other) {
             (Self::Count(one), Self::Count(other)) => one.merge(other, room),
             (Self::Least(one), Self::Least(other)) => one.merge(other, room),
             (Self::Greatest(one), Self::Greatest(other)) => one.merge(other, room),
             (Self::Total(one), Self::Total(other)) => one.merge(other, room),
-            (Self::Buckets(one), Self::Buckets(other)) => {
-                let mut fits = true;
-                for (exponent, window) in other.iter() {
-                    fits &= one.window(exponent).merge(window, room);
-                }
-                fits
+            (Self::Buckets(one), Self::Buckets(other)) => one.merge(other, room),
+            (Self::Buckets(one), Self::Histograms(other)) => {
+                one.merge(&other.powers_of_two(), room)
             }
+            (Self::Histograms(one), Self::Histograms(other)) => one.merge(other, room),
             _ => true,
         }
     }
@@ -422,6 +455,7 @@ impl Points {
                     window.multiply(factor);
                 }
             }
+            Self::Histograms(histograms) => histograms.multiply(factor),
         }
     }
 
@@ -431,7 +465,15 @@ impl Points {
             Self::Least(window) => window.points(),
             Self::Greatest(window) => window.points(),
             Self::Total(window) => window.points(),
-            Self::Buckets(buckets) => buckets.iter().map(|(_, window)| window.points()).sum(),
+            Self::Buckets(buckets) => buckets.points(),
+            Self::Histograms(histograms) => histograms.points(),
+        }
+    }
+
+    pub(crate) fn histograms(&self) -> Option<&Histograms> {
+        match self {
+            Self::Histograms(histograms) => Some(histograms),
+            _ => None,
         }
     }
 }

@@ -7,7 +7,6 @@ use vivace_columns::{Chunk, FieldReader, Selection, leading};
 use vivace_model::TraceId;
 use vivace_traceql::{Attribute, Field, Intrinsic, MetricsFunction, Scope, Static};
 
-use crate::accumulate::Reading;
 use crate::batch::Batch;
 use crate::exemplars::{Chosen, Reservoir, span_rank, trace_rank};
 use crate::group::SEVERAL;
@@ -124,7 +123,9 @@ impl<'c> ExemplarScan<'c> {
         // The best first, so that labels are made for winners only.
         rows.sort_unstable_by_key(|&row| (span_rank(batch.starts[row]), row));
         let (rank, measure) = (trace_rank(id), Measure::of(self.leaf));
-        let shows_sample = matches!(self.leaf.function(), MetricsFunction::HistogramOverTime(_));
+        // Of an exponential histogram, the value tells the bucket once the scale is known.
+        let shows_sample = matches!(self.leaf.function(), MetricsFunction::HistogramOverTime(_))
+            && self.leaf.scale.is_none();
         let mut touched = 0u64;
         for &row in &rows {
             let unix_nano = batch.starts[row];
@@ -139,10 +140,7 @@ impl<'c> ExemplarScan<'c> {
                 unix_nano,
                 interval: batch.intervals[row],
                 series: batch.groups[row],
-                bucket: match measure.reading(word) {
-                    Reading::Bucket(exponent) => exponent,
-                    _ => 0,
-                },
+                bucket: measure.power_of_two(word),
                 value: if shows_sample {
                     f64::NAN
                 } else {

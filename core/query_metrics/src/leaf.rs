@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use vivace_columns::Column;
 use vivace_traceql::{
-    Aggregate, Element, Expr, Field, Intrinsic, MetricsFunction, MetricsQuery, Pipeline,
+    Aggregate, Element, Expr, Field, Hints, Intrinsic, MetricsFunction, MetricsQuery, Pipeline,
     ScalarExpr, ScalarFilter, SpansetExpr,
 };
 
 use crate::accumulate::{Buckets, Points, Window};
+use crate::histogram::{Histograms, Small};
 use crate::labels::field_name;
+use crate::limits::MAX_SCALE;
 
 /// A metrics query without its second stages: what jobs count.
 #[derive(Clone, Debug)]
@@ -23,11 +25,13 @@ pub struct MetricsLeaf {
     is_trivially_false: bool,
     pub(crate) extrapolates: bool,
     pub(crate) has_exemplars: bool,
+    /// Of its exponential histograms, if they fit. None: it has power-of-two buckets, or none.
+    pub(crate) scale: Option<u8>,
 }
 
 impl MetricsLeaf {
     /// Second stages are taken off the query.
-    pub(crate) fn new(query: &MetricsQuery, extrapolates: bool, has_exemplars: bool) -> Self {
+    pub(crate) fn new(query: &MetricsQuery, hints: &Hints<'_>, has_exemplars: bool) -> Self {
         let mut query = query.clone();
         query.stages.clear();
         let mut fields = Vec::new();
@@ -48,13 +52,23 @@ impl MetricsLeaf {
             query.function,
             MetricsFunction::MinOverTime(_) | MetricsFunction::MaxOverTime(_)
         );
+        let scale = match query.function {
+            MetricsFunction::QuantileOverTime(..) if hints.fine_quantiles() == Some(true) => {
+                Some(MAX_SCALE)
+            }
+            MetricsFunction::HistogramOverTime(_) => {
+                hints.scale().map(|scale| scale.min(MAX_SCALE))
+            }
+            _ => None,
+        };
         Self {
+            scale,
             names: query.by.iter().map(field_name).collect(),
             are_dedicated: vec![false; query.by.len()],
             is_trivially_false: query.pipeline.is_trivially_false(),
             fields: distinct,
             query,
-            extrapolates: extrapolates && !is_extreme,
+            extrapolates: hints.extrapolate() && !is_extreme,
             has_exemplars,
         }
     }
@@ -157,6 +171,15 @@ impl MetricsLeaf {
         )
     }
 
+    /// The shortest duration that its buckets count, in nanoseconds.
+    pub(crate) fn least_duration(&self) -> i64 {
+        match self.query.function {
+            MetricsFunction::QuantileOverTime(..) if self.scale.is_some() => i64::MIN,
+            _ if self.counts_zeros() => 0,
+            _ => 2,
+        }
+    }
+
     /// The function adds a label of its own to each series.
     pub(crate) fn has_own_label(&self) -> bool {
         self.takes_buckets()
@@ -181,7 +204,15 @@ impl MetricsLeaf {
                 Points::Total(Window::default())
             }
             MetricsFunction::HistogramOverTime(_) | MetricsFunction::QuantileOverTime(..) => {
-                Points::Buckets(Buckets::default())
+                let small = match self.is_in_seconds() {
+                    true if self.counts_zeros() => Small::InFirstBucket,
+                    true => Small::Skipped,
+                    false => Small::Kept,
+                };
+                match self.scale {
+                    Some(scale) => Points::Histograms(Histograms::new(scale, small)),
+                    None => Points::Buckets(Buckets::default()),
+                }
             }
         }
     }

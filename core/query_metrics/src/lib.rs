@@ -8,8 +8,10 @@ mod compare_values;
 mod cursor;
 mod exemplar_scan;
 mod exemplars;
+mod exponential;
 mod finish;
 mod group;
+mod histogram;
 mod labels;
 mod leaf;
 pub mod limits;
@@ -29,6 +31,7 @@ mod trace_state;
 mod weights;
 pub mod wire;
 
+pub use exponential::fine_bucket;
 pub use finish::Outcome;
 pub use labels::field_name;
 pub use leaf::MetricsLeaf;

@@ -24,6 +24,12 @@ pub const MAX_SERIES: u32 = 100_000;
 /// Values by interval that the partial results of a query hold, all groups together: 24 bytes each at most.
 pub const MAX_POINTS: usize = 16 << 20;
 
+/// Exponential histograms have at most 2^this buckets for each power of two. Half a bucket is 2.19 %.
+pub const MAX_SCALE: u8 = 4;
+
+/// Counts of a query's exponential histograms: 4 bytes each, or 8 with fractional weights. Above it the scale is lowered.
+pub const MAX_FINE_COUNTS: usize = 8 << 20;
+
 /// Values by interval of a final answer, 8 bytes each.
 pub const MAX_SAMPLES: usize = 32 << 20;
 

@@ -6,6 +6,7 @@ use vivace_traceql::{MetricsFunction, Static};
 use crate::accumulate::Reading;
 use crate::batch::{Batch, array, gather};
 use crate::cursor::FieldCursor;
+use crate::exponential::Step;
 use crate::leaf::MetricsLeaf;
 use crate::observe::ObserveError;
 use crate::quantile::{bucket_of, exponent};
@@ -22,15 +23,15 @@ pub(crate) enum Measure {
     /// Sums of those durations: words are nanoseconds.
     Nanos,
     /// Buckets of durations: words are nanoseconds. Shorter durations than `least` are skipped.
-    Buckets { least: i64 },
+    Buckets { least: i64, is_fine: bool },
     /// Buckets of other numbers: words are bits of an f64.
-    NumberBuckets,
+    NumberBuckets { is_fine: bool },
 }
 
 impl Measure {
     pub(crate) fn of(leaf: &MetricsLeaf) -> Self {
         use MetricsFunction::*;
-        let is_duration = leaf.takes_span_times();
+        let (is_duration, is_fine) = (leaf.takes_span_times(), leaf.scale.is_some());
         match leaf.function() {
             Rate | CountOverTime | Compare { .. } => Self::Spans,
             SumOverTime(_) | AvgOverTime(_) if is_duration => Self::Nanos,
@@ -38,9 +39,10 @@ impl Measure {
                 in_seconds: is_duration,
             },
             HistogramOverTime(_) | QuantileOverTime(..) if leaf.is_in_seconds() => Self::Buckets {
-                least: if leaf.counts_zeros() { 0 } else { 2 },
+                least: leaf.least_duration(),
+                is_fine,
             },
-            HistogramOverTime(_) | QuantileOverTime(..) => Self::NumberBuckets,
+            HistogramOverTime(_) | QuantileOverTime(..) => Self::NumberBuckets { is_fine },
         }
     }
 
@@ -51,10 +53,12 @@ impl Measure {
         match self {
             Self::Spans => None,
             Self::Nanos => is_integer.then_some(bits),
-            Self::Buckets { least } => (is_integer && bits.cast_signed() >= least).then_some(bits),
+            Self::Buckets { least, .. } => {
+                (is_integer && bits.cast_signed() >= least).then_some(bits)
+            }
             Self::Number { in_seconds } if is_integer => Some(number(bits, in_seconds).to_bits()),
-            Self::NumberBuckets if is_integer => Some(number(bits, false).to_bits()),
-            Self::Number { .. } | Self::NumberBuckets => {
+            Self::NumberBuckets { .. } if is_integer => Some(number(bits, false).to_bits()),
+            Self::Number { .. } | Self::NumberBuckets { .. } => {
                 (kind == CellKind::Float && !f64::from_bits(bits).is_nan()).then_some(bits)
             }
         }
@@ -69,8 +73,21 @@ impl Measure {
                 sum: word.cast_signed().into(),
                 spans: 1,
             },
-            Self::NumberBuckets => Reading::Bucket(bucket_of(f64::from_bits(word))),
-            Self::Buckets { .. } => Reading::Bucket(exponent(word.cast_signed()).unwrap_or(1)),
+            Self::NumberBuckets { is_fine: true } => Reading::Step(Step::of(f64::from_bits(word))),
+            Self::Buckets { is_fine: true, .. } => Reading::Step(Step::of(number(word, false))),
+            Self::NumberBuckets { .. } | Self::Buckets { .. } => {
+                Reading::Bucket(self.power_of_two(word))
+            }
+        }
+    }
+
+    /// The power-of-two bucket of a word; 0 if the function has no buckets.
+    #[inline(always)]
+    pub(crate) fn power_of_two(self, word: u64) -> u8 {
+        match self {
+            Self::NumberBuckets { .. } => bucket_of(f64::from_bits(word)),
+            Self::Buckets { .. } => exponent(word.cast_signed()).unwrap_or(1),
+            _ => 0,
         }
     }
 
@@ -78,7 +95,7 @@ impl Measure {
     pub(crate) fn value(self, word: u64) -> f64 {
         match self {
             Self::Spans => f64::NAN,
-            Self::Number { .. } | Self::NumberBuckets => f64::from_bits(word),
+            Self::Number { .. } | Self::NumberBuckets { .. } => f64::from_bits(word),
             Self::Nanos | Self::Buckets { .. } => number(word, true),
         }
     }
@@ -180,8 +197,8 @@ impl<'c> Values<'c> {
                     }
                     true
                 }
-                Measure::NumberBuckets => false,
-                Measure::Buckets { least } => {
+                Measure::NumberBuckets { .. } => false,
+                Measure::Buckets { least, .. } => {
                     let mut skipped = 0u64;
                     for word in &batch.words {
                         skipped += u64::from(word.cast_signed() < least);

@@ -99,6 +99,8 @@ impl MetricsPlan {
                 pause().await;
             }
         }
+        drop(counting);
+        partials.fit_scale();
         Ok(())
     }
 }
@@ -180,10 +182,39 @@ fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room
             Measure::Number { in_seconds } => {
                 add_rows(Measure::Number { in_seconds }, words, batch, groups, room)
             }
-            Measure::Buckets { least } => {
-                add_rows(Measure::Buckets { least }, words, batch, groups, room)
-            }
-            Measure::NumberBuckets => add_rows(Measure::NumberBuckets, words, batch, groups, room),
+            Measure::Buckets {
+                least,
+                is_fine: true,
+            } => add_rows(
+                Measure::Buckets {
+                    least,
+                    is_fine: true,
+                },
+                words,
+                batch,
+                groups,
+                room,
+            ),
+            Measure::Buckets {
+                least,
+                is_fine: false,
+            } => add_rows(
+                Measure::Buckets {
+                    least,
+                    is_fine: false,
+                },
+                words,
+                batch,
+                groups,
+                room,
+            ),
+            Measure::NumberBuckets { is_fine } => add_rows(
+                Measure::NumberBuckets { is_fine },
+                words,
+                batch,
+                groups,
+                room,
+            ),
         },
     )
 }

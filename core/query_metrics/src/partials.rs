@@ -9,7 +9,9 @@ use crate::accumulate::{Points, Room};
 use crate::compare::Comparison;
 use crate::exemplars::Reservoir;
 use crate::group::IGNORED;
+use crate::histogram::{Histograms, scale_for};
 use crate::labels::GroupKey;
+use crate::limits::MAX_SCALE;
 
 /// Partial results of all leaves of one plan: owned, and free to go to another thread. Those of one plan merge in any order.
 #[derive(Clone, Debug)]
@@ -27,6 +29,30 @@ impl Partials {
         for (leaf, other) in self.leaves.iter_mut().zip(other.leaves) {
             leaf.merge(other, &mut self.room);
         }
+        self.fit_scale();
+    }
+
+    /// Lowers the scale of all histograms to the highest at which they fit together.
+    pub(crate) fn fit_scale(&mut self) {
+        let scale = scale_for(self.histograms().map(Histograms::tile_count).sum());
+        let leaves = self.leaves.iter_mut().filter(|_| scale < MAX_SCALE);
+        for (_, points) in leaves.flat_map(|leaf| &mut leaf.groups.all) {
+            if let Points::Histograms(histograms) = points {
+                histograms.lower_to(scale);
+            }
+        }
+    }
+
+    fn histograms(&self) -> impl Iterator<Item = &Histograms> {
+        let leaves = self.leaves.iter();
+        let leaves = leaves.filter(|leaf| leaf.groups.empty.histograms().is_some());
+        let groups = leaves.flat_map(|leaf| &leaf.groups.all);
+        groups.filter_map(|(_, points)| points.histograms())
+    }
+
+    /// Whether they have exponential histograms, which need `wire::HistogramPartialsForm`.
+    pub fn has_histograms(&self) -> bool {
+        self.histograms().next().is_some()
     }
 
     /// Counts, sums and weights of averages times the factor: spans that were read stand for others (`Sampler::factor`).
@@ -53,6 +79,8 @@ impl Partials {
     pub fn memory_bytes(&self) -> usize {
         const GROUP_BYTES: usize = 200;
         const POINT_BYTES: usize = 24;
+        /// What of those a tile's slot does not need.
+        const SPARE_BYTES: usize = 16;
         let leaves = self.leaves.iter().map(|leaf| {
             let groups = leaf.groups.all.iter();
             let points: usize = groups.map(|(_, points)| points.points()).sum();
@@ -60,7 +88,9 @@ impl Partials {
                 + points * POINT_BYTES
                 + leaf.comparison.memory_bytes()
         });
-        leaves.sum()
+        let counts = self.histograms();
+        let counts = counts.map(|one| one.count_bytes().saturating_sub(one.points() * SPARE_BYTES));
+        leaves.chain(counts).sum()
     }
 }
 

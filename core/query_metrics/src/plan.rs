@@ -111,7 +111,7 @@ impl MetricsPlan {
         let exemplars = exemplar_budget(&hints, &request);
         let mut builder = Builder {
             leaves: Vec::new(),
-            extrapolates: hints.extrapolate(),
+            hints,
             has_exemplars: exemplars > 0,
         };
         let root = builder.node(expr, 0)?;
@@ -226,13 +226,13 @@ impl MetricsPlan {
     }
 }
 
-struct Builder {
+struct Builder<'q> {
     leaves: Vec<MetricsLeaf>,
-    extrapolates: bool,
+    hints: Hints<'q>,
     has_exemplars: bool,
 }
 
-impl Builder {
+impl Builder<'_> {
     fn node(&mut self, expr: &MetricsExpr, depth: usize) -> Result<Node, PlanError> {
         if depth > MAX_DEPTH {
             return Err(PlanError::TooDeep);
@@ -290,7 +290,7 @@ impl Builder {
             let quantiles = quantiles.len();
             return Err(PlanError::TooManyQuantiles { quantiles });
         }
-        let leaf = MetricsLeaf::new(query, self.extrapolates, self.has_exemplars);
+        let leaf = MetricsLeaf::new(query, &self.hints, self.has_exemplars);
         self.leaves.push(leaf);
         Ok(self.leaves.len() - 1)
     }

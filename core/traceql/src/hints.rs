@@ -96,6 +96,20 @@ impl<'a> Hints<'a> {
         self.first("extrapolate", boolean).unwrap_or(false)
     }
 
+    /// `quantiles="fine"` or `quantiles="tempo"`. `None`: as the server is configured.
+    pub fn fine_quantiles(&self) -> Option<bool> {
+        self.first("quantiles", |value| match value {
+            Static::String(text) if matches!(&**text, "fine" | "tempo") => Some(&**text == "fine"),
+            _ => None,
+        })
+    }
+
+    /// Histograms have 2^scale buckets for each power of two. `None`: one.
+    pub fn scale(&self) -> Option<u8> {
+        let scale = self.first("scale", integer).filter(|scale| *scale > 0);
+        scale.map(|scale| u8::try_from(scale).unwrap_or(u8::MAX))
+    }
+
     /// The recent spans as they were before tail sampling, instead of the stored ones.
     pub fn unsampled(&self) -> bool {
         self.first("unsampled", boolean).unwrap_or(false)

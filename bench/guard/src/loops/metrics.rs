@@ -19,7 +19,7 @@ pub fn rate() -> Result<Ready, Failure> {
 
 /// Buckets of values.
 pub fn quantiles() -> Result<Ready, Failure> {
-    counted("{ } | quantile_over_time(duration, .5, .99) by (name)")
+    counted(r#"{ } | quantile_over_time(duration, .5, .99) by (name) with(quantiles="fine")"#)
 }
 
 /// Counts all spans of a block into fresh partial results; columns are loaded before.

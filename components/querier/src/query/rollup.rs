@@ -83,16 +83,20 @@ impl<'j> RollupQuery<'j> {
             return None;
         }
         let tiers = metrics.leaves().iter().map(|leaf| {
-            let mut streams = match leaf.aggregate()? {
+            let aggregate = leaf.aggregate()?;
+            let mut streams = match aggregate {
                 Aggregate::Count => vec![Stream::Counts],
-                Aggregate::Histogram => vec![Stream::Counts, Stream::Histograms],
+                Aggregate::Histogram | Aggregate::FineHistogram => {
+                    vec![Stream::Counts, Stream::Histograms]
+                }
                 Aggregate::Min | Aggregate::Max | Aggregate::Sum => {
                     vec![Stream::Counts, Stream::Durations]
                 }
             };
             streams.extend((metrics.exemplars() > 0).then_some(Stream::Rows));
             let mut usable = summary.tiers().iter().filter(|tier| {
-                streams.iter().all(|stream| tier.has(*stream))
+                tier.is_fine() == (aggregate == Aggregate::FineHistogram)
+                    && streams.iter().all(|stream| tier.has(*stream))
                     && metrics.is_aligned_with(tier.resolution(), &tier.starts())
             });
             let tier = match metrics.has_slots_within_intervals() {
@@ -169,16 +173,18 @@ impl<'j> RollupQuery<'j> {
             for (&stream, unread) in streams.iter().zip(&mut unread) {
                 let range = page.bytes(stream);
                 let stored = unread.split_to((range.end - range.start) as usize);
-                if let Err(error) = cells.read(summary, stream, &stored) {
+                if let Err(error) = cells.read((summary, tier), stream, &stored) {
                     let block = sidecar.meta().block_id;
                     tracing::debug!(%block, %error, "cannot decode the rollup; scanning the block instead");
                     return None;
                 }
             }
-            memory.is_now(bytes + cells.memory_bytes()).ok()?;
             for (starts, cells) in cells.intervals(tier) {
                 adder.add(starts, cells, search);
             }
+            memory
+                .is_now(bytes + cells.memory_bytes() + adder.end_page())
+                .ok()?;
             breathe().await;
         }
         Some(bytes as u64)

@@ -65,9 +65,14 @@ fn time_series(series: &Series) -> TimeSeries {
 
 fn completeness(outcome: &Outcome, progress: &Progress) -> (i32, String) {
     let gaps = &progress.gaps;
-    match &outcome.partial {
+    let (status, message) = match &outcome.partial {
         None => partial::status(gaps),
         Some(why) if gaps.is_empty() => (PartialStatus::Partial as i32, why.clone()),
         Some(why) => (PartialStatus::Partial as i32, format!("{why}; {gaps}")),
+    };
+    match &outcome.lowered {
+        None => (status, message),
+        Some(lowered) if message.is_empty() => (status, lowered.clone()),
+        Some(lowered) => (status, format!("{message}; {lowered}")),
     }
 }

@@ -1,7 +1,9 @@
 //! Metrics queries (http-api.md §8, traceql.md §7).
 
+use std::fmt::Display;
 use std::sync::Arc;
 
+use vivace_config::blocks::query_frontend::Quantiles;
 use vivace_config::types::PromDuration;
 use vivace_protocol::internal::MetricsQuestion;
 use vivace_query_metrics::{MetricsRequest, align_range, default_step};
@@ -42,16 +44,33 @@ pub struct MetricsCall {
 impl MetricsCall {
     /// The query as a tenant's jobs get it. For a sampled tenant it has `extrapolate=true`, unless it sets that hint itself.
     pub fn text(&self, is_sampled: bool) -> Arc<str> {
-        let text = &self.question.query;
-        let hints = &self.query.hints;
         let is_set =
             |hint: &Hint| &*hint.name == "extrapolate" && matches!(hint.value, Static::Bool(_));
-        if !is_sampled || hints.iter().any(is_set) {
-            return Arc::clone(text);
+        match is_sampled && !self.query.hints.iter().any(is_set) {
+            true => self.with_hint("extrapolate=true"),
+            false => Arc::clone(&self.question.query),
         }
+    }
+
+    fn with_hint(&self, added: impl Display) -> Arc<str> {
         // Only the last `with` counts, and the text may end in a line comment.
-        let own: String = hints.iter().map(|hint| format!("{hint}, ")).collect();
-        format!("{text}\nwith({own}extrapolate=true)").into()
+        let hints = self.query.hints.iter();
+        let own: String = hints.map(|hint| format!("{hint}, ")).collect();
+        format!("{}\nwith({own}{added})", self.question.query).into()
+    }
+
+    /// A hint carries the setting to the jobs: release 0.2 ignores it, and its frontends do not send it.
+    fn with_fine_quantiles(mut self) -> Self {
+        let is_set = self.query.typed_hints(false).fine_quantiles().is_some();
+        if !is_set && self.question.query.contains("quantile_over_time") {
+            let hint = Hint {
+                name: "quantiles".into(),
+                value: Static::String("fine".into()),
+            };
+            self.question.query = self.with_hint(&hint);
+            self.query.hints.push(hint);
+        }
+        self
     }
 }
 
@@ -133,7 +152,7 @@ pub fn plan_metrics(
         (0, most) | (most, 0) => most,
         (asked, most) => asked.min(most),
     };
-    Ok(MetricsCall {
+    let call = MetricsCall {
         empty: super::is_constant_false(&query),
         question: MetricsQuestion {
             query: raw.query.as_str().into(),
@@ -149,6 +168,10 @@ pub fn plan_metrics(
             allow_unsafe_hints: false,
         },
         query,
+    };
+    Ok(match config.quantiles {
+        Quantiles::Fine => call.with_fine_quantiles(),
+        Quantiles::Tempo => call,
     })
 }
 

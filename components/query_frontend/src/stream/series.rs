@@ -9,8 +9,9 @@ use vivace_traceql::{Body, MetricsExpr, MetricsFunction, Query};
 
 /// Whether series of some of the jobs can be sent before the end: later ones change values, but never take a series or a sample away.
 pub fn only_grows(query: &Query, max_series: u32) -> bool {
+    let may_merge_buckets = query.typed_hints(false).scale().is_some();
     match &query.body {
-        Body::Metrics(MetricsExpr::Query(query)) => {
+        Body::Metrics(MetricsExpr::Query(query)) if !may_merge_buckets => {
             max_series == 0
                 && query.stages.is_empty()
                 && !matches!(query.function, MetricsFunction::Compare { .. })

@@ -1,6 +1,6 @@
 //! `query_frontend` (configuration.md §6.1).
 
-use crate::block::block;
+use crate::block::{block, choice};
 use crate::effect::{own, unused, why};
 use crate::types::{Duration, hours, mins};
 
@@ -74,6 +74,14 @@ block! {
     }
 }
 
+choice! {
+    /// The buckets of `quantile_over_time`.
+    pub enum Quantiles {
+        Fine = "fine",
+        Tempo = "tempo",
+    }
+}
+
 block! {
     /// Metrics queries.
     pub struct FrontendMetrics {
@@ -95,6 +103,10 @@ block! {
         max_response_series: u32;
         /// Maximum number of steps in a range query.
         max_intervals: u64 = 10_000;
+        /// How `quantile_over_time` is computed. `fine` is within 2.2 % of the true value. `tempo` gives Tempo's estimate from power-of-two
+        /// buckets.
+        #[effect(own())]
+        quantiles: Quantiles = Quantiles::Fine;
         /// Jobs that must have answered for a first streamed answer.
         #[effect(unused(why::OWN_PACE))]
         streaming_shards: u32 = 200;

@@ -6,10 +6,13 @@ use vivace_columns::{Chunk, Selection};
 
 use super::Aggregate;
 use super::exemplars::{ExemplarSearch, Need};
-use crate::accumulate::{Reading, Room};
+use crate::accumulate::{Points, Reading, Room};
+use crate::exponential::step_of_bucket;
 use crate::group::Grouper;
+use crate::histogram::Histograms;
+use crate::limits::MAX_SCALE;
 use crate::observe::ObserveError;
-use crate::partials::{LeafPartial, Partials};
+use crate::partials::Partials;
 use crate::plan::MetricsPlan;
 use crate::time::Clock;
 
@@ -20,9 +23,11 @@ const NANOS: f64 = 1e9;
 pub struct RollupCell<'a> {
     pub series: u32,
     pub spans: u64,
-    /// The exponent of the first of `buckets`. 0: all of these spans last less than 2 ns.
-    pub lowest_bucket: u8,
+    /// The exponent of the first of `buckets`, or its `fine_bucket`. 0: all of these spans last less than 2 ns.
+    pub lowest_bucket: u16,
     pub buckets: &'a [u32],
+    /// Of fine buckets: the longest span is in the upper half of the last.
+    pub ends_high: bool,
     /// Of durations, in nanoseconds.
     pub least: u64,
     pub greatest: u64,
@@ -43,8 +48,9 @@ struct Selected {
 pub struct RollupAdder<'a> {
     leaf: usize,
     aggregate: Aggregate,
-    part: &'a mut LeafPartial,
-    room: &'a mut Room,
+    /// Spans below 2 ns do not count.
+    skips_short: bool,
+    partials: &'a mut Partials,
     grouper: Grouper<'a>,
     selection: &'a Selection,
     clock: Clock,
@@ -72,11 +78,12 @@ impl MetricsPlan {
                 .then_some(Selected { weight, group })
         };
         let wrong_function = ObserveError::WrongFunction { leaf: leaf_index };
+        partials.leaves.get(leaf_index).ok_or_else(no_leaf)?;
         Ok(RollupAdder {
             leaf: leaf_index,
             aggregate: leaf.aggregate().ok_or(wrong_function)?,
-            part: partials.leaves.get_mut(leaf_index).ok_or_else(no_leaf)?,
-            room: &mut partials.room,
+            skips_short: leaf.has_own_label() && leaf.least_duration() > 0,
+            partials,
             grouper: Grouper::new(series, leaf)?,
             selection,
             clock: self.clock(),
@@ -98,13 +105,16 @@ impl RollupAdder<'_> {
             return;
         };
         let mut need = Need::NONE;
-        let (part, room) = (&mut *self.part, &mut *self.room);
+        let (part, room) = (
+            &mut self.partials.leaves[self.leaf],
+            &mut self.partials.room,
+        );
         for cell in cells {
             let Some(Some(Selected { weight, group })) = self.series.get_mut(cell.series as usize)
             else {
                 continue;
             };
-            if self.aggregate == Aggregate::Histogram && cell.lowest_bucket == 0 {
+            if self.skips_short && cell.lowest_bucket == 0 {
                 continue;
             }
             let group = *group.get_or_insert_with(|| {
@@ -124,11 +134,17 @@ impl RollupAdder<'_> {
                     (Reading::Nanos { sum, spans }, *weight)
                 }
                 Aggregate::Histogram => {
-                    let buckets = (cell.lowest_bucket..64).zip(cell.buckets);
+                    let buckets = (cell.lowest_bucket as u8..64).zip(cell.buckets);
                     for (exponent, &count) in buckets.filter(|(_, count)| **count > 0) {
                         let weight = f64::from(count) * *weight;
                         part.is_cut |=
                             !points.add(interval, Reading::Bucket(exponent), weight, room);
+                    }
+                    continue;
+                }
+                Aggregate::FineHistogram => {
+                    if let Points::Histograms(histograms) = points {
+                        part.is_cut |= !add_fine(histograms, interval, &cell, *weight, room);
                     }
                     continue;
                 }
@@ -137,4 +153,36 @@ impl RollupAdder<'_> {
         }
         search.note(self.leaf, &part.exemplars, &starts, need);
     }
+
+    /// Has to follow each page, so that histograms stay within their limit. Returns the memory of the partial results.
+    pub fn end_page(&mut self) -> usize {
+        self.partials.fit_scale();
+        self.partials.memory_bytes()
+    }
+}
+
+/// False: some of it had no room.
+#[inline]
+fn add_fine(
+    into: &mut Histograms,
+    interval: u32,
+    cell: &RollupCell<'_>,
+    weight: f64,
+    room: &mut Room,
+) -> bool {
+    const PER_OCTAVE: usize = 1 << MAX_SCALE;
+    let (mut first, mut rest, mut fits) = (usize::from(cell.lowest_bucket), cell.buckets, true);
+    while !rest.is_empty() {
+        // An octave ends with a multiple of 16.
+        let place = (first + PER_OCTAVE - 1) % PER_OCTAVE;
+        let counts;
+        (counts, rest) = rest.split_at(rest.len().min(PER_OCTAVE - place));
+        if let Some(last) = counts.iter().rposition(|count| *count > 0) {
+            // Only the highest step of all octaves matters.
+            let top = step_of_bucket(first + last, cell.ends_high || !rest.is_empty());
+            fits &= into.add_buckets((interval, top), (place, counts), weight, room);
+        }
+        first += counts.len();
+    }
+    fits
 }

@@ -22,6 +22,8 @@ pub enum Aggregate {
     Count,
     /// Of durations, like the others.
     Histogram,
+    /// With 16 buckets for each power of two.
+    FineHistogram,
     Min,
     Max,
     Sum,
@@ -48,7 +50,10 @@ impl MetricsLeaf {
                 (Aggregate::Sum, field)
             }
             MetricsFunction::HistogramOverTime(field)
-            | MetricsFunction::QuantileOverTime(field, _) => (Aggregate::Histogram, field),
+            | MetricsFunction::QuantileOverTime(field, _) => match self.scale {
+                Some(_) => (Aggregate::FineHistogram, field),
+                None => (Aggregate::Histogram, field),
+            },
         };
         (*field == DURATION).then_some(aggregate)
     }

@@ -3,12 +3,15 @@
 //!
 //! Both sides have the plan: what follows from it does not travel, and is checked where the results arrive.
 
+mod histograms;
 mod read;
 mod write;
 
 use rkyv::{Archive, Serialize};
 use vivace_traceql::wire::ValueForm;
 
+pub use self::histograms::ArchivedHistogramPartialsForm;
+pub use self::histograms::HistogramPartialsForm;
 use crate::accumulate::{Count, Greatest, Least, Slot, Total};
 
 /// `Partials`.

@@ -9,7 +9,7 @@ use vivace_traceql::wire::{ArchivedValueForm, Damage};
 use super::{
     ArchivedBucketForm, ArchivedLeafForm, ArchivedPartialsForm, ArchivedWindowForm, Plain,
 };
-use crate::accumulate::{Points, Room, Window};
+use crate::accumulate::{Buckets, Points, Room, Window};
 use crate::compare::{Comparison, Sides};
 use crate::exemplars::{Chosen, Reservoir};
 use crate::labels::GroupKey;
@@ -160,16 +160,18 @@ fn read_points(
         Points::Least(window) => *window = only()?.read(bounds)?,
         Points::Greatest(window) => *window = only()?.read(bounds)?,
         Points::Total(window) => *window = only()?.read(bounds)?,
-        Points::Buckets(buckets) => {
-            let mut last = None;
+        // Release 0.2 answers with powers of two also where the query asks for more.
+        Points::Buckets(_) | Points::Histograms(_) => {
+            let (mut buckets, mut last) = (Buckets::default(), None);
             for bucket in form.iter() {
                 let is_known = !of_durations || (1..64).contains(&bucket.number);
                 if Some(bucket.number) <= last || !is_known {
                     return Err(Damage("buckets out of order"));
                 }
                 last = Some(bucket.number);
-                *buckets.window(bucket.number) = bucket.counts.read(bounds)?;
+                *buckets.window(bucket.number.into()) = bucket.counts.read(bounds)?;
             }
+            *points = Points::Buckets(buckets);
         }
     }
     Ok(())

@@ -67,9 +67,10 @@ fn buckets(points: &Points) -> Vec<BucketForm> {
         Points::Total(values) => vec![bucket(0, window(values))],
         Points::Buckets(buckets) => {
             let all = buckets.iter();
-            all.map(|(number, counts)| bucket(number, window(counts)))
+            all.map(|(number, counts)| bucket(number as u8, window(counts)))
                 .collect()
         }
+        Points::Histograms(_) => Vec::new(),
     }
 }
 

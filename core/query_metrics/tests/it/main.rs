@@ -5,6 +5,7 @@ mod answers;
 mod batches;
 mod compare;
 mod oracle;
+mod quantiles;
 mod support;
 
 #[global_allocator]

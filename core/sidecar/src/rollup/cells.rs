@@ -6,7 +6,8 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use vivace_pause::Pause;
 
-use super::limits::PAUSE_EVERY;
+use super::NANOS_PER_SECOND;
+use super::limits::{PAUSE_EVERY, RESOLUTIONS};
 
 /// Histogram buckets that one cell counts. Spans with others go to a second cell of the same series and interval.
 const BAND: usize = 16;
@@ -38,7 +39,7 @@ pub(super) struct Cell {
 }
 
 impl Cell {
-    /// Buckets with their counts. Bucket 0 has durations below 2 ns, bucket n those up to 2^n.
+    /// Buckets with their counts. Bucket 0 has durations below 2 ns, bucket n those up to 2^n, or 2^(n/16) if the table is fine.
     pub fn buckets(&self) -> impl Iterator<Item = (usize, u64)> {
         let counts = (usize::from(self.key.band) * BAND..).zip(self.counts);
         let filled = counts.filter(|(_, count)| *count > 0);
@@ -78,9 +79,37 @@ pub(super) struct CellTable {
     /// The last cell of each key.
     index: HashTable<u32>,
     hasher: RandomState,
+    /// Index in `RESOLUTIONS`.
+    resolution: usize,
+    /// It has 16 buckets for each power of two.
+    pub is_fine: bool,
 }
 
 impl CellTable {
+    pub fn fine() -> Self {
+        Self {
+            is_fine: true,
+            ..Self::default()
+        }
+    }
+
+    pub fn seconds(&self) -> u32 {
+        RESOLUTIONS[self.resolution]
+    }
+
+    pub fn is_coarsest(&self) -> bool {
+        self.resolution + 1 == RESOLUTIONS.len()
+    }
+
+    /// Moves to the next resolution. None: there is none.
+    pub async fn coarsen(&mut self, pause: Pause) -> Option<()> {
+        let factor = RESOLUTIONS.get(self.resolution + 1)? / self.seconds();
+        self.resolution += 1;
+        let change = |key: &mut Key| key.interval = key.interval.div_ceil(factor);
+        self.regroup(change, pause).await;
+        Some(())
+    }
+
     pub fn len(&self) -> usize {
         self.len
     }
@@ -96,9 +125,18 @@ impl CellTable {
 
     /// `duration` is below 2^63.
     #[inline]
-    pub fn add_span(&mut self, series: u16, interval: u32, duration: u64, row: u32) {
-        let bucket = (u64::BITS - duration.saturating_sub(1).leading_zeros()) as usize;
-        // The band of buckets 17 to 32 has everything from 66 us to 4 s.
+    pub fn add_span(&mut self, series: u16, start: u64, duration: u64, row: u32) {
+        const FINEST: u64 = RESOLUTIONS[0] as u64 * NANOS_PER_SECOND;
+        // Below 2^31 for every u64.
+        let mut interval = start.div_ceil(FINEST) as u32;
+        if self.resolution > 0 {
+            interval = interval.div_ceil(self.seconds() / RESOLUTIONS[0]);
+        }
+        let bucket = match self.is_fine {
+            true => vivace_query_metrics::fine_bucket(duration).0,
+            false => (u64::BITS - duration.saturating_sub(1).leading_zeros()) as usize,
+        };
+        // The band of buckets 17 to 32 has everything from 66 us to 4 s. A band of fine buckets is a power of two.
         let (band, slot) = (bucket.div_ceil(BAND), (bucket + BAND - 1) % BAND);
         let mut new = Cell {
             key: Key {

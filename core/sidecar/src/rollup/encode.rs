@@ -2,9 +2,11 @@
 
 use vivace_pause::Pause;
 
+use super::cells::CellTable;
 use super::lanes::Packer;
 use super::limits::{
-    BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_TIER_RATIO, PAGE_CELLS, PAUSE_EVERY, SERIES,
+    BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_TIER_RATIO, FINE_BYTES_PER_TEN_SPANS,
+    FINE_CELLS, PAGE_CELLS, PAUSE_EVERY, SERIES,
 };
 use super::page::{Merged, PageWriter, Stream};
 use super::summary;
@@ -12,7 +14,8 @@ use super::table::Table;
 
 /// A sort key has the interval, the series and the number of a cell.
 const CELL_BITS: u32 = 19;
-const _: () = assert!(CELLS <= 1 << CELL_BITS && SERIES <= 1 << (32 - CELL_BITS));
+const _: () =
+    assert!(CELLS <= FINE_CELLS && FINE_CELLS <= 1 << CELL_BITS && SERIES <= 1 << (32 - CELL_BITS));
 
 /// Rarely more than this is needed for the rows of a cell.
 const ROW_BYTES: usize = 5;
@@ -27,36 +30,63 @@ pub(super) struct EncodedTier {
 }
 
 /// The summary and the pages. None: nothing fits.
-///
-/// Each stream is stored at the finest resolution at which it fits. Coarser tiers follow where they make long ranges much cheaper.
-pub(super) async fn encode(mut table: Table, pause: Pause) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(super) async fn encode(table: Table, pause: Pause) -> Option<(Vec<u8>, Vec<u8>)> {
     let mut packer = Packer::new()?;
     let typical = typical_buckets(&table, pause).await;
-    let mut head = Vec::new();
+    let (mut head, mut pages) = (Vec::new(), Vec::new());
     summary::put_series(&table, &typical, &mut packer, &mut head);
-    let budget = table.spans * BYTES_PER_TEN_SPANS / 10 + BASE_BYTES;
-    let mut left = (budget as usize).checked_sub(head.len())?;
-    let mut tiers = Vec::new();
+    let budgets = [BYTES_PER_TEN_SPANS, FINE_BYTES_PER_TEN_SPANS];
+    let budgets = budgets.map(|bytes| (table.spans * bytes / 10 + BASE_BYTES) as usize);
+    for (cells, budget) in std::iter::once(table.cells).chain(table.fine).zip(budgets) {
+        let left = budget.saturating_sub(head.len() + pages.len());
+        let tiers = encode_tiers(cells, &typical, left, &mut packer, pause).await;
+        let Some(tiers) = tiers.filter(|tiers| !tiers.is_empty()) else {
+            break;
+        };
+        summary::put_tiers(&tiers, &mut packer, &mut head);
+        for stream in tiers.iter().flat_map(|tier| tier.streams.iter().flatten()) {
+            pages.extend_from_slice(stream);
+        }
+    }
+    (!pages.is_empty()).then_some((head, pages))
+}
+
+/// Each stream is stored at the finest resolution at which it fits. Coarser tiers follow where they make long ranges much cheaper.
+async fn encode_tiers(
+    mut table: CellTable,
+    typical: &[u8],
+    mut left: usize,
+    packer: &mut Packer,
+    pause: Pause,
+) -> Option<Vec<EncodedTier>> {
+    let (mut tiers, is_fine) = (Vec::new(), table.is_fine);
     // The streams that no tier has yet, and the cells of the last tier.
     let (mut missing, mut last_cells) = (Stream::ALL.to_vec(), 0);
-    while table.cells.len() > 0 {
-        let cells = table.cells.len();
+    missing.retain(|stream| !is_fine || *stream == Stream::Histograms);
+    while table.len() > 0 {
+        let cells = table.len();
         // The rest is for the streams that only fit into a coarser tier.
-        let allowed = if table.is_coarsest() {
+        let allowed = if table.is_coarsest() || is_fine {
             left
         } else {
             left / 4 * 3
         };
         let is_shortcut = last_cells > PAGE_CELLS && cells * COARSER_TIER_RATIO <= last_cells;
-        let may_fit = |stream: Stream| cells * least_bits(stream) / 8 <= allowed;
+        let may_fit = |stream: Stream| {
+            least_bits(stream, is_fine).is_some_and(|bits| cells * bits / 8 <= allowed)
+        };
         if is_shortcut || missing.iter().any(|&stream| may_fit(stream)) {
             let streams = Stream::ALL.map(|stream| may_fit(stream).then(Vec::new));
-            let rows_budget = allowed / 6;
-            let tier = encode_tier(&table, &typical, streams, rows_budget, &mut packer, pause);
+            let rows_budget = allowed / if is_fine { 12 } else { 6 };
+            let tier = encode_tier(&table, typical, streams, rows_budget, packer, pause);
             let mut tier = tier.await?;
             let bytes = tier.trim_to(allowed);
             let has = |stream: &Stream| tier.streams[*stream as usize].is_some();
-            if let Some(bytes) = bytes.filter(|_| is_shortcut || missing.iter().any(has)) {
+            let is_useful = match is_fine {
+                true => has(&Stream::Histograms),
+                false => is_shortcut || missing.iter().any(has),
+            };
+            if let Some(bytes) = bytes.filter(|_| is_useful) {
                 missing.retain(|stream| !has(stream));
                 (left, last_cells) = (left - bytes, cells);
                 tiers.push(tier);
@@ -67,19 +97,16 @@ pub(super) async fn encode(mut table: Table, pause: Pause) -> Option<(Vec<u8>, V
             break;
         }
     }
-    drop(table);
-    summary::put_tiers(&tiers, &mut packer, &mut head);
-    let streams = tiers.iter().flat_map(|tier| tier.streams.iter().flatten());
-    let pages = streams.map(Vec::as_slice).collect::<Vec<_>>().concat();
-    (!tiers.is_empty()).then_some((head, pages))
+    Some(tiers)
 }
 
-/// What a cell takes with this stream, at least, unless traffic is perfectly regular. Saves attempts that would fail.
-fn least_bits(stream: Stream) -> usize {
+/// What a cell takes with this stream, at least, unless traffic is perfectly regular. Saves attempts that would fail. None: it has no
+/// such stream.
+fn least_bits(stream: Stream, is_fine: bool) -> Option<usize> {
     match stream {
-        Stream::Counts | Stream::Rows => 2,
-        Stream::Histograms => 4,
-        Stream::Durations => 32,
+        Stream::Counts | Stream::Rows => Some(2),
+        Stream::Histograms => Some(if is_fine { 12 } else { 4 }),
+        Stream::Durations => (!is_fine).then_some(32),
     }
 }
 
@@ -118,7 +145,7 @@ async fn typical_buckets(table: &Table, pause: Pause) -> Vec<u8> {
 }
 
 async fn encode_tier(
-    table: &Table,
+    table: &CellTable,
     typical: &[u8],
     streams: [Option<Vec<u8>>; 4],
     rows_budget: usize,
@@ -126,7 +153,7 @@ async fn encode_tier(
     pause: Pause,
 ) -> Option<EncodedTier> {
     let order = sorted_cells(table, pause).await;
-    let cell_of = |key: &u64| table.cells.get(*key as usize & ((1 << CELL_BITS) - 1));
+    let cell_of = |key: &u64| table.get(*key as usize & ((1 << CELL_BITS) - 1));
     let intervals = || order.chunk_by(|one, other| one >> 32 == other >> 32);
     let same_series = |one: &u64, other: &u64| one >> CELL_BITS == other >> CELL_BITS;
 
@@ -147,6 +174,7 @@ async fn encode_tier(
         streams,
     };
     let (mut writer, mut first) = (PageWriter::default(), None);
+    let mut merged = Merged::new(table.is_fine);
     let mut intervals = intervals().enumerate().peekable();
     while let Some((number, keys)) = intervals.next() {
         let interval = (keys[0] >> 32) as u32;
@@ -154,7 +182,7 @@ async fn encode_tier(
         writer.begin_interval(interval, keys.chunk_by(same_series).count(), has_rows);
         for keys in keys.chunk_by(same_series) {
             let series = cell_of(&keys[0]).key.series;
-            let merged = Merged::of(keys.iter().map(cell_of))?;
+            merged.replace(keys.iter().map(cell_of))?;
             writer.add(series, typical[usize::from(series)], &merged);
         }
         let page_start = *first.get_or_insert(interval);
@@ -174,9 +202,9 @@ async fn encode_tier(
 }
 
 /// The sort keys of all cells, ascending.
-async fn sorted_cells(table: &Table, pause: Pause) -> Vec<u64> {
-    let mut order = Vec::with_capacity(table.cells.len());
-    order.extend(table.cells.iter().zip(0..).map(|(cell, number)| {
+async fn sorted_cells(table: &CellTable, pause: Pause) -> Vec<u64> {
+    let mut order = Vec::with_capacity(table.len());
+    order.extend(table.iter().zip(0..).map(|(cell, number)| {
         u64::from(cell.key.interval) << 32 | u64::from(cell.key.series) << CELL_BITS | number
     }));
     let mut unsorted = vec![&mut order[..]];

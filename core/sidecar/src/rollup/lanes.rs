@@ -18,6 +18,17 @@ pub(super) fn put(lane: &mut Vec<u8>, mut number: u64) {
 }
 
 #[inline]
+pub(super) fn put_signed(lane: &mut Vec<u8>, number: i64) {
+    put(lane, (number << 1 ^ number >> 63) as u64);
+}
+
+/// What `put_signed` was given.
+#[inline]
+pub(super) fn unzigzag(stored: usize) -> i64 {
+    (stored >> 1) as i64 ^ -(stored as i64 & 1)
+}
+
+#[inline]
 pub(super) fn take(lane: &mut &[u8]) -> Result<u64, Damaged> {
     let (mut number, mut shift) = (0, 0);
     while let Some(&byte) = lane.split_off_first().filter(|_| shift < u64::BITS) {

@@ -12,8 +12,12 @@ pub(super) const TEXT_BYTES: usize = 256 << 10;
 /// Cells that the builder holds, 72 bytes each. Above it the builder drops a dimension or the finest resolution.
 pub(super) const CELLS: usize = 360_000;
 
-/// A rollup takes at most so many bytes for every ten spans, plus a constant.
+/// Those that it holds for the fine tiers, one for each power of two. Above it they lose their finest resolution.
+pub(super) const FINE_CELLS: usize = 1 << 19;
+
+/// A rollup takes at most so many bytes for every ten spans, plus a constant: without its fine tiers, and with them.
 pub(super) const BYTES_PER_TEN_SPANS: u64 = 12;
+pub(super) const FINE_BYTES_PER_TEN_SPANS: u64 = 20;
 pub(super) const BASE_BYTES: u64 = 1024;
 
 /// A page ends with the first interval that brings it to this many cells.

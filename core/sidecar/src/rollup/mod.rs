@@ -4,12 +4,16 @@
 //! interval `(t, t + resolution]`. A **tier** has all cells at one resolution, in pages by time. A page has up to four
 //! [streams](Stream), stored apart, so that a query reads only what its function needs.
 //!
+//! **Fine tiers** have histograms with 16 buckets for each power of two, and no durations. They follow the others in both sections,
+//! where release 0.2 does not look.
+//!
 //! Section 0 is the [`Summary`]: series, tiers and page offsets. Section 1 has the pages.
 
 mod builder;
 mod cells;
 mod chunk;
 mod encode;
+mod fine;
 mod lanes;
 mod limits;
 mod page;

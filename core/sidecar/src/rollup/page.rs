@@ -3,7 +3,7 @@
 //! | stream | lanes |
 //! |---|---|
 //! | counts | per interval: distance from the last, and twice its cells plus whether it has rows; per cell: series skipped; spans - 1 |
-//! | histograms | lowest bucket - the series' typical one, zigzag; from 2 spans on, buckets - 1; counts of all buckets but the last |
+//! | histograms | lowest bucket - the series' typical one, zigzag; from 2 spans on, buckets - 1; counts of all buckets but the last. Fine tiers have [their own](super::fine) |
 //! | durations | minimum; from 2 spans on, maximum - minimum; from 3 on, sum - maximum - (spans - 1) x minimum |
 //! | rows | first row; from 2 spans on, second - first or 0; empty |
 
@@ -12,7 +12,10 @@ use std::ops::{Range, RangeInclusive};
 use vivace_query_metrics::RollupCell;
 
 use super::cells::{Cell, NO_ROW};
-use super::lanes::{MALFORMED, Packer, Unpacker, put, take, take_counts, take_up_to};
+use super::fine;
+use super::lanes::{
+    MALFORMED, Packer, Unpacker, put, put_signed, take, take_counts, take_up_to, unzigzag,
+};
 use super::limits::{PAGE_CELLS, SERIES};
 use super::summary::{Summary, Tier};
 use crate::section::Damaged;
@@ -24,7 +27,7 @@ const BUCKETS: usize = 64;
 pub enum Stream {
     /// Every tier has it, and the others cannot be decoded without it.
     Counts,
-    /// Log2 histograms of durations.
+    /// Histograms of durations.
     Histograms,
     /// Their minimum, maximum and sum.
     Durations,
@@ -37,42 +40,46 @@ impl Stream {
 }
 
 /// All spans of one series in one interval.
+#[derive(Default)]
 pub(super) struct Merged {
-    spans: u64,
-    counts: [u32; BUCKETS],
-    lowest: usize,
-    highest: usize,
+    pub spans: u64,
+    pub counts: Vec<u32>,
+    pub lowest: usize,
+    pub highest: usize,
     least: u64,
-    greatest: u64,
+    pub greatest: u64,
     sum: u128,
     rows: [u32; 2],
+    is_fine: bool,
 }
 
 impl Merged {
-    /// None: a count overflows.
-    pub fn of<'c>(cells: impl Iterator<Item = &'c Cell>) -> Option<Self> {
-        let mut all = Self {
-            spans: 0,
-            counts: [0; BUCKETS],
-            lowest: BUCKETS,
-            highest: 0,
-            least: u64::MAX,
-            greatest: 0,
-            sum: 0,
-            rows: [NO_ROW; 2],
-        };
+    pub fn new(is_fine: bool) -> Self {
+        Self {
+            counts: vec![0; if is_fine { fine::BUCKETS } else { BUCKETS }],
+            is_fine,
+            ..Self::default()
+        }
+    }
+
+    /// Becomes the sum of some cells, at least one. None: a count overflows.
+    pub fn replace<'c>(&mut self, cells: impl Iterator<Item = &'c Cell>) -> Option<()> {
+        self.counts[self.lowest..=self.highest].fill(0);
+        (self.spans, self.lowest, self.highest) = (0, usize::MAX, 0);
+        (self.least, self.greatest, self.sum) = (u64::MAX, 0, 0);
+        self.rows = [NO_ROW; 2];
         for cell in cells {
             for (bucket, count) in cell.buckets() {
-                all.counts[bucket] = all.counts[bucket].checked_add(count as u32)?;
-                all.spans += count;
-                (all.lowest, all.highest) = (all.lowest.min(bucket), all.highest.max(bucket));
+                self.counts[bucket] = self.counts[bucket].checked_add(count as u32)?;
+                self.spans += count;
+                (self.lowest, self.highest) = (self.lowest.min(bucket), self.highest.max(bucket));
             }
-            all.least = all.least.min(cell.least);
-            all.greatest = all.greatest.max(cell.greatest);
-            all.sum += u128::from(cell.sum);
-            all.rows = vivace_query_metrics::first_two_rows(all.rows, cell.rows);
+            self.least = self.least.min(cell.least);
+            self.greatest = self.greatest.max(cell.greatest);
+            self.sum += u128::from(cell.sum);
+            self.rows = vivace_query_metrics::first_two_rows(self.rows, cell.rows);
         }
-        Some(all)
+        Some(())
     }
 }
 
@@ -103,14 +110,22 @@ impl PageWriter {
         put(&mut counts[2], cell.spans - 1);
         self.next_series = series + 1;
         self.cells += 1;
-        let distance = cell.lowest as i64 - i64::from(typical_bucket);
-        put(&mut histograms[0], (distance << 1 ^ distance >> 63) as u64);
+        if cell.is_fine {
+            fine::put_cell(histograms, typical_bucket, cell);
+        } else {
+            put_signed(
+                &mut histograms[0],
+                cell.lowest as i64 - i64::from(typical_bucket),
+            );
+            if cell.spans > 1 {
+                put(&mut histograms[1], (cell.highest - cell.lowest) as u64);
+                for &count in &cell.counts[cell.lowest..cell.highest] {
+                    put(&mut histograms[2], count.into());
+                }
+            }
+        }
         put(&mut durations[0], cell.least);
         if cell.spans > 1 {
-            put(&mut histograms[1], (cell.highest - cell.lowest) as u64);
-            for &count in &cell.counts[cell.lowest..cell.highest] {
-                put(&mut histograms[2], count.into());
-            }
             put(&mut durations[1], cell.greatest - cell.least);
         }
         if cell.spans > 2 {
@@ -161,8 +176,8 @@ pub struct PageCells {
     intervals: Vec<Interval>,
     /// Series and spans of each cell.
     counts: Vec<(u32, u64)>,
-    /// Of each cell the lowest bucket and a range of `buckets`. Like those that follow, empty unless its stream was read.
-    histograms: Vec<(u8, Range<u32>)>,
+    /// Of each cell the lowest bucket, `ends_high`, and a range of `buckets`. Like those that follow, empty unless its stream was read.
+    histograms: Vec<(u16, bool, Range<u32>)>,
     buckets: Vec<u32>,
     durations: Vec<(u64, u64, u128)>,
     rows: Vec<Option<[u32; 2]>>,
@@ -172,7 +187,7 @@ impl PageCells {
     /// Decodes one stream of a page. `Stream::Counts` begins a new page.
     pub fn read(
         &mut self,
-        summary: &Summary,
+        (summary, tier): (&Summary, &Tier),
         stream: Stream,
         mut bytes: &[u8],
     ) -> Result<(), Damaged> {
@@ -183,6 +198,7 @@ impl PageCells {
         let unread = &mut lanes.each_ref().map(|lane| &lane[..]);
         match stream {
             Stream::Counts => self.read_counts(summary, unread),
+            Stream::Histograms if tier.is_fine() => self.read_fine_histograms(summary, unread),
             Stream::Histograms => self.read_histograms(summary, unread),
             Stream::Durations => self.read_durations(unread),
             Stream::Rows => self.read_rows(unread),
@@ -233,9 +249,9 @@ impl PageCells {
         self.histograms.clear();
         self.buckets.clear();
         for &(series, spans) in &self.counts {
-            let zigzag = take_up_to(distances, 2 * BUCKETS)? as i64;
+            let distance = unzigzag(take_up_to(distances, 2 * BUCKETS)?);
             let typical = summary.typical_buckets.get(series as usize);
-            let lowest = i64::from(*typical.ok_or(MALFORMED)?) + (zigzag >> 1 ^ -(zigzag & 1));
+            let lowest = i64::from(*typical.ok_or(MALFORMED)?) + distance;
             if !(0..BUCKETS as i64).contains(&lowest) {
                 return Err(MALFORMED);
             }
@@ -247,7 +263,27 @@ impl PageCells {
             }
             self.buckets.push(rest.try_into().map_err(|_| MALFORMED)?);
             let buckets = first..self.buckets.len() as u32;
-            self.histograms.push((lowest as u8, buckets));
+            self.histograms.push((lowest as u16, false, buckets));
+        }
+        Ok(())
+    }
+
+    fn read_fine_histograms(
+        &mut self,
+        summary: &Summary,
+        lanes: &mut [&[u8]; 3],
+    ) -> Result<(), Damaged> {
+        self.histograms.clear();
+        self.buckets.clear();
+        for &(series, spans) in &self.counts {
+            let typical = summary.typical_buckets.get(series as usize);
+            let (first, cell) = (
+                self.buckets.len() as u32,
+                (*typical.ok_or(MALFORMED)?, spans),
+            );
+            let (lowest, ends_high) = fine::take_cell(lanes, cell, &mut self.buckets)?;
+            let buckets = first..self.buckets.len() as u32;
+            self.histograms.push((lowest as u16, ends_high, buckets));
         }
         Ok(())
     }
@@ -299,12 +335,14 @@ impl PageCells {
     #[inline]
     fn cell(&self, cell: usize) -> RollupCell<'_> {
         let (series, spans) = self.counts[cell];
-        let (lowest_bucket, buckets) = self.histograms.get(cell).cloned().unwrap_or_default();
+        let (lowest_bucket, ends_high, buckets) =
+            self.histograms.get(cell).cloned().unwrap_or_default();
         let (least, greatest, sum) = self.durations.get(cell).copied().unwrap_or_default();
         RollupCell {
             series,
             spans,
             lowest_bucket,
+            ends_high,
             buckets: &self.buckets[buckets.start as usize..buckets.end as usize],
             least,
             greatest,

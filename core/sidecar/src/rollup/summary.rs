@@ -1,4 +1,4 @@
-//! The first section of a rollup: one lane with the series, and one with the tiers.
+//! The first section of a rollup: one lane with the series, one with the tiers, and one with the fine tiers if there are any.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -8,7 +8,7 @@ use super::NANOS_PER_SECOND;
 use super::chunk::{SeriesChunk, SeriesColumns};
 use super::encode::EncodedTier;
 use super::lanes::{MALFORMED, Packer, Unpacker, put, take, take_bytes, take_up_to};
-use super::limits::{CELLS, PAGE_CELLS, RESOLUTIONS, SERIES};
+use super::limits::{FINE_CELLS, PAGE_CELLS, RESOLUTIONS, SERIES};
 use super::page::Stream;
 use super::series::{Dimensions, Series};
 use super::table::Table;
@@ -31,6 +31,7 @@ pub struct Tier {
     starts: (u64, u64),
     /// A bit for each stream.
     streams: usize,
+    is_fine: bool,
     pages: Vec<Page>,
 }
 
@@ -57,7 +58,7 @@ impl Summary {
         &self.weights
     }
 
-    /// The finest first.
+    /// The shortest intervals first, and then the same for the fine tiers.
     pub fn tiers(&self) -> &[Tier] {
         &self.tiers
     }
@@ -72,6 +73,11 @@ impl Tier {
     /// From the earliest to the latest start of a span of the block.
     pub fn starts(&self) -> RangeInclusive<u64> {
         self.starts.0..=self.starts.1
+    }
+
+    /// Whether its histograms have 16 buckets for each power of two, and not one.
+    pub fn is_fine(&self) -> bool {
+        self.is_fine
     }
 
     pub fn has(&self, stream: Stream) -> bool {
@@ -197,12 +203,22 @@ impl Decode for Summary {
         {
             return Err(MALFORMED);
         }
+        let (mut tiers, mut offset) = (Vec::new(), 0);
+        tiers.extend(take_tiers(
+            &mut &of_tiers[..],
+            (starts, false),
+            &mut offset,
+        )?);
+        if !bytes.is_empty() {
+            unpacker.unpack(&mut bytes, &mut of_tiers)?;
+            tiers.extend(take_tiers(&mut &of_tiers[..], (starts, true), &mut offset)?);
+        }
         Ok(Self {
             dimensions,
             columns: SeriesColumns::new(&series, &texts, dimensions),
             weights,
             typical_buckets,
-            tiers: take_tiers(&mut &of_tiers[..], starts)?,
+            tiers,
         })
     }
 
@@ -216,15 +232,20 @@ impl Decode for Summary {
     }
 }
 
-fn take_tiers(lane: &mut &[u8], starts: (u64, u64)) -> Result<Vec<Tier>, Damaged> {
-    let (mut tiers, mut offset) = (Vec::new(), 0);
+/// `offset` is where their pages begin, and then where they end.
+fn take_tiers(
+    lane: &mut &[u8],
+    (starts, is_fine): ((u64, u64), bool),
+    offset: &mut u64,
+) -> Result<Vec<Tier>, Damaged> {
+    let mut tiers = Vec::new();
     for _ in 0..take_up_to(lane, RESOLUTIONS.len())? {
         let seconds = take_up_to(lane, u32::MAX as usize)? as u64;
         if seconds == 0 {
             return Err(MALFORMED);
         }
         let (mut pages, mut last, mut streams) = (Vec::new(), 0, 0);
-        for _ in 0..take_up_to(lane, CELLS.div_ceil(PAGE_CELLS) + 1)? {
+        for _ in 0..take_up_to(lane, FINE_CELLS.div_ceil(PAGE_CELLS) + 1)? {
             let first = last + take_up_to(lane, (u32::MAX - last) as usize)? as u32;
             last = first + take_up_to(lane, (u32::MAX - first) as usize)? as u32;
             let bytes = Default::default();
@@ -234,15 +255,16 @@ fn take_tiers(lane: &mut &[u8], starts: (u64, u64)) -> Result<Vec<Tier>, Damaged
             let is_there = take_up_to(lane, 1)?;
             streams |= is_there << stream;
             for page in pages.iter_mut().filter(|_| is_there == 1) {
-                let end = offset + take_up_to(lane, SECTION_BYTES)? as u64;
-                page.bytes[stream] = offset..end;
-                offset = end;
+                let end = *offset + take_up_to(lane, SECTION_BYTES)? as u64;
+                page.bytes[stream] = *offset..end;
+                *offset = end;
             }
         }
         tiers.push(Tier {
             resolution: seconds * NANOS_PER_SECOND,
             starts,
             streams,
+            is_fine,
             pages,
         });
     }

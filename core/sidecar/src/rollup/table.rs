@@ -3,9 +3,8 @@
 use foldhash::{HashMap, HashSet};
 use vivace_pause::Pause;
 
-use super::NANOS_PER_SECOND;
 use super::cells::{CellTable, Key};
-use super::limits::{CELLS, RESOLUTIONS, SERIES, TEXT_BYTES};
+use super::limits::{CELLS, FINE_CELLS, SERIES, TEXT_BYTES};
 use super::series::{Dimensions, Series};
 
 /// Dimensions in the order in which they are given up.
@@ -55,8 +54,8 @@ pub(super) struct Table {
     pub series: Vec<Series>,
     numbers: HashMap<Series, u16>,
     pub cells: CellTable,
-    /// Index in `RESOLUTIONS`.
-    resolution: usize,
+    /// The same spans for the fine tiers. None: they do not fit at any resolution.
+    pub fine: Option<CellTable>,
     pub spans: u64,
     /// The earliest and the latest start of a span.
     pub starts: (u64, u64),
@@ -70,32 +69,30 @@ impl Table {
             series: Vec::new(),
             numbers: HashMap::default(),
             cells: CellTable::default(),
-            resolution: 0,
+            fine: Some(CellTable::fine()),
             spans: 0,
             starts: (u64::MAX, 0),
         }
     }
 
-    pub fn seconds(&self) -> u32 {
-        RESOLUTIONS[self.resolution]
-    }
-
     /// Whether `make_room` has to come before the next `add`.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.series.len() >= SERIES || self.cells.len() >= CELLS
+        self.series.len() >= SERIES
+            || self.cells.len() >= CELLS
+            || self
+                .fine
+                .as_ref()
+                .is_some_and(|fine| fine.len() >= FINE_CELLS)
     }
 
     #[inline]
     pub fn add(&mut self, series: Series, start: u64, duration: u64, row: u32) {
-        const FINEST: u64 = RESOLUTIONS[0] as u64 * NANOS_PER_SECOND;
         let series = self.number_of(series);
-        // Below 2^31 for every u64.
-        let mut interval = start.div_ceil(FINEST) as u32;
-        if self.resolution > 0 {
-            interval = interval.div_ceil(self.seconds() / RESOLUTIONS[0]);
+        self.cells.add_span(series, start, duration, row);
+        if let Some(fine) = &mut self.fine {
+            fine.add_span(series, start, duration, row);
         }
-        self.cells.add_span(series, interval, duration, row);
         self.spans += 1;
         self.starts = (self.starts.0.min(start), self.starts.1.max(start));
     }
@@ -121,7 +118,12 @@ impl Table {
         while self.cells.len() >= CELLS {
             match self.that_leaves(&EXPENDABLE[..2], self.series.len() * 3 / 4) {
                 Some(dimension) => self.drop_dimension(dimension, pause).await,
-                None => self.coarsen(pause).await?,
+                None => self.cells.coarsen(pause).await?,
+            }
+        }
+        while let Some(fine) = self.fine.as_mut().filter(|fine| fine.len() >= FINE_CELLS) {
+            if fine.coarsen(pause).await.is_none() {
+                self.fine = None;
             }
         }
         Some(())
@@ -150,20 +152,9 @@ impl Table {
         let before = std::mem::take(&mut self.series).into_iter();
         let numbers: Vec<u16> = before.map(|series| self.number_of(series)).collect();
         let change = |key: &mut Key| key.series = numbers[usize::from(key.series)];
-        self.cells.regroup(change, pause).await;
-    }
-
-    pub fn is_coarsest(&self) -> bool {
-        self.resolution + 1 == RESOLUTIONS.len()
-    }
-
-    /// Moves to the next resolution. None: there is none.
-    pub async fn coarsen(&mut self, pause: Pause) -> Option<()> {
-        let factor = RESOLUTIONS.get(self.resolution + 1)? / self.seconds();
-        self.resolution += 1;
-        let change = |key: &mut Key| key.interval = key.interval.div_ceil(factor);
-        self.cells.regroup(change, pause).await;
-        Some(())
+        for cells in std::iter::once(&mut self.cells).chain(&mut self.fine) {
+            cells.regroup(change, pause).await;
+        }
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -171,9 +162,8 @@ impl Table {
         let texts = self.texts.iter();
         let texts = texts.map(|texts| texts.bytes + texts.codes.len() * TEXT_OVERHEAD);
         // The encoder sorts a word for each cell.
-        self.cells.memory_bytes()
-            + self.cells.len() * size_of::<u64>()
-            + self.series.len() * 4 * size_of::<Series>()
-            + texts.sum::<usize>()
+        let tables = std::iter::once(&self.cells).chain(&self.fine);
+        let tables = tables.map(|cells| cells.memory_bytes() + cells.len() * size_of::<u64>());
+        tables.sum::<usize>() + self.series.len() * 4 * size_of::<Series>() + texts.sum::<usize>()
     }
 }

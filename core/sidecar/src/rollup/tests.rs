@@ -10,7 +10,7 @@ use vivace_pause::never;
 use super::cells::NO_ROW;
 use super::encode::encode;
 use super::lanes::{Packer, Unpacker};
-use super::limits::{BASE_BYTES, BYTES_PER_TEN_SPANS};
+use super::limits::{BASE_BYTES, FINE_BYTES_PER_TEN_SPANS};
 use super::series::Series;
 use super::table::Table;
 use super::{Dimensions, NANOS_PER_SECOND as SECOND, PageCells, Stream, Summary, Tier};
@@ -77,7 +77,8 @@ fn build(spans: impl Iterator<Item = Span>) -> Option<(Vec<u8>, Vec<u8>)> {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Totals {
     spans: u64,
-    buckets: BTreeMap<u8, u32>,
+    buckets: BTreeMap<u16, u32>,
+    ends_high: bool,
     durations: (u64, u64, u128),
     rows: Option<[u32; 2]>,
 }
@@ -91,7 +92,11 @@ fn read(summary: &Summary, tier: &Tier, pages: &[u8]) -> Result<Cells, Damaged> 
         for stream in Stream::ALL.into_iter().filter(|stream| tier.has(*stream)) {
             let bytes = page.bytes(stream);
             let bytes = pages.get(bytes.start as usize..bytes.end as usize);
-            cells.read(summary, stream, bytes.ok_or(Damaged("out of bounds"))?)?;
+            cells.read(
+                (summary, tier),
+                stream,
+                bytes.ok_or(Damaged("out of bounds"))?,
+            )?;
         }
         for (starts, cells) in cells.intervals(tier) {
             for cell in cells {
@@ -99,6 +104,7 @@ fn read(summary: &Summary, tier: &Tier, pages: &[u8]) -> Result<Cells, Damaged> 
                 let totals = Totals {
                     spans: cell.spans,
                     buckets: buckets.filter(|(_, count)| *count > 0).collect(),
+                    ends_high: cell.ends_high,
                     durations: (cell.least, cell.greatest, cell.sum),
                     rows: cell.rows,
                 };
@@ -118,7 +124,17 @@ fn naive(spans: impl Iterator<Item = Span>, tier: &Tier) -> Cells {
         let series = *numbers.entry(series).or_insert(next);
         let interval = span.start.div_ceil(tier.resolution());
         let totals = all.entry((interval, series)).or_default();
-        if tier.has(Stream::Histograms) {
+        if tier.is_fine() {
+            let exponent = (span.duration.max(1) as f64).log2() * 16.0;
+            let bucket = exponent.ceil() as u16;
+            let is_high = span.duration > 0 && exponent > f64::from(bucket) - 0.5;
+            match totals.buckets.keys().next_back() {
+                Some(&highest) if highest > bucket => {}
+                Some(&highest) if highest == bucket => totals.ends_high |= is_high,
+                _ => totals.ends_high = is_high,
+            }
+            *totals.buckets.entry(bucket).or_default() += 1;
+        } else if tier.has(Stream::Histograms) {
             let bucket = (0..64).find(|bucket| span.duration <= 1 << bucket);
             *totals.buckets.entry(bucket.unwrap()).or_default() += 1;
         }
@@ -160,6 +176,7 @@ fn every_tier_equals_a_naive_count() {
     let summary = assert_exact(|| traffic(150_000, 3600, 100));
     assert!(summary.tiers().len() > 1);
     assert!(summary.tiers()[0].pages(0, u64::MAX).len() > 1);
+    assert!(summary.tiers().iter().any(Tier::is_fine));
 }
 
 #[test]
@@ -184,20 +201,28 @@ fn counts_and_sums_outgrow_the_cells_of_the_builder() {
 
 #[test]
 fn realistic_blocks_get_a_rollup_within_the_budget() {
-    // Spans, seconds, and the coarsest acceptable resolution of counts, histograms and durations.
+    // Spans, seconds, and the coarsest acceptable resolution of counts, histograms, durations and fine histograms.
     for (spans, seconds, resolutions) in [
-        (20_000, 30, [10, 10, 10]),
-        (250_000, 3600, [10, 10, 900]),
-        (2_000_000, 3600, [10, 10, 30]),
-        (2_000_000, 86_400, [300, 300, 900]),
+        (20_000, 30, [10, 10, 10, 10]),
+        (250_000, 3600, [10, 10, 900, 10]),
+        (2_000_000, 3600, [10, 10, 30, 10]),
+        (2_000_000, 86_400, [300, 300, 900, 300]),
     ] {
         let (summary, pages) = build(traffic(spans, seconds, 300)).unwrap();
         let bytes = (summary.len() + pages.len()) as u64;
-        assert!(bytes <= u64::from(spans) * BYTES_PER_TEN_SPANS / 10 + BASE_BYTES);
+        assert!(bytes <= u64::from(spans) * FINE_BYTES_PER_TEN_SPANS / 10 + BASE_BYTES);
         let summary = Summary::decode(summary.into()).unwrap();
         assert!(summary.dimensions().contains(Dimensions::ALL));
-        let finest = [Stream::Counts, Stream::Histograms, Stream::Durations].map(|stream| {
-            let tier = summary.tiers().iter().find(|tier| tier.has(stream));
+        let streams = [
+            Stream::Counts,
+            Stream::Histograms,
+            Stream::Durations,
+            Stream::Histograms,
+        ];
+        let finest: [u64; 4] = std::array::from_fn(|number| {
+            let mut tiers = summary.tiers().iter();
+            let tier =
+                tiers.find(|tier| tier.has(streams[number]) && tier.is_fine() == (number == 3));
             tier.map_or(u64::MAX, |tier| tier.resolution() / SECOND)
         });
         println!("{spans} spans in {seconds} s: {bytes} bytes, resolutions {finest:?}");
@@ -253,7 +278,11 @@ fn damaged(mut bytes: &[u8], random: &mut Rng) -> Vec<u8> {
 fn damage_is_an_error_or_harmless() {
     let (head, pages) = build(traffic(5000, 60, 8)).unwrap();
     let summary = Summary::decode(head.clone().into()).unwrap();
-    let tier = &summary.tiers()[0];
+    let tiers = [
+        summary.tiers().first().unwrap(),
+        summary.tiers().last().unwrap(),
+    ];
+    assert!(tiers[1].is_fine());
     let (mut random, mut refused) = (Rng::with_seed(vivace_testkit::fuzz_seed(1)), 0);
     for _ in 0..vivace_testkit::fuzz_iterations(2000) {
         match Summary::decode(damaged(&head, &mut random).into()) {
@@ -263,14 +292,18 @@ fn damage_is_an_error_or_harmless() {
             Err(_) => refused += 1,
         }
         let (mut cells, victim) = (PageCells::default(), Stream::ALL[random.usize(..4)]);
-        let is_read = Stream::ALL.into_iter().all(|stream| {
-            let bytes = tier.pages(0, u64::MAX)[0].bytes(stream);
-            let mut bytes = pages[bytes.start as usize..bytes.end as usize].to_vec();
-            if stream == victim {
-                bytes = damaged(&bytes, &mut random);
-            }
-            cells.read(&summary, stream, &bytes).is_ok()
-        });
+        let tier = tiers[random.usize(..2)];
+        let is_read = Stream::ALL
+            .into_iter()
+            .filter(|stream| tier.has(*stream))
+            .all(|stream| {
+                let bytes = tier.pages(0, u64::MAX)[0].bytes(stream);
+                let mut bytes = pages[bytes.start as usize..bytes.end as usize].to_vec();
+                if stream == victim {
+                    bytes = damaged(&bytes, &mut random);
+                }
+                cells.read((&summary, tier), stream, &bytes).is_ok()
+            });
         if is_read {
             let mut cells = cells.intervals(tier).flat_map(|(_, cells)| cells);
             assert!(cells.all(|cell| (cell.series as usize) < summary.weights().len()));
@@ -297,4 +330,37 @@ fn version_1_stays_readable() {
         let cells = read(&summary, tier, pages).unwrap();
         assert_eq!(cells.values().map(|cell| cell.spans).sum::<u64>(), 10_000);
     }
+}
+
+fn fixture_traffic() -> impl Iterator<Item = Span> {
+    traffic(3000, 30, 12)
+}
+
+#[test]
+fn fine_tiers_stay_readable() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/rollup-1-fine");
+    let file = |name| std::fs::read(format!("{folder}/{name}")).unwrap();
+    let summary = Summary::decode(file("summary").into()).unwrap();
+    let tier = summary.tiers().iter().find(|tier| tier.is_fine()).unwrap();
+    let found = read(&summary, tier, &file("pages")).unwrap();
+    let histograms = |cells: Cells| -> Vec<_> {
+        let cells = cells.into_iter();
+        cells
+            .map(|(key, cell)| (key, cell.buckets, cell.ends_high))
+            .collect()
+    };
+    assert_eq!(
+        histograms(found),
+        histograms(naive(fixture_traffic(), tier))
+    );
+}
+
+#[test]
+#[ignore = "writes the fixture of a new format"]
+fn write_fixture() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/rollup-new");
+    let (summary, pages) = build(fixture_traffic()).unwrap();
+    std::fs::create_dir_all(folder).unwrap();
+    std::fs::write(format!("{folder}/summary"), summary).unwrap();
+    std::fs::write(format!("{folder}/pages"), pages).unwrap();
 }

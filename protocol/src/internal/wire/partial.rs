@@ -12,7 +12,7 @@ use vivace_engine::{
 };
 use vivace_model::{SpanId, TraceId};
 use vivace_query_metrics::MetricsPlan;
-use vivace_query_metrics::wire::PartialsForm;
+use vivace_query_metrics::wire::{HistogramPartialsForm, PartialsForm};
 use vivace_traceql::Static;
 use vivace_traceql::wire::{Damage, ValueForm};
 
@@ -48,6 +48,8 @@ enum FoundForm {
     /// An encoded summary.
     Causes(Vec<u8>),
     SortKeys(Vec<(u64, [u8; 16])>),
+    /// Only for queries with hints that release 0.2 does not send.
+    Histograms(Box<HistogramPartialsForm>),
 }
 
 #[derive(Archive, Serialize)]
@@ -89,6 +91,9 @@ impl From<&Partial> for PartialForm {
                 JobOutput::Causes(summary) => FoundForm::Causes(summary.encode()),
                 JobOutput::SortKeys(keys) => {
                     FoundForm::SortKeys(keys.iter().map(|key| (key.nanos, key.trace.0)).collect())
+                }
+                JobOutput::Metrics(partials) if partials.has_histograms() => {
+                    FoundForm::Histograms(Box::new(partials.into()))
                 }
                 JobOutput::Metrics(partials) => FoundForm::Metrics(partials.into()),
                 JobOutput::Splits(splits) => FoundForm::Splits {
@@ -188,6 +193,9 @@ impl ArchivedFoundForm {
     fn read(&self, plan: Option<&MetricsPlan>) -> Result<JobOutput, Damage> {
         Ok(match (self, plan) {
             (Self::Metrics(partials), Some(plan)) => JobOutput::Metrics(plan.read(partials)?),
+            (Self::Histograms(partials), Some(plan)) => {
+                JobOutput::Metrics(plan.read_histograms(partials)?)
+            }
             (Self::SortKeys(keys), None) => {
                 let keys = keys.iter().map(|key| SortPosition {
                     nanos: key.0.to_native(),

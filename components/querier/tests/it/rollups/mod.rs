@@ -182,7 +182,12 @@ fn random_query(random: &mut Rng) -> String {
         "by (span.http.route)",
     ];
     let is_ratio = random.u8(..8) == 0;
-    let hints = ["", "with (extrapolate=true)"][random.usize(..2)];
+    let hints = [
+        "",
+        "with (extrapolate=true)",
+        "with (quantiles=\"fine\", scale=2)",
+        "with (quantiles=\"fine\", scale=4, extrapolate=true)",
+    ][random.usize(..4)];
     let mut pick = |all: &[&'static str]| all[random.usize(..all.len())];
     let filter = [&CONDITIONS[..], &["&&", "||", "&& true ||"], &CONDITIONS].map(&mut pick);
     let (filter, function, by) = (filter.join(" "), pick(&FUNCTIONS), pick(&GROUPS));
@@ -266,6 +271,7 @@ fn first_pages_use_rollups_and_other_queries_scan() {
             "{} | count_over_time() by(resource.service.name, kind)",
             "{} | rate() by(resource.service.name, resource.service.version)",
             "{ kind = server || kind = consumer } | quantile_over_time(duration, .95) by(name)",
+            "{} | quantile_over_time(duration, 0, .5, 1) by(name) with(quantiles=\"fine\")",
             "{ status = error } | max_over_time(duration) with(extrapolate=true)",
             "{ nestedSetParent < 0 && duration > 1ns } | histogram_over_time(duration)",
         ] {

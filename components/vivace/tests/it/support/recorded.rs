@@ -127,7 +127,7 @@ pub fn recorded(answers: &Path) -> Result<NamedTempFile> {
 }
 
 /// How the server was set up that gave the answers.
-pub const LIKE_RECORDED: &str = "query_frontend:\n  query_end_cutoff: 0s\n  search:\n    query_backend_after: 0s\n    max_spans_per_span_set: 0\n    max_result_limit: 0\n  metrics:\n    query_backend_after: 0s\n";
+pub const LIKE_RECORDED: &str = "query_frontend:\n  query_end_cutoff: 0s\n  search:\n    query_backend_after: 0s\n    max_spans_per_span_set: 0\n    max_result_limit: 0\n  metrics:\n    query_backend_after: 0s\n    quantiles: tempo\n";
 
 /// What the check prints: a line for each answer that differs, then sums.
 pub fn replay(server: &Server, answers: &str, arguments: &[&str]) -> Result<String> {

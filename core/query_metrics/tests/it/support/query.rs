@@ -2,7 +2,9 @@
 
 use vivace_columns::{Chunk as _, Level};
 use vivace_pause::{block_on, never};
-use vivace_query_metrics::wire::{ArchivedPartialsForm, PartialsForm};
+use vivace_query_metrics::wire::{
+    ArchivedHistogramPartialsForm, ArchivedPartialsForm, HistogramPartialsForm, PartialsForm,
+};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, Partials};
 use vivace_traceql::{
     Body, Element, Expr, Field, Hint, Intrinsic, MathOp, MetricsExpr, MetricsFunction,
@@ -130,7 +132,13 @@ pub fn job_over(plan: &MetricsPlan, mut chunk: TestChunk) -> Partials {
 }
 
 /// What another process gets: answers are the same.
-fn sent(plan: &MetricsPlan, partials: &Partials) -> Partials {
+pub fn sent(plan: &MetricsPlan, partials: &Partials) -> Partials {
+    if partials.has_histograms() {
+        let bytes =
+            rkyv::to_bytes::<rkyv::rancor::Error>(&HistogramPartialsForm::from(partials)).unwrap();
+        let form = rkyv::access::<ArchivedHistogramPartialsForm, rkyv::rancor::Error>(&bytes);
+        return plan.read_histograms(form.unwrap()).unwrap();
+    }
     let bytes = rkyv::to_bytes::<rkyv::rancor::Error>(&PartialsForm::from(partials)).unwrap();
     let form = rkyv::access::<ArchivedPartialsForm, rkyv::rancor::Error>(&bytes).unwrap();
     plan.read(form).unwrap()

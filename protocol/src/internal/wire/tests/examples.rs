@@ -19,6 +19,7 @@ use crate::tempopb::{AnyValue, KeyValue, Resource, ResourceSpans, ScopeSpans, Sp
 
 pub const SERIES: &str = "({} | rate() by(resource.service.name)) + ({} | avg_over_time(duration) by(resource.service.name))";
 const BUCKETS: &str = "{} | quantile_over_time(duration, 0.5)";
+const HISTOGRAMS: &str = r#"{} | quantile_over_time(duration, 0.5) with(quantiles="fine")"#;
 const COMPARED: &str = r#"{} | compare({ name = "name 1" })"#;
 
 const META: &str = r#"{"format":"vParquet4","blockID":"11111111-2222-3333-4444-555555555555","tenantID":"tenant","startTime":"2023-11-14T22:13:20Z","endTime":"2023-11-14T22:15:00.000005Z","totalObjects":40,"size":70505,"totalRecords":2,"bloomShards":1,"footerSize":24015,"dedicatedColumns":[{"s":"resource","n":"k8s.pod.name"}],"replicationFactor":1}"#;
@@ -194,6 +195,7 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         ("splits", Some(SERIES), partial(JobOutput::Splits(splits))),
         ("series", Some(SERIES), metrics(SERIES)),
         ("buckets", Some(BUCKETS), metrics(BUCKETS)),
+        ("histograms", Some(HISTOGRAMS), metrics(HISTOGRAMS)),
         ("compared", Some(COMPARED), metrics(COMPARED)),
         ("tags", None, partial(JobOutput::Tags(tags))),
     ]

@@ -1,21 +1,22 @@
 //! Series out of partial results.
 
+mod buckets;
+
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use vivace_traceql::{MetricsFunction, Static};
 
-use crate::accumulate::{Buckets, Count, Points, Slot, Window};
+use crate::accumulate::{Count, Points, Slot, Window};
 use crate::compare::META;
 use crate::exemplars::Chosen;
-use crate::labels::{BUCKET, META_TYPE, NAME, NIL, QUANTILE, answer_order};
+use crate::labels::{META_TYPE, NAME, NIL, answer_order};
 use crate::leaf::MetricsLeaf;
 use crate::limits::{MAX_SAMPLES, MAX_SERIES};
 use crate::math;
 use crate::partials::{LeafPartial, Partials};
 use crate::plan::{MetricsPlan, Node};
-use crate::quantile::{Bound, bound, quantile};
 use crate::second_stage::{self, Row, RowExemplar};
 use crate::series::{Exemplar, Labels, MetricsRequest, Sample, Series};
 
@@ -29,6 +30,8 @@ pub struct Outcome {
     pub series: Vec<Series>,
     /// Why some of it is missing: the `message` of `PARTIAL` (traceql.md §7.10).
     pub partial: Option<String>,
+    /// Why quantiles or histograms have fewer buckets than were asked for. The answer is complete all the same.
+    pub lowered: Option<String>,
 }
 
 /// What was left out while an answer was made.
@@ -57,6 +60,7 @@ impl MetricsPlan {
         Outcome {
             series: series.collect(),
             partial: cut.0.then(|| too_many_series(limit)),
+            lowered: self.lowered(partials),
         }
     }
 
@@ -76,6 +80,7 @@ impl MetricsPlan {
                 MetricsFunction::HistogramOverTime(_) => groups
                     .map(|(_, points)| match points {
                         Points::Buckets(buckets) => buckets.iter().count(),
+                        Points::Histograms(all) => all.octaves().len() << all.scale(),
                         _ => 1,
                     })
                     .sum(),
@@ -297,88 +302,13 @@ impl<'a> Table<'a> {
                 Points::Greatest(window) => self.values(window, |greatest| greatest.0),
                 Points::Total(window) if is_mean => self.values(window, |total| total.mean()),
                 Points::Total(window) => self.values(window, |total| total.sum()),
-                Points::Buckets(_) => continue,
+                Points::Buckets(_) | Points::Histograms(_) => continue,
             };
             if is_rate {
                 self.plan.per_second(&mut values);
             }
             let exemplars = self.exemplars(number, 0, &values);
             self.push(labels, values, exemplars);
-        }
-    }
-
-    /// Groups with their buckets.
-    fn buckets(&self) -> impl Iterator<Item = (u32, Labels, &'a Buckets)> + use<'a> {
-        let (part, leaf) = (self.part, self.leaf);
-        let groups = (0u32..).zip(&part.groups.all);
-        groups.filter_map(|(number, (key, points))| match points {
-            Points::Buckets(buckets) => Some((number, key.labels(&leaf.names), buckets)),
-            _ => None,
-        })
-    }
-
-    /// One series a group and bucket.
-    fn histograms(&mut self) {
-        let in_seconds = self.leaf.is_in_seconds();
-        for (number, group, buckets) in self.buckets() {
-            for (exponent, window) in buckets.iter() {
-                let mut labels = group.clone();
-                let bound = bound(exponent, in_seconds);
-                labels.push((BUCKET.into(), Static::Float(bound)));
-                let values = self.values(window, |Count(count)| count);
-                let exemplars = self.exemplars(number, exponent, &values);
-                self.push(labels, values, exemplars);
-            }
-        }
-    }
-
-    /// One series a group and quantile.
-    fn quantiles(&mut self, quantiles: &[f64]) {
-        let in_seconds = self.leaf.is_in_seconds();
-        let intervals = self.plan.intervals;
-        let last = if in_seconds { 63 } else { u8::MAX };
-        let bounds = (0..=last).map(|number| Bound::new(bound(number, in_seconds)));
-        let mut bounds: Vec<Bound> = bounds.collect();
-        let counts_zeros = self.leaf.counts_zeros();
-        if counts_zeros {
-            bounds[1] = Bound::new(0.0);
-        }
-        for (number, group, buckets) in self.buckets() {
-            if self.rows.len() + quantiles.len() > self.max {
-                self.is_full = true;
-                return;
-            }
-            let mut values = vec![vec![0.0; intervals as usize]; quantiles.len()];
-            let windows = buckets.iter();
-            let windows = windows.map(|(number, window)| (&bounds[usize::from(number)], window));
-            let mut windows: Vec<_> = windows.collect();
-            windows.sort_by(|a, b| a.0.value.total_cmp(&b.0.value));
-            let mut counts = vec![(&bounds[0], 0.0); windows.len()];
-            for interval in buckets.intervals() {
-                let mut filled = 0;
-                for &(bound, window) in &windows {
-                    let Count(count) = window.get(interval);
-                    counts[filled] = (bound, count);
-                    filled += usize::from(count > 0.0);
-                }
-                for (p, values) in quantiles.iter().zip(&mut values) {
-                    if let Some(value) = values.get_mut(interval as usize) {
-                        *value = quantile(*p, &counts[..filled], in_seconds && !counts_zeros);
-                    }
-                }
-            }
-            let mut exemplars = vec![Vec::new(); quantiles.len()];
-            for chosen in self.chosen(number, 0) {
-                let nearest = nearest(chosen, &values);
-                if let Some(exemplars) = exemplars.get_mut(nearest) {
-                    exemplars.push(row_exemplar(chosen, &[]));
-                }
-            }
-            for ((p, values), exemplars) in quantiles.iter().zip(values).zip(exemplars) {
-                let mut labels = group.clone();
-                labels.push((QUANTILE.into(), Static::Float(*p)));
-                self.push(labels, values, exemplars);
-            }
         }
     }
 
@@ -423,17 +353,4 @@ fn row_exemplar(chosen: &Chosen, values: &[f64]) -> RowExemplar {
         },
         labels: chosen.labels.clone(),
     }
-}
-
-/// The series whose sample is nearest to the exemplar's value.
-fn nearest(chosen: &Chosen, series: &[Vec<f64>]) -> usize {
-    let distance = |values: &Vec<f64>| {
-        let sample = values.get(chosen.interval as usize).copied();
-        (sample.unwrap_or(f64::INFINITY) - chosen.value).abs()
-    };
-    let best = series
-        .iter()
-        .enumerate()
-        .min_by(|(_, a), (_, b)| distance(a).total_cmp(&distance(b)));
-    best.map_or(0, |(number, _)| number)
 }
