@@ -5,7 +5,7 @@ case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case "$CARGO_PKG_NAME $CARGO_CRATE_NAME" in
   # These spend their time in their own generators and models.
   "vivace-anomaly it" | "vivace-block-reader it" | "vivace-block-writer it" | "vivace-columns it" | \
-    "vivace-sampler it" | "vivace-sampling-bench it") exec "$@" ;;
+    "vivace-causes it" | "vivace-sampler it" | "vivace-sampling-bench it" | "vivace-sidecar vivace_sidecar") exec "$@" ;;
 esac
 for argument; do
   shift

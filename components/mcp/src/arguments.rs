@@ -127,7 +127,21 @@ impl<'a> Arguments<'a> {
         for (name, time) in times {
             form.append_pair(name, &time.to_string());
         }
-        Ok(ApiCall::get("/api/causes".to_owned(), form.finish()))
+        let call = ApiCall::get("/api/causes".to_owned(), form.finish());
+        Ok(call.with("baseline", self.get("baseline")))
+    }
+
+    /// Whether `find-causes` was given neither a range nor a baseline.
+    pub fn has_default_sides(&self) -> bool {
+        let names = [
+            "start",
+            "end",
+            "baseline",
+            "baseline_query",
+            "baseline_start",
+            "baseline_end",
+        ];
+        names.iter().all(|name| self.get(name).is_empty())
     }
 
     pub fn trace(&self) -> Result<ApiCall, String> {

@@ -151,6 +151,17 @@ impl Server {
                 let hint = (tool.name == "get-trace").then_some(LARGE_TRACE);
                 self.query(call(&arguments)?, http, hint).await?
             }
+            Source::Causes => {
+                let text = self.query(arguments.causes()?, http, None).await?;
+                let report: Value = serde_json::from_slice(&text).unwrap_or_default();
+                match report["status"] == "insufficient_data" && arguments.has_default_sides() {
+                    true => {
+                        self.query(arguments.causes()?.with("baseline", "auto"), http, None)
+                            .await?
+                    }
+                    false => text,
+                }
+            }
             Source::Step(step, call) => {
                 let bytes = page_bytes(limit);
                 let call = call(&arguments)?.with("maxBytes", &bytes.to_string());

@@ -20,6 +20,8 @@ pub struct Tool {
 /// Where the text of a result comes from.
 pub enum Source {
     Api(fn(&Arguments<'_>) -> Result<ApiCall, String>),
+    /// `/api/causes`, asked again with `baseline=auto` if the default ranges have too few traces.
+    Causes,
     /// A bounded part of a trace.
     Step(Step, fn(&Arguments<'_>) -> Result<ApiCall, String>),
     Manual(fn(&Arguments<'_>) -> Result<String, String>),
@@ -199,13 +201,15 @@ pub static TOOLS: [Tool; 14] = [
             optional("query", r#"A TraceQL query that selects the traces, such as { rootName = "POST /pay" }. Default: all."#),
             optional("start", "Start of the time range with the problem, in RFC 3339. Default: 15 minutes before the end."),
             END,
+            optional("baseline", "auto finds when a change began within the time range, and compares the time before it with the time \
+                since. Use it, with a range such as the last hour, unless you know when the problem began.").one_of(&["auto"]),
             optional("baseline_query", "The query that selects the baseline. Default: the same. With {} and the same time range, the \
                 selected traces are compared with the others."),
             optional("baseline_start", "Start of the baseline in RFC 3339. Default: one hour before its end."),
             optional("baseline_end", "End of the baseline in RFC 3339. Default: the start of the time range."),
         ],
         result: ("causes", "1"),
-        source: Source::Api(|arguments| arguments.causes()),
+        source: Source::Causes,
     },
     Tool {
         name: "get-trace-summary",
@@ -297,7 +301,7 @@ impl Tool {
     /// The `_meta` of its results.
     pub fn meta(&self) -> Value {
         let encoding = match self.source {
-            Source::Api(_) | Source::Step(..) => "json",
+            Source::Api(_) | Source::Causes | Source::Step(..) => "json",
             Source::Manual(_) => "markdown",
         };
         json!({"type": self.result.0, "encoding": encoding, "version": self.result.1})

@@ -1,9 +1,10 @@
-//! `/api/causes`: summarizes two sets of traces, and ranks the services that explain their difference.
+//! `/api/causes`: summarizes two sets of traces, given or on both sides of a change, and ranks the services that explain their difference.
 
 use std::time::Duration;
 
+use chrono::DateTime;
 use serde::Serialize;
-use vivace_causes::{Report, Status, Summary, rank};
+use vivace_causes::{Change, Deploy, Report, Status, Summary, find_change, rank, service_name};
 use vivace_protocol::internal::{Caller, CausesQuestion, TraceSelection};
 use vivace_shards::http::Response;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
@@ -17,7 +18,7 @@ use crate::config::nanos;
 use crate::error::QueryError;
 use crate::jobs::{FrontendJobs, TraceOrigin};
 use crate::metrics::Op;
-use crate::params::plan_causes;
+use crate::params::{CausesCall, plan_causes};
 use crate::query::{self, Question};
 use crate::query_log::{self, QueryLog};
 use crate::run::{Progress, no_memory};
@@ -50,6 +51,72 @@ struct Answer {
     baseline_sample_rate: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
     partial: Option<String>,
+    #[serde(flatten)]
+    found: Option<FoundChange>,
+}
+
+/// With `baseline=auto`, if the status is `changed`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct FoundChange {
+    changed_at: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ended_at: Option<u64>,
+    deploys: Vec<Deploy>,
+}
+
+impl Answer {
+    fn new(report: Report, [baseline, observed]: [&TraceSelection; 2], rates: [f64; 2]) -> Self {
+        Self {
+            report,
+            start: observed.window.start() / SECOND,
+            end: observed.window.end() / SECOND,
+            baseline_start: baseline.window.start() / SECOND,
+            baseline_end: baseline.window.end() / SECOND,
+            baseline_sample_rate: rates[0],
+            sample_rate: rates[1],
+            partial: None,
+            found: None,
+        }
+    }
+
+    fn add_change(
+        &mut self,
+        Change {
+            start,
+            end,
+            mut deploys,
+        }: Change,
+    ) {
+        let causes = &self.report.causes;
+        let place = |deploy: &Deploy| {
+            causes
+                .iter()
+                .position(|cause| cause.service == deploy.service)
+        };
+        deploys.sort_by_key(|deploy| place(deploy).unwrap_or(usize::MAX));
+        let time =
+            |seconds: u64| DateTime::from_timestamp(seconds.cast_signed(), 0).unwrap_or_default();
+        let message = &mut self.report.message;
+        *message += &format!(" The change began at {}", time(start));
+        *message += &end.map_or(".".to_owned(), |end| {
+            format!(" and ended at {}.", time(end))
+        });
+        if let Some(Deploy {
+            service,
+            version,
+            first_seen_at,
+        }) = deploys.first()
+        {
+            let (service, first) = (service_name(service), time(*first_seen_at));
+            *message += &format!(" Version {version} of {service} first appeared at {first}.");
+        }
+        self.found = Some(FoundChange {
+            changed_at: start,
+            ended_at: end,
+            deploys,
+        });
+    }
 }
 
 /// The summary of one side, and its memory.
@@ -89,10 +156,25 @@ impl Api {
         let work = async {
             let config = &self.queries()?.config;
             let bounds = self.search_bounds(callers)?;
-            let sides = plan_causes(&question.pairs, config.search.max_query_bytes, bounds)?;
+            let call = plan_causes(&question.pairs, config.search.max_query_bytes, bounds)?;
             let running = self.metrics.begin(&joined, Op::Metrics);
-            let compared = self.anew(async || self.rank_causes(callers, &sides).await);
+            let compared = self.anew(async || {
+                let mut progress = Progress::default();
+                let settled = unix_nanos().saturating_sub(nanos(SETTLING));
+                let found = match &call {
+                    CausesCall::Sides(sides) => {
+                        self.rank_causes(callers, sides, settled, &mut progress)
+                            .await
+                    }
+                    CausesCall::Auto(traces) => {
+                        self.rank_change(callers, traces, settled, &mut progress)
+                            .await
+                    }
+                };
+                Ok((found?, progress))
+            });
             let (mut found, progress) = compared.await?;
+            found.partial = (!progress.gaps.is_empty()).then(|| progress.gaps.to_string());
             if form(question.request.header("accept")) == Form::Llm {
                 found.report.critical_path.truncate(ROWS_FOR_MODELS);
             }
@@ -106,25 +188,62 @@ impl Api {
         lines.end(self.in_time(work).await)
     }
 
+    /// Looks for the change among stored traces only, so that the border to the samplers' recent ones is none.
+    async fn rank_change(
+        &self,
+        callers: &[Caller],
+        traces: &TraceSelection,
+        settled: u64,
+        progress: &mut Progress,
+    ) -> Result<Answer, QueryError> {
+        let question = CausesQuestion {
+            traces: traces.clone(),
+            is_timeline: true,
+            ..CausesQuestion::all(0..=0, settled)
+        };
+        let Summarized { summary, charge } = self.summarize(callers, &question, progress).await?;
+        let (first, last) = traces.window.clone().into_inner();
+        let first = summary
+            .earliest_start()
+            .map_or(first, |earliest| first.max(earliest - earliest % SECOND));
+        let unchanged = Report::without_change(&summary);
+        let Some(change) = by_size(summary.rows(), move || find_change(&summary)).await? else {
+            return Ok(Answer::new(unchanged, [traces; 2], [1.0; 2]));
+        };
+        drop(charge);
+        let start = change.start * SECOND;
+        let end = change.end.map_or(last, |end| last.min(end * SECOND - 1));
+        let sides = [first..=start.saturating_sub(1), start..=end].map(|window| TraceSelection {
+            query: traces.query.clone(),
+            window,
+        });
+        let mut answer = self.rank_causes(callers, &sides, settled, progress).await?;
+        if answer.report.status == Status::Changed {
+            answer.add_change(change);
+        }
+        Ok(answer)
+    }
+
     async fn rank_causes(
         &self,
         callers: &[Caller],
         [baseline, observed]: &[TraceSelection; 2],
-    ) -> Result<(Answer, Progress), QueryError> {
+        settled: u64,
+        progress: &mut Progress,
+    ) -> Result<Answer, QueryError> {
         let (own, other) = (&baseline.window, &observed.window);
         let overlaps = own.start() <= other.end() && other.start() <= own.end();
-        let settled = unix_nanos().saturating_sub(nanos(SETTLING));
         let question = |traces: &TraceSelection, except: Option<&TraceSelection>| CausesQuestion {
             traces: traces.clone(),
             except: except.cloned(),
             settled,
             sample_rate: 1.0,
+            is_timeline: false,
         };
-        let mut progress = Progress::default();
-        let of_observed = self.sampled(callers, question(observed, None), &mut progress);
+        let of_observed = self.sampled(callers, question(observed, None), progress);
         let (after, sample_rate) = of_observed.await?;
         let of_baseline = question(baseline, overlaps.then_some(observed));
-        let of_baseline = self.sampled(callers, of_baseline, &mut progress);
+        let of_baseline = self.sampled(callers, of_baseline, progress);
         let (before, baseline_sample_rate) = of_baseline.await?;
 
         let summaries = [before.summary, after.summary];
@@ -142,17 +261,11 @@ impl Api {
                 report.message += &format!(" Used a sample of {percent:.2}% of {side}.");
             }
         }
-        let found = Answer {
+        Ok(Answer::new(
             report,
-            start: other.start() / SECOND,
-            end: other.end() / SECOND,
-            baseline_start: own.start() / SECOND,
-            baseline_end: own.end() / SECOND,
-            sample_rate,
-            baseline_sample_rate,
-            partial: (!progress.gaps.is_empty()).then(|| progress.gaps.to_string()),
-        };
-        Ok((found, progress))
+            [baseline, observed],
+            [baseline_sample_rate, sample_rate],
+        ))
     }
 
     /// The summary of a bounded sample, and its rate. The rate depends only on which traces are selected, not on where they are stored.
@@ -191,11 +304,13 @@ impl Api {
         };
         for caller in callers {
             let mut question = question.clone();
-            let recent = source.summaries(caller, question.clone(), TraceOrigin::Recent);
-            let recent = self.add_summaries(callers, recent.await?, &mut all, progress);
-            if let Some(earliest) = recent.await? {
-                let window = &mut question.traces.window;
-                *window = *window.start()..=earliest.saturating_sub(1);
+            if !question.is_timeline {
+                let recent = source.summaries(caller, question.clone(), TraceOrigin::Recent);
+                let recent = self.add_summaries(callers, recent.await?, &mut all, progress);
+                if let Some(earliest) = recent.await? {
+                    let window = &mut question.traces.window;
+                    *window = *window.start()..=earliest.saturating_sub(1);
+                }
             }
             let stored = source.summaries(caller, question, TraceOrigin::Stored);
             self.add_summaries(callers, stored.await?, &mut all, progress)

@@ -71,6 +71,20 @@ fn condition(field: &str, name: &str) -> String {
     format!("{field} =~ {}", Static::String(pattern.into()))
 }
 
+/// A round duration: the first from `limit` on, or the last up to `most` if that is less. Both are in nanoseconds.
+fn threshold(limit: Option<u64>, most: u64) -> String {
+    let grain = |micros: u64| (10_u64.pow(micros.max(1).ilog10()) / 2).max(1);
+    // A duration literal is signed.
+    let most = most.min(i64::MAX.cast_unsigned()) / 1000;
+    let above = limit.map(|nanos| nanos.div_ceil(1000));
+    let above = above.map_or(u64::MAX, |micros| micros.next_multiple_of(grain(micros)));
+    match above.min(most - most % grain(most)) {
+        micros @ 1.. if micros.is_multiple_of(1_000_000) => format!("{}s", micros / 1_000_000),
+        micros @ 1.. if micros.is_multiple_of(1000) => format!("{}ms", micros / 1000),
+        micros => format!("{micros}us"),
+    }
+}
+
 /// A query that all examples match.
 pub(crate) fn query(evidence: &Evidence<'_>) -> String {
     let own = evidence.operation.conditions(false);
@@ -78,19 +92,18 @@ pub(crate) fn query(evidence: &Evidence<'_>) -> String {
         .examples
         .least()
         .min(evidence.values[1].ceil() as u64);
-    // A duration literal is signed.
-    let micros = least.min(i64::MAX.cast_unsigned()) / 1000;
+    let from = threshold(evidence.usual_limit, least);
     match (evidence.kind, evidence.parent) {
         (FindingType::SelfTime, _) if evidence.is(FOREGROUND) => {
-            format!("{{ {own} && duration >= {micros}us }}")
+            format!("{{ {own} && duration >= {from} }}")
         }
         (FindingType::Errors, _) if evidence.is(THROTTLED) => {
             let codes = THROTTLING_CODES.map(|(key, code)| format!("span.{key} = {code}"));
             format!("{{ {own} && ({}) }}", codes.join(" || "))
         }
-        (FindingType::SelfTime, _) => format!("{{ {own} && span:selfTime >= {micros}us }}"),
+        (FindingType::SelfTime, _) => format!("{{ {own} && span:selfTime >= {from} }}"),
         (FindingType::CallGap, _) => format!(
-            "{{ {}{} && parent:duration - duration >= {micros}us }}",
+            "{{ {}{} && parent:duration - duration >= {from} }}",
             of_service("", evidence.peer),
             evidence.operation.conditions(true)
         ),
@@ -198,4 +211,18 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
         );
     }
     text + "."
+}
+
+#[cfg(test)]
+mod tests {
+    use super::threshold;
+
+    #[test]
+    fn a_threshold_is_round_and_below_the_examples() {
+        assert_eq!(threshold(Some(67_108_864), 1_623_974_000), "70ms");
+        assert_eq!(threshold(Some(805_306_368), 790_000_000), "750ms");
+        assert_eq!(threshold(None, 2_100_000_000), "2s");
+        assert_eq!(threshold(Some(24_576), 1_000_000), "25us");
+        assert_eq!(threshold(None, 999), "0us");
+    }
 }

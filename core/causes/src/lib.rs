@@ -2,6 +2,7 @@
 
 mod beside;
 mod breakdown;
+mod change;
 mod children;
 mod describe;
 mod evidence;
@@ -13,8 +14,10 @@ mod statistics;
 mod strata;
 mod summary;
 mod sums;
+mod timeline;
 mod wire;
 
+pub use change::{Change, Deploy, find_change};
 pub use describe::service_name;
 pub use record::{
     Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES, is_in_sample,

@@ -118,6 +118,38 @@ pub fn rank(baseline: &Summary, observed: &Summary) -> Report {
     }
 }
 
+impl Report {
+    /// For a timeline in which [`find_change`](crate::find_change) finds nothing.
+    pub fn without_change(timeline: &Summary) -> Self {
+        let (traces, least) = (timeline.recorded, 2 * MIN_TRACES);
+        let (status, message) = match traces >= least {
+            true => (
+                Status::Unchanged,
+                format!(
+                    "Searched {traces} traces. No operation became significantly slower, or began to fail more often, within this range."
+                ),
+            ),
+            false => (
+                Status::InsufficientData,
+                format!("Found {traces} traces; finding a change takes at least {least}."),
+            ),
+        };
+        Self {
+            status,
+            message,
+            traces,
+            baseline_traces: 0,
+            incomplete_traces: timeline.left_out,
+            baseline_incomplete_traces: 0,
+            duration: 0.0,
+            baseline_duration: 0.0,
+            truncated: false,
+            causes: Vec::new(),
+            critical_path: Vec::new(),
+        }
+    }
+}
+
 fn report(compared: &Compared<'_>, truncated: bool) -> Report {
     let totals = compared.totals.each_ref();
     let traces = totals.map(|side| side.weights.traces);
@@ -153,6 +185,13 @@ fn report(compared: &Compared<'_>, truncated: bool) -> Report {
         Some(Cause { service, .. }) => (
             Status::Changed,
             format!("Compared {counts}. The most likely cause is {service}."),
+        ),
+        None if traces[0] == 0 && traces[1] > 0 => (
+            Status::InsufficientData,
+            format!(
+                "Found {} traces, but the baseline has no traces; each side needs at least {MIN_TRACES}.",
+                traces[1]
+            ),
         ),
         None if !has_enough => (
             Status::InsufficientData,

@@ -7,6 +7,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::limits::TABLE_ROWS;
 use crate::sums::{Calls, Requests, Sum, Timing, Totals};
+use crate::timeline::Timeline;
 
 pub(crate) const INTERNAL: u8 = 1;
 pub(crate) const SERVER: u8 = 2;
@@ -191,7 +192,7 @@ impl<K: Key, V: Sum> Table<K, V> {
         }
     }
 
-    fn merge(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         self.is_cut |= other.is_cut;
         for (key, value) in other.iter() {
             self.add(key.clone(), value);
@@ -218,7 +219,7 @@ impl<K: Key, V: Sum> Table<K, V> {
     }
 
     /// The nodes of a B-tree are about two thirds full.
-    fn memory_bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         self.rows.len() * size_of::<((usize, K), V)>() * 3 / 2 + self.name_bytes
     }
 }
@@ -233,6 +234,8 @@ pub struct Summary {
     pub(crate) timings: Table<(Group, Stratum), Timing>,
     pub(crate) calls: Table<(Link, Stratum), Calls>,
     pub(crate) sites: Table<(Group, Site), Totals>,
+    /// In the place of the tables.
+    pub(crate) timeline: Timeline,
 }
 
 impl Summary {
@@ -245,6 +248,7 @@ impl Summary {
         self.timings.merge(&other.timings);
         self.calls.merge(&other.calls);
         self.sites.merge(&other.sites);
+        self.timeline.merge(&other.timeline);
     }
 
     /// Those that were recorded or left out.
@@ -263,6 +267,7 @@ impl Summary {
             + self.timings.rows.len()
             + self.calls.rows.len()
             + self.sites.rows.len()
+            + self.timeline.rows()
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -270,6 +275,7 @@ impl Summary {
             + self.timings.memory_bytes()
             + self.calls.memory_bytes()
             + self.sites.memory_bytes()
+            + self.timeline.memory_bytes()
     }
 
     /// Whether rows that the tests need were dropped.

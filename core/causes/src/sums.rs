@@ -152,6 +152,18 @@ impl Histogram {
         let bucket = 2 * (power - FIRST_POWER) as usize + ((nanos >> (power - 1)) & 1) as usize;
         self.0[bucket.min(BUCKETS - 1)].add(&weight);
     }
+
+    /// Nanoseconds that 99 % stay below: the end of a bucket.
+    pub fn usual_limit(&self) -> u64 {
+        let (all, mut above) = (self.0.iter().map(|&one| one as f64).sum::<f64>(), 0.0);
+        let last = self.0.iter().rposition(|&weight| {
+            above += weight as f64;
+            above > all / 100.0
+        });
+        last.map_or(0, |last| {
+            (3 + last as u64 % 2) << (FIRST_POWER - 1 + last as u32 / 2)
+        })
+    }
 }
 
 impl Default for Histogram {

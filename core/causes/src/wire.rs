@@ -9,10 +9,13 @@ use rkyv::{Archive, Deserialize, Serialize};
 use vivace_traceql::wire::Damage;
 
 use crate::limits::ENCODED_BYTES;
-use crate::summary::{Group, Key, Link, Site, Stratum, Summary, Table};
+use crate::summary::{Group, Key, Link, Operation, Site, Stratum, Summary, Table};
 use crate::sums::{Calls, Requests, Sum, Timing, Totals};
+use crate::timeline::{Cells, Earliest, Series, Timeline};
 
 const VERSION: u8 = 1;
+/// Of a summary with a timeline. Release 0.2 never asks for one.
+const TIMELINE_VERSION: u8 = 2;
 const ZSTD_LEVEL: i32 = 1;
 
 /// Whether the table is cut, and its rows.
@@ -27,6 +30,35 @@ struct SummaryForm {
     timings: Rows<(Group, Stratum), Timing>,
     calls: Rows<(Link, Stratum), Calls>,
     sites: Rows<(Group, Site), Totals>,
+}
+
+#[derive(Archive, Serialize, Deserialize)]
+struct TimelineForm {
+    level: u8,
+    widest: u8,
+    series: Vec<(Series, Cells)>,
+    versions: Rows<Operation, Earliest>,
+}
+
+impl TimelineForm {
+    fn new(timeline: &Timeline) -> Self {
+        Self {
+            level: timeline.level,
+            widest: timeline.widest,
+            series: timeline.series.clone().into_iter().collect(),
+            versions: rows(&timeline.versions),
+        }
+    }
+
+    fn read(self) -> Timeline {
+        let mut timeline = Timeline::empty(self.level, self.widest);
+        for (series, cells) in self.series {
+            timeline.add(series, &cells, timeline.shift());
+        }
+        timeline.fit();
+        timeline.versions = table(self.versions);
+        timeline
+    }
 }
 
 fn rows<K: Key, V: Sum>(table: &Table<K, V>) -> Rows<K, V> {
@@ -54,21 +86,34 @@ impl Summary {
             calls: rows(&self.calls),
             sites: rows(&self.sites),
         };
-        let plain = rkyv::to_bytes::<Failure>(&form).expect("a summary is bounded");
+        let (version, plain) = match self.timeline.series.is_empty() {
+            true => (VERSION, rkyv::to_bytes::<Failure>(&form)),
+            false => (
+                TIMELINE_VERSION,
+                rkyv::to_bytes::<Failure>(&(form, TimelineForm::new(&self.timeline))),
+            ),
+        };
+        let plain = plain.expect("a summary is bounded");
         let pressed = zstd::bulk::compress(&plain, ZSTD_LEVEL).expect("the level is valid");
-        [&[VERSION], &pressed[..]].concat()
+        [&[version], &pressed[..]].concat()
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, Damage> {
         const INVALID: Damage = Damage("invalid summary of traces");
-        let Some((&VERSION, pressed)) = bytes.split_first() else {
+        let Some((&version @ (VERSION | TIMELINE_VERSION), pressed)) = bytes.split_first() else {
             return Err(Damage("unsupported version of a summary of traces"));
         };
         let mut plain = Vec::new();
         zstd::stream::read::Decoder::with_buffer(pressed)
             .and_then(|decoder| decoder.take(ENCODED_BYTES).read_to_end(&mut plain))
             .map_err(|_| INVALID)?;
-        let form = rkyv::from_bytes::<SummaryForm, Failure>(&plain).map_err(|_| INVALID)?;
+        let forms = match version {
+            VERSION => rkyv::from_bytes::<SummaryForm, Failure>(&plain)
+                .map(|form| (form, Timeline::default())),
+            _ => rkyv::from_bytes::<(SummaryForm, TimelineForm), Failure>(&plain)
+                .map(|(form, timeline)| (form, timeline.read())),
+        };
+        let (form, timeline) = forms.map_err(|_| INVALID)?;
         Ok(Self {
             recorded: form.recorded,
             left_out: form.left_out,
@@ -77,6 +122,7 @@ impl Summary {
             timings: table(form.timings),
             calls: table(form.calls),
             sites: table(form.sites),
+            timeline,
         })
     }
 }

@@ -26,6 +26,8 @@ pub struct CausesQuestion {
     pub settled: u64,
     /// The share of the traces that is looked at, by a hash of their IDs.
     pub sample_rate: f64,
+    /// The summary is a timeline, for finding when a change began.
+    pub is_timeline: bool,
 }
 
 impl CausesQuestion {
@@ -37,6 +39,7 @@ impl CausesQuestion {
             except: None,
             settled,
             sample_rate: 1.0,
+            is_timeline: false,
         }
     }
 }

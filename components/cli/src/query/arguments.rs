@@ -96,6 +96,11 @@ pub struct Causes {
     /// A TraceQL query that selects the traces.
     #[arg(default_value = "{ }")]
     pub query: String,
+    /// With auto, finds when a change began within the range, and compares the time before it with the time since.
+    ///
+    /// That also happens if no range or baseline is given, and the default ones have too few traces.
+    #[arg(long, value_parser = ["auto"], conflicts_with_all = ["baseline_start", "baseline_end", "baseline_query"])]
+    pub baseline: Option<String>,
     /// The start of the baseline (default: an hour before its end).
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     baseline_start: Option<String>,

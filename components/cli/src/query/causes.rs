@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use console::Style;
 use serde::Deserialize;
-use vivace_causes::{CriticalTime, Report, service_name};
+use vivace_causes::{Cause, CriticalTime, Finding, Report, service_name};
 
 use crate::table::{self, Column};
 use crate::text::{Screen, clean};
@@ -41,13 +41,64 @@ fn row(one: &CriticalTime) -> Vec<String> {
     ]
 }
 
+/// A cause with the findings that no earlier one has, and the later causes that have no others.
+struct Listed<'r> {
+    cause: &'r Cause,
+    findings: Vec<&'r Finding>,
+    others: Vec<&'r str>,
+}
+
+/// A slow call is a finding of both of its parties.
+fn each_finding_once(causes: &[Cause]) -> Vec<Listed<'_>> {
+    let mut listed: Vec<Listed<'_>> = Vec::new();
+    for cause in causes {
+        let place = |finding: &Finding| {
+            let is_same = |other: &&Finding| {
+                (other.r#type, &other.query, &other.peer)
+                    == (finding.r#type, &finding.query, &finding.peer)
+            };
+            listed
+                .iter()
+                .position(|one| one.findings.iter().any(is_same))
+        };
+        let findings: Vec<_> = cause
+            .findings
+            .iter()
+            .filter(|one| place(one).is_none())
+            .collect();
+        match cause.findings.first().and_then(place) {
+            Some(earlier) if findings.is_empty() => {
+                listed[earlier].others.push(service_name(&cause.service))
+            }
+            _ => listed.push(Listed {
+                cause,
+                findings,
+                others: Vec::new(),
+            }),
+        }
+    }
+    listed
+}
+
 /// Sentences and queries are never cut.
 pub fn write(report: &Report, screen: Screen, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", clean(&report.message))?;
-    for (place, cause) in (1..).zip(&report.causes) {
+    for (
+        place,
+        Listed {
+            cause,
+            findings,
+            others,
+        },
+    ) in (1..).zip(each_finding_once(&report.causes))
+    {
         let service = screen.paint(Style::new().bold(), &clean(service_name(&cause.service)));
-        writeln!(out, "\n{place}. {service} (score {:.2})", cause.score)?;
-        for finding in &cause.findings {
+        write!(out, "\n{place}. {service} (score {:.2})", cause.score)?;
+        match others.is_empty() {
+            true => writeln!(out)?,
+            false => writeln!(out, ", with {}", clean(&others.join(", ")))?,
+        }
+        for finding in findings {
             writeln!(out, "   {}", clean(&finding.message))?;
             writeln!(out, "     query:    {}", clean(&finding.query))?;
             writeln!(out, "     examples: {}", clean(&finding.examples.join(" ")))?;

@@ -14,6 +14,7 @@ mod waterfall;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::runtime::Runtime;
+use vivace_causes::Status;
 use vivace_protocol::tempopb::{
     PartialStatus, SearchResponse, SearchTagValuesV2Response, SearchTagsV2Response,
     TraceByIdResponse,
@@ -54,7 +55,7 @@ fn query(arguments: Arguments, runtime: &Runtime) -> Result<u8, Error> {
             Command::Trace(options) => query.trace(options, arguments.range.is_given()).await,
             Command::Tags(options) => query.tags(options).await,
             Command::Metrics(options) => query.metrics(options).await,
-            Command::Causes(options) => query.causes(options).await,
+            Command::Causes(options) => query.causes(options, arguments.range.is_given()).await,
         }
     })
 }
@@ -307,15 +308,18 @@ impl Query {
                 metrics::write_range(&response.series, options.view, self.range, self.screen, out)
             })?,
         }
-        Ok(warn_if_partial(
-            response.status == PartialStatus::Partial.name(),
-            &response.message,
-        ))
+        let is_partial = response.status == PartialStatus::Partial.name();
+        if !is_partial && !response.message.is_empty() {
+            tell(&format!("note: {}", response.message));
+        }
+        Ok(warn_if_partial(is_partial, &response.message))
     }
 
-    async fn causes(&self, options: &Causes) -> Result<u8, Error> {
+    async fn causes(&self, options: &Causes, has_range: bool) -> Result<u8, Error> {
         let mut parameters = self.range.parameters();
         parameters.push(("q", options.query.clone()));
+        let plain = parameters.len();
+        parameters.extend(options.baseline.clone().map(|auto| ("baseline", auto)));
         parameters.extend(
             options
                 .baseline_query
@@ -329,10 +333,17 @@ impl Query {
             parameters.push(("baselineStart", range.start.to_string()));
             parameters.push(("baselineEnd", range.end.to_string()));
         }
-        let body = self
-            .server
-            .get(&["api", "causes"], &parameters, JSON)
-            .await?;
+        let path = ["api", "causes"];
+        let mut body = self.server.get(&path, &parameters, JSON).await?;
+        let lacks_data = body.json::<causes::Response>()?.report.status == Status::InsufficientData;
+        if lacks_data && !has_range && parameters.len() == plain {
+            parameters.push(("baseline", "auto".to_owned()));
+            body = self.server.get(&path, &parameters, JSON).await?;
+        } else if lacks_data && options.baseline.is_none() && options.baseline_query.is_none() {
+            tell(
+                "note: --baseline auto needs no earlier traces: it finds when a change began within the range",
+            );
+        }
         let causes::Response { report, partial } = body.json()?;
         print(|out| match self.is_json {
             true => write_json(&String::from_utf8_lossy(&body.0), out),

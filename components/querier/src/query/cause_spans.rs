@@ -38,19 +38,28 @@ const OUTGOING: [u8; 2] = [3, 4];
 /// The attributes that are read.
 pub(super) struct SpanColumns {
     service: Column,
-    place: [Column; 3],
-    peers: [Column; 10],
-    codes: [Column; 3],
+    place: Vec<Column>,
+    peers: Vec<Column>,
+    codes: Vec<Column>,
+    /// Of places only the version is read, and neither peers, codes, self times nor critical times.
+    pub is_timeline: bool,
 }
 
 impl SpanColumns {
-    pub fn new() -> Self {
-        let of_resource = |key: &str| Column::Attribute(Level::Resource, key.into());
+    pub fn new(is_timeline: bool) -> Self {
+        let columns = |level, keys: &[&str], of_timeline: usize| {
+            let keys = keys
+                .iter()
+                .take(if is_timeline { of_timeline } else { keys.len() });
+            keys.map(|&key| Column::Attribute(level, key.into()))
+                .collect()
+        };
         Self {
-            service: of_resource("service.name"),
-            place: PLACE_ATTRIBUTES.map(of_resource),
-            peers: PEER_ATTRIBUTES.map(|key| Column::Attribute(Level::Span, key.into())),
-            codes: THROTTLING_CODES.map(|(key, _)| Column::Attribute(Level::Span, key.into())),
+            service: Column::Attribute(Level::Resource, "service.name".into()),
+            place: columns(Level::Resource, &PLACE_ATTRIBUTES, 1),
+            peers: columns(Level::Span, &PEER_ATTRIBUTES, 0),
+            codes: columns(Level::Span, &THROTTLING_CODES.map(|(key, _)| key), 0),
+            is_timeline,
         }
     }
 
@@ -162,7 +171,8 @@ pub(super) struct SpanReader<'c> {
     throttled: Bitmap,
     /// The last resource, with its service and place.
     resource: Option<(u32, Name, Place)>,
-    tree: Tree,
+    /// None: times are not needed.
+    tree: Option<Tree>,
     masked: String,
 }
 
@@ -187,11 +197,11 @@ impl<'c> SpanReader<'c> {
             names: names(&NAME),
             weights: Texts::new(chunk, &Column::TraceState),
             services: names(&columns.service),
-            places: columns.place.each_ref().map(names),
+            places: std::array::from_fn(|at| columns.place.get(at).and_then(names)),
             peers: columns.peers.iter().filter_map(names).collect(),
             throttled: throttled(columns, chunk),
             resource: None,
-            tree: Tree::default(),
+            tree: (!columns.is_timeline).then(Tree::default),
             masked: String::new(),
         }
     }
@@ -235,7 +245,7 @@ impl<'c> SpanReader<'c> {
     }
 
     fn add_times(&mut self, spans: &mut [Span]) {
-        let tree = &mut self.tree;
+        let Some(tree) = &mut self.tree else { return };
         tree.build_numbered(spans.iter().map(|span| TreeSpan {
             id: span.id,
             parent_id: match span.parent {

@@ -20,6 +20,7 @@ use super::walk::{VisitError, Visitor};
 use crate::{Error, FoundMemory, JobAnswer};
 
 const TRACE_TIMES: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
+const SECOND: u64 = 1_000_000_000;
 const SPANS_PER_BREATH: usize = 2048;
 
 pub(super) struct CausesPlan {
@@ -44,7 +45,10 @@ impl CausesPlan {
         };
         let (plan, window) = compile(&question.traces)?;
         let except = question.except.as_ref().map(compile).transpose()?;
-        let (columns, own) = (SpanColumns::new(), plan.looked().columns);
+        let (columns, own) = (
+            SpanColumns::new(question.is_timeline),
+            plan.looked().columns,
+        );
         let mut shared = except
             .as_ref()
             .map_or_else(Vec::new, |one| one.0.looked().columns);
@@ -114,7 +118,12 @@ impl<'j> Summarizing<'j> {
         Self {
             plan,
             apart,
-            recorder: Recorder::default(),
+            recorder: match plan.columns.is_timeline {
+                true => Recorder::of_timeline(
+                    plan.window.end().saturating_sub(*plan.window.start()) / SECOND,
+                ),
+                false => Recorder::default(),
+            },
             parts: Vec::new(),
             memory: FoundMemory::default(),
         }
@@ -215,7 +224,11 @@ impl<'j> Summarizing<'j> {
         let (mut spans, mut unpaused) = (Vec::new(), 0);
         for trace in traces.iter() {
             reader.read(trace, &mut self.recorder, &mut spans);
-            self.recorder.add(extents[trace as usize].id, &spans);
+            let Extent { id, start, .. } = extents[trace as usize];
+            match columns.is_timeline {
+                true => self.recorder.add_to_timeline(start, &spans),
+                false => self.recorder.add(id, &spans),
+            }
             unpaused += spans.len();
             if unpaused >= SPANS_PER_BREATH {
                 unpaused = 0;

@@ -10,12 +10,18 @@ use super::{BadParameter, Pairs, value};
 const DEFAULT_RANGE: u64 = 15 * 60 * SECOND;
 const DEFAULT_BASELINE: u64 = 3600 * SECOND;
 
-/// The baseline, and the observed traces.
+pub enum CausesCall {
+    /// The baseline, and the observed traces.
+    Sides([TraceSelection; 2]),
+    /// `baseline=auto`: the sides are before and after a change among these traces.
+    Auto(TraceSelection),
+}
+
 pub fn plan_causes(
     pairs: &Pairs,
     max_query_bytes: usize,
     bounds: Bounds,
-) -> Result<[TraceSelection; 2], BadParameter> {
+) -> Result<CausesCall, BadParameter> {
     let bad = |name: &str, why: String| BadParameter(format!("invalid {name}: {why}"));
     let query = |name: &str| {
         let Some(text) = value(pairs, name).filter(|text| !text.trim().is_empty()) else {
@@ -40,6 +46,31 @@ pub fn plan_causes(
         ..bounds
     };
     let window = complete(Asked::from_pairs(pairs, bad)?, bounds)?;
+    let selection = |query: &str, window: Window| TraceSelection {
+        query: query.into(),
+        window: window.start..=window.end,
+    };
+    match value(pairs, "baseline") {
+        None | Some("") => {}
+        Some("auto") => {
+            let is_given =
+                |name: &&str| value(pairs, name).is_some_and(|text| !text.trim().is_empty());
+            return match ["baselineStart", "baselineEnd", "baselineQ"]
+                .into_iter()
+                .find(is_given)
+            {
+                Some(other) => Err(bad(
+                    "baseline",
+                    format!("auto cannot be combined with {other}"),
+                )),
+                None => Ok(CausesCall::Auto(selection(observed, window))),
+            };
+        }
+        Some(_) => {
+            let why = "the only value is auto; for a range, use baselineStart and baselineEnd";
+            return Err(bad("baseline", why.to_owned()));
+        }
+    }
     let time = |name| moment::param(pairs, name).map_err(|why| bad(name, why));
     let bad_range = |why: &str| bad("baseline range", why.to_owned());
     let baseline_window = match (time("baselineStart")?, time("baselineEnd")?) {
@@ -63,9 +94,8 @@ pub fn plan_causes(
             ));
         }
     };
-    let sides = [(baseline, baseline_window), (observed, window)];
-    Ok(sides.map(|(query, window)| TraceSelection {
-        query: query.into(),
-        window: window.start..=window.end,
-    }))
+    Ok(CausesCall::Sides([
+        selection(baseline, baseline_window),
+        selection(observed, window),
+    ]))
 }

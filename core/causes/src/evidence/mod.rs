@@ -9,7 +9,9 @@ use crate::report::FindingType;
 use crate::statistics::{Events, Sample, difference_of_logs, p_value};
 use crate::strata::{Compared, Row};
 use crate::summary::{CLIENT, FOREGROUND, Group, Operation, Role};
-use crate::sums::{BUCKETS, Examples, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio};
+use crate::sums::{
+    BUCKETS, Examples, Histogram, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio,
+};
 
 /// The probability of reporting a change where there is none, over all tests.
 const FALSE_ALARMS: f64 = 0.025;
@@ -58,6 +60,8 @@ pub(crate) struct Evidence<'s> {
     /// The baseline lacks the call, and `values` has the gap of its other calls.
     pub is_new: bool,
     pub examples: Examples,
+    /// Nanoseconds of a span at which the baseline ends. None: not known.
+    pub usual_limit: Option<u64>,
     /// 0 if the shift is too small.
     pub z: f64,
     cautious_z: f64,
@@ -200,7 +204,7 @@ fn time<'s>(
     // The baseline's means are those that it would have with the observed mix of requests.
     let (mut means, mut typicals) = ([0.0_f64; 2], [0.0_f64; 2]);
     let (mut beside, mut request_time, mut excess) = ([0.0_f64; 2], 0.0, 0.0);
-    let (mut samples, mut all) = (Vec::new(), Timing::default());
+    let (mut samples, mut all, mut before) = (Vec::new(), Timing::default(), Histogram::default());
     for (sides, sizes) in &strata {
         let [baseline, observed] = *sides;
         let pair = [0, 1].map(|side| logs(sides[side], sizes[side]));
@@ -218,6 +222,7 @@ fn time<'s>(
         excess += (both.totals.time as f64 - usual).max(0.0);
         samples.push(pair);
         all.add(observed);
+        before.add(&baseline.histogram);
     }
     let calls = (all.totals.calls as f64).max(1.0);
     let [means, typicals, beside] =
@@ -277,6 +282,7 @@ fn time<'s>(
         is_tail,
         is_new: false,
         examples: all.slowest,
+        usual_limit: Some(before.usual_limit()),
         z,
         cautious_z,
         is_relevant: added > LEAST_ADDED_SHARE * request_time,
@@ -391,6 +397,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         is_tail: false,
         is_new: false,
         examples: examples.clone(),
+        usual_limit: None,
         z,
         cautious_z: z,
         is_relevant: rise >= LEAST_ADDED_ERRORS,

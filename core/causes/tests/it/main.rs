@@ -1,5 +1,6 @@
 //! The ranking over synthetic traffic.
 
+mod changes;
 mod faults;
 mod quiet;
 mod summaries;

@@ -85,6 +85,12 @@ enum QuestionForm {
         settled: u64,
         sample_rate: f64,
     },
+    /// The same as a timeline. Releases that don't know it refuse it.
+    Timeline {
+        selections: Vec<(String, u64, u64)>,
+        settled: u64,
+        sample_rate: f64,
+    },
 }
 
 #[derive(Archive, Serialize)]
@@ -184,19 +190,30 @@ impl From<&Question> for QuestionForm {
                 max_series: metrics.request.max_series,
                 allow_unsafe_hints: metrics.allow_unsafe_hints,
             },
-            Question::Causes(causes) => Self::Causes {
-                selections: (std::iter::once(&causes.traces).chain(&causes.except))
-                    .map(|one| {
-                        (
-                            one.query.to_string(),
-                            *one.window.start(),
-                            *one.window.end(),
-                        )
-                    })
-                    .collect(),
-                settled: causes.settled,
-                sample_rate: causes.sample_rate,
-            },
+            Question::Causes(causes) => {
+                let selections = std::iter::once(&causes.traces).chain(&causes.except);
+                let selections = selections.map(|one| {
+                    (
+                        one.query.to_string(),
+                        *one.window.start(),
+                        *one.window.end(),
+                    )
+                });
+                let (selections, settled, sample_rate) =
+                    (selections.collect(), causes.settled, causes.sample_rate);
+                match causes.is_timeline {
+                    true => Self::Timeline {
+                        selections,
+                        settled,
+                        sample_rate,
+                    },
+                    false => Self::Causes {
+                        selections,
+                        settled,
+                        sample_rate,
+                    },
+                }
+            }
             Question::Tags(tags) => Self::Tags {
                 wanted: match &tags.wanted {
                     WantedTags::Names(level) => {
@@ -253,6 +270,11 @@ impl ArchivedQuestionForm {
                 selections,
                 settled,
                 sample_rate,
+            }
+            | Self::Timeline {
+                selections,
+                settled,
+                sample_rate,
             } => {
                 let mut selections = selections.iter().map(|one| TraceSelection {
                     query: one.0.as_str().into(),
@@ -265,6 +287,7 @@ impl ArchivedQuestionForm {
                     except: selections.next(),
                     settled: settled.to_native(),
                     sample_rate: sample_rate.ok_or(Damage("invalid sample rate"))?,
+                    is_timeline: matches!(self, Self::Timeline { .. }),
                 })
             }
             Self::Search {

@@ -105,6 +105,11 @@ fn target(first: u64, more: &str) -> String {
     )
 }
 
+fn auto(first: u64, more: &str) -> String {
+    let (start, end) = (first - 1000, first + 1000);
+    format!("/api/causes?start={start}&end={end}&baseline=auto{more}")
+}
+
 /// Most spans of a trace lie together.
 async fn spread(store: &mut Store, tenant: &str, spans: &[Span]) {
     let mut places = [
@@ -182,6 +187,8 @@ fn the_answer_depends_neither_on_where_spans_lie_nor_on_hidden_ones() {
                     first,
                     "&q={ span:selfTime > 9ms }&baselineQ={ duration > 1ms }",
                 ),
+                auto(first, ""),
+                auto(first, "&q={ name = `charge` } && { span.db.system != nil }"),
                 format!("/api/causes?{range}&q={{ trace:duration > 100ms }}&baselineQ={{}}"),
             ] {
                 let expected = ask(&server, &together, &target).await;
@@ -282,6 +289,60 @@ fn each_finding_has_a_query_that_finds_its_examples() {
 }
 
 #[test]
+fn auto_compares_the_time_before_a_change_with_as_long_as_it_lasts() {
+    simulate(1, || async {
+        let first = first_second();
+        let mut spans = traffic(first);
+        let is_new =
+            |span: &&mut Span| span.trace > TRACES && span.resource[0].1 == Val::Text("pay");
+        for span in spans.iter_mut().filter(is_new) {
+            span.resource.push(("service.version", Val::Text("2.4.0")));
+        }
+        spans.extend(
+            (0..TRACES).flat_map(|at| trace(1000 + at, (first + 400 + at) * SECOND, false)),
+        );
+        let (server, caller) = live(&spans).await?;
+        let answer = ask(&server, &caller, &auto(first, "")).await.json();
+        let times = [
+            "baselineStart",
+            "baselineEnd",
+            "changedAt",
+            "start",
+            "end",
+            "endedAt",
+        ];
+        let times = times.map(|name| answer[name].as_u64().map(|time| time - first));
+        assert_eq!(times, [0, 199, 200, 200, 279, 280].map(Some), "{answer}");
+        assert!(
+            answer["traces"] == TRACES && answer["baselineTraces"] == TRACES,
+            "{answer}"
+        );
+        let deploy =
+            serde_json::json!([{"service": "pay", "version": "2.4.0", "firstSeenAt": first + 200}]);
+        assert_eq!(answer["deploys"], deploy);
+        assert!(
+            answer["message"]
+                .to_string()
+                .contains("Version 2.4.0 of pay first appeared")
+        );
+
+        for (end, status) in [(100, "unchanged"), (15, "insufficient_data")] {
+            let target = format!(
+                "/api/causes?start={}&end={}&baseline=auto",
+                first - 3000,
+                first + end
+            );
+            let answer = ask(&server, &caller, &target).await.json();
+            assert!(
+                answer["status"] == status && answer.get("changedAt").is_none(),
+                "{answer}"
+            );
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn traces_that_may_still_be_arriving_are_left_out() {
     simulate(1, || async {
         let (now, mut spans) = (unix_nanos(), Vec::new());
@@ -342,6 +403,11 @@ fn bad_parameters_are_named() {
                 "invalid baselineQ: a metrics query",
             ),
             ("start=soon&end=later".into(), "invalid start"),
+            ("baseline=1h".into(), "the only value is auto"),
+            (
+                "baseline=auto&baselineQ={}".into(),
+                "auto cannot be combined with baselineQ",
+            ),
             ("baselineEnd=x".into(), "invalid baselineEnd"),
             (
                 format!("baselineStart={first}"),

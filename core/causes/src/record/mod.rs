@@ -1,5 +1,7 @@
 //! Turns whole traces into a summary.
 
+mod timeline;
+
 use std::cmp::Reverse;
 use std::hash::Hash;
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use vivace_model::TraceId;
 
+use self::timeline::OpenTimeline;
 use crate::beside::Beside;
 use crate::children::{Children, Node};
 use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
@@ -160,6 +163,7 @@ pub struct Recorder {
     /// Rows that the current trace has spans in.
     open_timings: Vec<u32>,
     open_calls: Vec<u32>,
+    timeline: OpenTimeline,
 }
 
 #[inline]
@@ -443,6 +447,7 @@ impl Recorder {
             role,
             peer: text(peer),
         };
+        (self.timeline).flush(&mut self.summary.timeline, text, operation);
         let mut strata = Vec::new();
         for ((root, shape), requests) in std::mem::take(&mut self.requests).rows {
             let root = operation(root);
@@ -474,6 +479,7 @@ impl Recorder {
             + self.timings.memory_bytes()
             + self.calls.memory_bytes()
             + self.sites.memory_bytes()
+            + self.timeline.memory_bytes()
     }
 
     pub fn finish(mut self) -> Summary {
