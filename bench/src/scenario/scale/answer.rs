@@ -149,7 +149,7 @@ impl Answer {
         }
     }
 
-    /// For quantiles, which Vivace estimates from buckets that double in width: the same samples exist, and their sums are within a factor of 2.
+    /// For quantiles of different estimators: the same samples exist, and their sums are within a factor of 2.
     pub fn compare_roughly(&self, other: &Self) -> Result<(), String> {
         let [a, b] = [self, other].map(|answer| answer.items.values().sum::<f64>());
         match self.items.keys().eq(other.items.keys()) && (0.5..=2.0).contains(&(a / b)) {

@@ -137,6 +137,11 @@ impl Vivace {
 }
 
 impl Target for Vivace {
+    /// Release 0.2 has power-of-two buckets.
+    fn has_own_quantiles(&self) -> bool {
+        self.name == "baseline"
+    }
+
     fn name(&self) -> &'static str {
         self.name
     }

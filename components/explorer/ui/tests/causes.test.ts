@@ -60,15 +60,15 @@ test('three clicks lead from the overview to the faulty service and its slow cal
   await expectAccessible(page)
 })
 
-test('a service is compared with the time before, and each row leads to traces', async () => {
+test('a service is compared with the time before its change, and each row leads to traces', async () => {
   const page = await open('map', FAULT)
   await page.getByRole('link', { name: /^web, service/ }).click()
   await page.getByRole('link', { name: 'Why is it slow?' }).click()
   await verdict(page).toEqual(['Most likely cause: stock'])
   await texts(page.locator('.filter')).toEqual(['resource.service.name = "web"'])
   await texts(page.locator('.verdict dd')).toEqual([
-    expect.stringMatching(/^166 ms on average \(\+132 ms\) 300 traces/),
-    expect.stringMatching(/^34 ms on average 300 traces/),
+    expect.stringMatching(/^299 ms on average \(\+265 ms\) 150 traces/),
+    expect.stringMatching(/^34(\.\d)? ms on average 150 traces/),
   ])
   for (const row of [causes(page), path(page)]) {
     await row.getByRole('link', { name: 'Search' }).first().click()
@@ -84,14 +84,14 @@ test('a service is compared with the time before, and each row leads to traces',
 
 test('no change and too few traces are told apart, and another baseline can be chosen', async () => {
   const page = await open('causes', BEFORE)
-  await verdict(page).toEqual(['Too little data to compare'])
-  await page.getByRole('button', { name: 'Compare the second half with the first' }).click()
   await verdict(page).toEqual(['No significant change'])
-  expect([await causes(page).count(), await path(page).count()]).toEqual([0, 5])
+  await page.getByRole('combobox', { name: 'Baseline' }).selectOption('The time before the range')
+  await verdict(page).toEqual(['Too little data to compare'])
+  expect(await causes(page).count()).toBe(0)
 
   const later = await open('causes', FAULT, { baseline: '1d' })
   await verdict(later).toEqual(['Too little data to compare'])
-  await later.getByRole('combobox', { name: 'Baseline' }).selectOption('The time before')
+  await later.getByRole('combobox', { name: 'Baseline' }).selectOption('The time before the range')
   await verdict(later).toEqual(['Most likely cause: stock'])
   await later.getByRole('combobox', { name: 'Baseline' }).selectOption('own')
   await later.getByRole('button', { name: 'Show', exact: true }).click()

@@ -7,20 +7,27 @@ export interface Status {
 }
 
 const MAX_MESSAGES = 3
-const reported = signal<{ message: string }[]>([])
+const reported = signal<{ message: string; isPartial: boolean }[]>([])
 
 const TIMES = /\d{4}-\d\d-\d\dT[\d:.]+Z/g
 
-/** Why results on the page are incomplete. Of messages that differ only in a time, the last one stays. */
-export const partialMessages = computed(() => {
-  const distinct = new Map(reported.value.map(({ message }) => [message.replace(TIMES, ''), message]))
+function messages(ofPartial: boolean): string[] {
+  const own = reported.value.filter(({ isPartial }) => isPartial === ofPartial)
+  const distinct = new Map(own.map(({ message }) => [message.replace(TIMES, ''), message]))
   return [...distinct.values()].slice(0, MAX_MESSAGES)
-})
+}
 
-/** Shows the warning of a partial response until `shown` aborts, which a view does when it replaces the result. */
+/** Why results on the page are incomplete. Of messages that differ only in a time, the last one stays. */
+export const partialMessages = computed(() => messages(true))
+
+/** What the server says about complete results, such as a lowered resolution. */
+export const remarks = computed(() => messages(false))
+
+/** Shows the message of a response until `shown` aborts, which a view does when it replaces the result. */
 export function reportPartial({ status, message }: Status, shown: AbortSignal): void {
-  if (status !== 'PARTIAL' || shown.aborted) return
-  const entry = { message: message || 'The server could not read all data.' }
+  const isPartial = status === 'PARTIAL'
+  if ((!isPartial && !message) || shown.aborted) return
+  const entry = { message: message || 'The server could not read all data.', isPartial }
   reported.value = [...reported.peek(), entry]
   shown.addEventListener('abort', () => {
     reported.value = reported.peek().filter((other) => other !== entry)

@@ -5,7 +5,7 @@ import { isService } from '../overview/scope'
 import { serviceClass } from '../parts/common'
 import { addCondition } from '../query'
 import { link } from '../route'
-import type { Cause, Causes, Finding, Spans } from './api'
+import { eachFindingOnce, partiesOf, type Causes, type Finding, type ListedCause, type Spans } from './api'
 import { exampleLink, searchLink } from './links'
 import { Operation, seconds, signed } from './parts'
 
@@ -91,7 +91,7 @@ function FindingItem({ finding, found, selection }: Shown & { finding: Finding }
   )
 }
 
-function CauseItem({ cause, ...shown }: Shown & { cause: Cause }): VNode {
+function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
   const { found } = shown
   const [findings, more] = useFirst(cause.findings, FINDINGS, 'findings')
   const share = cause.score / (found.causes[0]?.score || 1)
@@ -107,13 +107,13 @@ function CauseItem({ cause, ...shown }: Shown & { cause: Cause }): VNode {
     <li class={serviceClass(cause.service)}>
       <header>
         <h3>
-          <span class="dot" /> {cause.service || 'unnamed'}
+          <span class="dot" /> {partiesOf(cause)}
         </h3>
         <span class="score" aria-hidden="true">
           <span style={{ width: `${share * 100}%` }} />
         </span>
-        <span class="muted" title="Scores compare only within this list">
-          score {number(cause.score)}
+        <span class="muted" title={`Score ${number(cause.score)}. Scores compare only within this list`}>
+          {share < 1 ? `${Math.round(share * 100)} % as strong as the first` : 'strongest evidence'}
         </span>
         {hasSpans && <a href={link('overview', charts)}>Charts</a>}
       </header>
@@ -129,7 +129,7 @@ function CauseItem({ cause, ...shown }: Shown & { cause: Cause }): VNode {
 
 /** The services that explain the difference, each with its findings. */
 export function Ranking(shown: Shown): VNode {
-  const [causes, more] = useFirst(shown.found.causes, CAUSES, 'causes')
+  const [causes, more] = useFirst(eachFindingOnce(shown.found.causes), CAUSES, 'causes')
   return (
     <section class="card">
       <h2>

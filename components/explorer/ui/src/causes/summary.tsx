@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { explain } from '../api/http'
 import { serviceClass } from '../parts/common'
 import { useLoad } from '../parts/load'
-import { loadCauses } from './api'
+import { eachFindingOnce, loadCauses, partiesOf } from './api'
 import { Operation, signed } from './parts'
 import type { Sides } from './sides'
 
@@ -28,12 +28,14 @@ export function CausesSummary({ sides, version }: { sides: Sides; version: strin
         <p class="muted">{data.message}</p>
       ) : (
         <ol aria-label="Likely causes">
-          {data.causes.slice(0, SHOWN).map(({ service, findings }) => (
-            <li key={service} class={serviceClass(service)}>
-              <span class="dot" /> <b>{service || 'unnamed'}</b>{' '}
-              <span class="muted">{findings[0]?.message}</span>
-            </li>
-          ))}
+          {eachFindingOnce(data.causes)
+            .slice(0, SHOWN)
+            .map((cause) => (
+              <li key={cause.service} class={serviceClass(cause.service)}>
+                <span class="dot" /> <b>{partiesOf(cause)}</b>{' '}
+                <span class="muted">{cause.findings[0]?.message}</span>
+              </li>
+            ))}
         </ol>
       )}
     </div>

@@ -5,20 +5,21 @@ import { withTypedError } from '../api/search'
 import { FilterBar } from '../filter/bar'
 import { QueryFailure } from '../filter/query-failure'
 import { OwnRange } from '../filter/range-picker'
-import { count, duration } from '../format'
+import { clock, count, duration } from '../format'
 import { readBox, writeBox, type Box } from '../overview/heat'
 import { IconButton } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { currentRange, rangeText, refreshes, type Range } from '../range'
 import { change, link, route } from '../route'
-import { loadCauses, type Causes } from './api'
+import { findCauses, loadCauses, type Causes } from './api'
 import './causes.css'
 import { seconds, signed } from './parts'
 import { CriticalPath, Ranking } from './rows'
 import { readBaseline, readSides, writeBaseline } from './sides'
 
 const EARLIER: [value: string, title: string][] = [
-  ['', 'The time before'],
+  ['', 'Before the change'],
+  ['before', 'The time before the range'],
   ['1d', 'A day earlier'],
   ['7d', 'A week earlier'],
 ]
@@ -36,7 +37,7 @@ function BaselinePicker({ range }: { range: Range }): VNode {
       <label>
         Baseline{' '}
         <select
-          value={own.value ? 'own' : chosen ? text : ''}
+          value={own.value ? 'own' : chosen || text === 'before' ? text : ''}
           onChange={(event) => choose(event.currentTarget.value)}
         >
           {EARLIER.map(([value, title]) => (
@@ -83,48 +84,62 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
   const { q, from, to } = route.value.params
   const limits = [box?.low && `longer than ${duration(box.low)}`, box?.high && `up to ${duration(box.high)}`]
   const long = limits.filter(Boolean).join(' and ')
-  const middle = Math.round((found.start + found.end) / 2)
-  const halves = writeBox({ from: middle, to: found.end, low: 0, high: 0 })
   // The heading and the list say the rest.
   const remarks = found.message
     .replace(/^Compared .*? baseline\./, '')
     .replace(`The most likely cause is ${found.causes[0]?.service}.`, '')
+    .replace(/ The change began at .*/s, '')
+  const { changedAt, endedAt, deploys = [] } = found
+  // A search for a change that finds none compares nothing.
+  const hasSides = baselineTraces > 0 || found.baselineStart !== found.start
   return (
     <section class="card verdict">
       <div role="status">
         <h2>{headline(found)}</h2>
+        {changedAt !== undefined && (
+          <p class="began">
+            It began at <b>{clock(changedAt * 1000)}</b>
+            {endedAt !== undefined && ` and ended at ${clock(endedAt * 1000)}`}.
+            {deploys.map(({ service, version, firstSeenAt }) => (
+              <span key={`${service} ${version}`}>
+                {' '}
+                <b>
+                  {service || 'unnamed'} {version}
+                </b>{' '}
+                was deployed at {clock(firstSeenAt * 1000)}.
+              </span>
+            ))}
+          </p>
+        )}
         <p class="muted">{remarks}</p>
       </div>
-      <dl>
-        <dt>
-          <span class="key key-selected" /> Observed
-        </dt>
-        <dd>
-          {traces > 0 && <b>{seconds(found.duration)} on average </b>}
-          {traces > 0 && baselineTraces > 0 && `(${signed(found.duration - found.baselineDuration)}) `}
-          <span class="muted">
-            {count(traces, 'trace')}
-            {long && ` with a span ${long}`}, {rangeText(found)}
-          </span>
-        </dd>
-        <dt>
-          <span class="key key-others" /> Baseline
-        </dt>
-        <dd>
-          {baselineTraces > 0 && <b>{seconds(found.baselineDuration)} on average </b>}
-          <span class="muted">
-            {count(baselineTraces, box ? 'other trace' : 'trace')},{' '}
-            {rangeText({ start: found.baselineStart, end: found.baselineEnd })}
-          </span>
-        </dd>
-      </dl>
+      {hasSides && (
+        <dl>
+          <dt>
+            <span class="key key-selected" /> Observed
+          </dt>
+          <dd>
+            {traces > 0 && <b>{seconds(found.duration)} on average </b>}
+            {traces > 0 && baselineTraces > 0 && `(${signed(found.duration - found.baselineDuration)}) `}
+            <span class="muted">
+              {count(traces, 'trace')}
+              {long && ` with a span ${long}`}, {rangeText(found)}
+            </span>
+          </dd>
+          <dt>
+            <span class="key key-others" /> Baseline
+          </dt>
+          <dd>
+            {baselineTraces > 0 && <b>{seconds(found.baselineDuration)} on average </b>}
+            <span class="muted">
+              {count(baselineTraces, box ? 'other trace' : 'trace')},{' '}
+              {rangeText({ start: found.baselineStart, end: found.baselineEnd })}
+            </span>
+          </dd>
+        </dl>
+      )}
       {status !== 'changed' && (
         <p class="row-of-buttons">
-          {!box && traces > 0 && (
-            <button type="button" onClick={() => change({ box: halves, spans: 'all' })}>
-              Compare the second half with the first
-            </button>
-          )}
           <a href={link('overview', { q, from, to })}>Draw a box on the heat map</a>
         </p>
       )}
@@ -140,7 +155,8 @@ export function CausesView(): VNode {
   const asked = JSON.stringify(params)
   const loaded = useLoad(`${asked} ${refreshes.value}`, async (signal) => {
     const sides = readSides(params, range)
-    const found = await withTypedError(params['q'] ?? '', range, signal, loadCauses(sides, signal))
+    const load = box || params['baseline'] ? loadCauses : findCauses
+    const found = await withTypedError(params['q'] ?? '', range, signal, load(sides, signal))
     return { found, selection: sides.q, box }
   })
   useEffect(() => {

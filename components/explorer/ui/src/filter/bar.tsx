@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { partialMessages } from '../api/partial'
+import { partialMessages, remarks } from '../api/partial'
 import { IconButton, Toggle } from '../parts/common'
 import { conditionText, invert, isUnsampled, readConditions, withUnsampled, writeConditions } from '../query'
 import { RECENT_RANGE } from '../range'
@@ -78,6 +78,11 @@ export function FilterBar(): VNode {
         <RangePicker />
       </div>
       <Coverage />
+      {remarks.value.length > 0 && (
+        <p class="notice" role="status">
+          {remarks.value.join(' ')}
+        </p>
+      )}
       {partialMessages.value.length > 0 && (
         <p class="notice" role="status">
           <b>Partial results:</b> {partialMessages.value.join(' ')}
