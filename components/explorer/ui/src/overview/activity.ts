@@ -36,13 +36,16 @@ export function lifeOf({ times, step }: Chart, series: Series[]): Life | undefin
   return { start: first - step, end, intervals: busy.length, spans: sum(counts) }
 }
 
-/** `whole` without a silence at either end. A rare job is silent most of the time, so only an unusual silence counts. */
-export function trim(whole: Range, life: Life | undefined): Range {
+/**
+ * `whole` without a silence at either end. A rare job is silent most of the time, so only an unusual silence counts, and of
+ * that only the part in which `others` had spans.
+ */
+export function trim(whole: Range, life: Life | undefined, others = whole): Range {
   if (!life || life.intervals < LEAST) return whole
   const usual = lengthOf(life) * Math.max(0.1, LEAST / life.intervals)
-  const isNew = life.start - whole.start > usual
+  const isNew = life.start - Math.max(whole.start, others.start) > usual
   // The newest spans are still in their exporter, which matters to a short life.
-  const hasEnded = whole.end - life.end > (isNew && life.intervals >= YOUNG ? 0 : usual)
+  const hasEnded = Math.min(whole.end, others.end) - life.end > (isNew && life.intervals >= YOUNG ? 0 : usual)
   return { start: isNew ? life.start : whole.start, end: hasEnded ? life.end : whole.end }
 }
 
@@ -81,7 +84,7 @@ export async function findActivity(whole: Range, count: (range: Range) => Promis
     if (isShort) [versions, all] = [chart, lifeOf(chart, chart.series)]
   }
   const time = trim(whole, all)
-  const services = new Map([...lives].map(([service, life]) => [service, trim(time, life)]))
+  const services = new Map([...lives].map(([service, life]) => [service, trim(time, life, all)]))
   return { whole, time, services, versions }
 }
 

@@ -28,7 +28,7 @@ function Versions({ survey }: { survey: Survey }): VNode {
       survey={survey}
       by={VERSION}
       groups={loaded.data ?? []}
-      timeOf={(version) => trim(time, lifeOf(versions, seriesOf(version)))}
+      timeOf={(version) => trim(time, lifeOf(versions, seriesOf(version)), lifeOf(versions, versions.series))}
       name={(group) => {
         const only = groupConditions(group, [VERSION])
         const text = groupName(group.labels, [VERSION])
