@@ -98,7 +98,7 @@ test('no change and too few traces are told apart, and another baseline can be c
   await later.waitForURL(new RegExp(`baseline=${BEFORE / 1000}-${FAULT / 1000}`))
 })
 
-test('a partial answer says so, and an error replaces the answer', async () => {
+test('a partial answer says so, and stays, dimmed, when a refresh fails', async () => {
   const page = await open('causes', BEFORE + 5 * MINUTE)
   await verdict(page).toEqual(['No significant change'])
   await page.route('**/api/causes?*', async (route) => {
@@ -111,6 +111,8 @@ test('a partial answer says so, and an error replaces the answer', async () => {
   await page.route('**/api/causes?*', (route) => route.fulfill({ status: 503, body: 'no querier' }))
   await page.getByRole('button', { name: 'Refresh' }).click()
   await texts(page.getByRole('alert')).toEqual([expect.stringContaining('no querier')])
+  await page.locator('.stale .verdict').waitFor()
+  await page.getByRole('combobox', { name: 'Baseline' }).selectOption('1d')
   await verdict(page).toEqual([])
 
   const refused = await open('causes', FAULT, { q: '{ .foo = }' })

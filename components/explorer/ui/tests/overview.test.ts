@@ -130,6 +130,7 @@ test('charts cover the time that has data, and stay when the server is gone', as
 
   for (const [view, result] of [
     ['Overview', '.heat-area'],
+    ['Search', '.results'],
     ['Map', '.map-node'],
   ] as const) {
     await page.unrouteAll()

@@ -22,7 +22,6 @@ test('behind a proxy, with a prefix and tenants, up to the first span', async ()
     execFileSync('bash', ['-c', command], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }),
   ).toContain('200 OK')
   await page.getByRole('list', { name: 'Newest traces' }).getByRole('link', { name: 'hello' }).waitFor()
-  await fetch(`${/http:\S+(?=\/v1\/traces)/.exec(command)?.[0]}/v1/logs`, { method: 'POST' })
   await page.getByRole('link', { name: 'Status', exact: true }).click()
   await texts(page.locator('.ready')).toEqual([
     expect.stringMatching(/^Ready Vivace \d\S+, compatible with Tempo 3/),

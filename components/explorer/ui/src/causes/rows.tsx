@@ -1,10 +1,8 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { number } from '../format'
-import { isService } from '../overview/scope'
 import { serviceClass } from '../parts/common'
-import { addCondition } from '../query'
-import { link } from '../route'
+import { serviceLink } from '../service/link'
 import { eachFindingOnce, partiesOf, type Causes, type Finding, type ListedCause, type Spans } from './api'
 import { exampleLink, searchLink } from './links'
 import { Operation, seconds, signed } from './parts'
@@ -102,7 +100,7 @@ function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
   const from = String(
     Math.min(found.start, Math.max(found.baselineStart, 2 * found.start - found.end)) * 1000,
   )
-  const charts = { q: addCondition('', isService(cause.service)), from, to: String(found.end * 1000) }
+  const charts = serviceLink(cause.service, { from, to: String(found.end * 1000) })
   return (
     <li class={serviceClass(cause.service)}>
       <header>
@@ -115,7 +113,7 @@ function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
         <span class="muted" title={`Score ${number(cause.score)}. Scores compare only within this list`}>
           {share < 1 ? `${Math.round(share * 100)} % as strong as the first` : 'strongest evidence'}
         </span>
-        {hasSpans && <a href={link('overview', charts)}>Charts</a>}
+        {hasSpans && <a href={charts}>Service page</a>}
       </header>
       <ul>
         {findings.map((finding, i) => (

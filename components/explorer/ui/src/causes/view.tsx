@@ -8,6 +8,7 @@ import { OwnRange } from '../filter/range-picker'
 import { clock, count, duration } from '../format'
 import { readBox, writeBox, type Box } from '../overview/heat'
 import { IconButton } from '../parts/common'
+import { Latest } from '../parts/latest'
 import { useLoad } from '../parts/load'
 import { currentRange, rangeText, refreshes, type Range } from '../range'
 import { change, link, route } from '../route'
@@ -162,7 +163,6 @@ export function CausesView(): VNode {
   useEffect(() => {
     document.title = 'Causes · Vivace'
   }, [])
-  const shown = loaded.error === undefined ? loaded.data : undefined
   return (
     <div class="page causes">
       <FilterBar />
@@ -173,14 +173,16 @@ export function CausesView(): VNode {
       {loaded.error !== undefined && !loaded.loading && (
         <QueryFailure error={loaded.error} retry={loaded.retry} />
       )}
-      {!shown && loaded.loading && <p class="empty muted">Loading…</p>}
-      {shown && (
-        <div class={`cards ${loaded.loading ? 'stale' : ''}`}>
-          <Verdict found={shown.found} box={shown.box} />
-          {shown.found.causes.length > 0 && <Ranking {...shown} />}
-          {shown.found.criticalPath.length > 0 && <CriticalPath {...shown} />}
-        </div>
-      )}
+      {!loaded.data && loaded.loading && <p class="empty muted">Loading…</p>}
+      <Latest loaded={loaded}>
+        {(shown) => (
+          <>
+            <Verdict found={shown.found} box={shown.box} />
+            {shown.found.causes.length > 0 && <Ranking {...shown} />}
+            {shown.found.criticalPath.length > 0 && <CriticalPath {...shown} />}
+          </>
+        )}
+      </Latest>
     </div>
   )
 }

@@ -7,15 +7,12 @@ export interface Loaded<T> {
   data: T | undefined
   error: unknown
   loading: boolean
-  /** After a failure: when `data` was loaded, if that was for the same tenant, filter and range. */
+  /** After a failure: when `data` was loaded, if it is the answer to the same address. */
   outdated?: number | undefined
   retry: () => void
 }
 
-function selection(): string {
-  const { id, params } = route.peek()
-  return JSON.stringify([tenant.peek(), id, params['q'], params['from'], params['to']])
-}
+const address = (): string => JSON.stringify([tenant.peek(), route.peek()])
 
 /**
  * Loads when the key changes. The old answer stays while the new one is on its way; leaving ends the request. With `known`
@@ -35,7 +32,7 @@ export function useLoad<T>(
   const answered = useRef(known !== undefined)
   const wanted = JSON.stringify([key, tries.value, tenant.value])
   const started = useRef(wanted)
-  const last = useRef({ selection: '', at: 0 })
+  const last = useRef<{ address?: string; at?: number }>({})
   useEffect(() => {
     started.current = wanted
     if (key === null || answered.current) {
@@ -44,15 +41,14 @@ export function useLoad<T>(
     }
     const abort = new AbortController()
     state.value = { ...state.peek(), loading: true }
-    const asked = selection()
     load(abort.signal).then(
       (data) => {
         if (abort.signal.aborted) return
-        last.current = { selection: asked, at: Date.now() }
+        last.current = { address: address(), at: Date.now() }
         state.value = { data, error: undefined, loading: false }
       },
       (error: unknown) => {
-        const outdated = last.current.selection === asked ? last.current.at : undefined
+        const outdated = last.current.address === address() ? last.current.at : undefined
         if (!abort.signal.aborted) state.value = { data: state.peek().data, error, loading: false, outdated }
       },
     )
@@ -60,5 +56,7 @@ export function useLoad<T>(
   }, [wanted])
   // The effect runs only after the page is painted. Until then the old answer must not pass for the new one.
   const loading = state.value.loading || (key !== null && started.current !== wanted)
+  // Parts of the address that need no load, such as a selection, may change while the answer stays.
+  if (!loading && (state.value.error === undefined || state.value.outdated)) last.current.address = address()
   return { ...state.value, loading, retry: () => tries.value++ }
 }

@@ -9,6 +9,7 @@ import { QueryBox } from '../filter/query-box'
 import { QueryFailure } from '../filter/query-failure'
 import { Toggle } from '../parts/common'
 import { followScroll, keep, recall } from '../parts/kept'
+import { Outdated } from '../parts/latest'
 import { lazyView } from '../parts/lazy'
 import { useLoad } from '../parts/load'
 import { readAttributes, splitQuery } from '../query'
@@ -73,6 +74,7 @@ export function SearchView(): VNode {
     if (more.all) reportPartial(more.all, abort.signal)
     return () => abort.abort()
   }, [more.all])
+  const isOutdated = found.outdated !== undefined
   const example = useMemo(() => exampleFor(found.data?.traces ?? []), [found.data])
   return (
     <div class="page">
@@ -84,12 +86,15 @@ export function SearchView(): VNode {
         </Toggle>
       </QueryBox>
       {lists.value && <QueryLists onPick={() => (lists.value = false)} />}
-      {splitQuery(query).metrics && found.error === undefined && <MetricsChart query={query} />}
+      {splitQuery(query).metrics && (found.error === undefined || isOutdated) && (
+        <MetricsChart query={query} />
+      )}
       {found.error !== undefined && !found.loading && (
         <QueryFailure error={found.error} retry={found.retry} />
       )}
-      {(found.error === undefined || (found.loading && !found.data)) && (
-        <Answer more={more} asked={options} isStale={found.loading} selected={selected} />
+      <Outdated at={found.outdated} />
+      {(found.error === undefined || isOutdated || (found.loading && !found.data)) && (
+        <Answer more={more} asked={options} isStale={found.loading || isOutdated} selected={selected} />
       )}
     </div>
   )
