@@ -52,7 +52,9 @@ test('three clicks lead from the overview to the faulty service and its slow cal
   await texts(path(page).first().locator('td').first()).toEqual(['web HTTP GET → stock (client)'])
   await causes(page).getByRole('link', { name: 'Example 1' }).first().click()
   await texts(page.locator('.waited .chip')).toEqual([expect.stringMatching(/^web HTTP GET → stock 9\d/)])
-  await texts(page.locator('.row.active')).toEqual([expect.stringMatching(/^HTTP GET web 1\.\d+ s/)])
+  await texts(page.locator('.row.active')).toEqual([
+    expect.stringMatching(/^HTTP GET → stock from web 1\.\d+ s/),
+  ])
 
   await page.goBack()
   await page.reload()
@@ -87,7 +89,7 @@ test('no change and too few traces are told apart, and another baseline can be c
   await verdict(page).toEqual(['No significant change'])
   await page.getByRole('combobox', { name: 'Baseline' }).selectOption('The time before the range')
   await verdict(page).toEqual(['Too little data to compare'])
-  expect(await causes(page).count()).toBe(0)
+  await expect.poll(() => causes(page).count()).toBe(0)
 
   const later = await open('causes', FAULT, { baseline: '1d' })
   await verdict(later).toEqual(['Too little data to compare'])
