@@ -16,11 +16,10 @@ import { readAttributes, splitQuery } from '../query'
 import { currentRange, refreshes } from '../range'
 import { route } from '../route'
 import { quote } from '../traceql'
+import { Answer } from './answer'
 import { MetricsChart } from './metrics-chart'
 import { useMore, type Found } from './pages'
 
-// Its code loads while the server searches.
-const Answer = lazyView(async () => (await import('./answer')).Answer)
 const QueryLists = lazyView(async () => (await import('./query-lists')).QueryLists, 'queries')
 
 /** A query that finds the slowest of some traces. */
