@@ -8,6 +8,9 @@ export interface Deploy {
   at: number
 }
 
+/** Seconds. Versions that run side by side do not send their first spans at the same moment. */
+const EARLIER = 30
+
 /** A version that begins within the range, of a service that had another one before. */
 export function deploys(chart: Chart): Deploy[] {
   const firsts = chart.series
@@ -20,7 +23,8 @@ export function deploys(chart: Chart): Deploy[] {
   return firsts
     .filter(
       ({ service, first }) =>
-        first > 1 && firsts.some((other) => other.service === service && other.first < first),
+        first > 1 &&
+        firsts.some((other) => other.service === service && (first - other.first) * chart.step >= EARLIER),
     )
     .map(({ service, version, first }) => ({ service, version, at: (chart.times[first] ?? 0) - chart.step }))
     .sort((a, b) => b.at - a.at)

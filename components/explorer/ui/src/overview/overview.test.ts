@@ -78,6 +78,8 @@ test('a deploy is a new version of a service that had another', () => {
     ]),
   )
   expect(found).toEqual([{ service: 'a', version: '2', at: 120 }])
+  const together = chart([series('a', '1', [1, 1, 1]), series('a', '2', [0, 0, 1])])
+  expect(deploys({ ...together, times: [1, 2, 3], step: 1 })).toEqual([])
 })
 
 const value = (side: string, attribute: string, text: string, count: number): Value => ({
