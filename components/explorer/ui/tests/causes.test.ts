@@ -43,7 +43,7 @@ const path = (page: Page) =>
 test('three clicks lead from the overview to the faulty service and its slow call', async () => {
   const page = await open('overview', FAULT)
   await page.getByRole('button', { name: 'Slowest 5 %' }).click()
-  await texts(causes(page).locator('b').first()).toEqual(['stock'])
+  await texts(causes(page).locator('b').first()).toEqual(['stock, with web'])
   await texts(page.locator('.likely > p')).toEqual([
     expect.stringMatching(/web HTTP GET → stock, \+1\.3\d? s/),
   ])
