@@ -31,7 +31,7 @@ pub enum Error {
         why: String,
     },
     /// The shard that is to build it does not answer.
-    #[error("cannot have a block built: {0}")]
+    #[error("failed to build a block: {0}")]
     Shard(#[from] AskError),
     /// The spans have to be split into several blocks.
     #[error("trace {0} does not fit into one block")]
