@@ -318,6 +318,13 @@ impl<T: Slot> Buckets<T> {
         &mut self.windows[place].1
     }
 
+    /// That of a number below 64, or a neighbor if it is not there.
+    #[inline(always)]
+    pub(crate) fn common(&self, number: u16) -> Option<&Window<T>> {
+        let place = (self.present & ((1 << (number % 64)) - 1)).count_ones();
+        self.windows.get(place as usize).map(|(_, window)| window)
+    }
+
     fn search(&mut self, number: u16) -> &mut Window<T> {
         let found = self.windows.binary_search_by_key(&number, |one| one.0);
         let (Ok(place) | Err(place)) = found;

@@ -5,10 +5,15 @@
 
 use std::ops::Range;
 
+use vivace_model::prefetch;
+
 use crate::accumulate::{Buckets, Count, Room, Slot, Window};
 use crate::exponential::Step;
 use crate::limits::{MAX_FINE_COUNTS, MAX_SCALE};
 use crate::quantile::bucket_of;
+
+/// Counts of a tile at the highest scale.
+pub(crate) const TILE: usize = 1 << MAX_SCALE;
 
 /// The highest scale at which so many tiles fit into a query.
 pub(crate) fn scale_for(tiles: usize) -> u8 {
@@ -43,10 +48,10 @@ impl Slot for Tile {
     fn multiply(&mut self, _: f64) {}
 }
 
-/// The counts of all tiles. As integers, a tile is one cache line.
+/// The counts of all tiles. Most fit 16 bits, and a scan is limited by cache misses.
 #[derive(Clone, Debug)]
 enum Counts {
-    Whole(Vec<u32>),
+    Whole(Vec<u16>),
     Weighted(Vec<f64>),
 }
 
@@ -91,30 +96,43 @@ impl Counts {
     #[inline(always)]
     fn add(&mut self, index: usize, weight: f64) {
         match self {
-            Self::Whole(counts) if weight == 1.0 && counts[index] < u32::MAX => counts[index] += 1,
+            Self::Whole(counts) if weight == 1.0 && counts[index] < u16::MAX => counts[index] += 1,
             Self::Weighted(counts) => counts[index] += weight,
-            Self::Whole(counts) => match counts[index].checked_add(weight as u32) {
-                Some(sum) if f64::from(weight as u32) == weight => counts[index] = sum,
+            Self::Whole(counts) => match counts[index].checked_add(weight as u16) {
+                Some(sum) if f64::from(weight as u16) == weight => counts[index] = sum,
                 _ => self.weigh(1.0)[index] += weight,
             },
         }
     }
 
-    /// Adds consecutive counts at once. False, and unchanged: they have to be added one by one.
-    #[inline]
-    fn add_whole(&mut self, first: usize, more: &[u32]) -> bool {
+    /// Adds a tile of the highest scale at once. False, and unchanged: its counts have to be added one by one.
+    #[inline(always)]
+    fn add_tile<T: Copy + Into<u32>>(&mut self, first: usize, more: &[T; TILE]) -> bool {
         let Self::Whole(counts) = self else {
             return false;
         };
-        let counts = &mut counts[first..first + more.len()];
-        let all_bits = counts.iter().chain(more).fold(0, |bits, one| bits | one);
-        if all_bits > u32::MAX / 2 {
+        let Some(counts) = counts[first..].first_chunk_mut::<TILE>() else {
+            return false;
+        };
+        let more: [u32; TILE] = more.map(Into::into);
+        let pairs = counts.iter().zip(more);
+        if pairs.fold(0, |bits, (&one, more)| bits | u32::from(one) | more)
+            > u32::from(u16::MAX / 2)
+        {
             return false;
         }
         for (count, more) in counts.iter_mut().zip(more) {
-            *count += more;
+            *count += more as u16;
         }
         true
+    }
+
+    #[inline(always)]
+    fn prefetch(&self, index: usize) {
+        match self {
+            Self::Whole(counts) => counts.get(index).map(prefetch),
+            Self::Weighted(counts) => counts.get(index).map(prefetch),
+        };
     }
 
     #[cold]
@@ -172,7 +190,7 @@ impl Histograms {
 
     pub(crate) fn count_bytes(&self) -> usize {
         match &self.counts {
-            Counts::Whole(counts) => counts.capacity() * size_of::<u32>(),
+            Counts::Whole(counts) => counts.capacity() * size_of::<u16>(),
             Counts::Weighted(counts) => counts.capacity() * size_of::<f64>(),
         }
     }
@@ -213,31 +231,53 @@ impl Histograms {
     /// False: there is no room for it.
     #[inline(always)]
     pub(crate) fn add(&mut self, interval: u32, step: Step, weight: f64, room: &mut Room) -> bool {
-        let Some(first) = self.open(interval, step, room) else {
-            return false;
-        };
-        let bucket = step.place() >> (Step::BITS as u8 - self.scale);
-        self.counts.add(first + usize::from(bucket), weight);
-        true
+        let index = self.locate(interval, step, room);
+        index.map(|index| self.add_at(index, weight)).is_some()
     }
 
-    /// Adds consecutive buckets of the highest scale, from `first` on within the octave of `top`, which is their highest step.
-    #[inline]
-    pub(crate) fn add_buckets(
+    /// Begins to load what `locate` will need.
+    #[inline(always)]
+    pub(crate) fn prefetch_tile(&self, interval: u32, step: Step) {
+        let window = self.tiles.common(step.octave().cast_unsigned());
+        let tile = window.and_then(|window| {
+            window
+                .slots
+                .get(interval.wrapping_sub(window.first) as usize)
+        });
+        tile.into_iter().for_each(prefetch);
+    }
+
+    /// The first half of `add`. It begins to load the count, so that the cache misses of many spans overlap.
+    #[inline(always)]
+    pub(crate) fn locate(&mut self, interval: u32, step: Step, room: &mut Room) -> Option<usize> {
+        let bucket = step.place() >> (Step::BITS as u8 - self.scale);
+        let index = self.open(interval, step, room)? + usize::from(bucket);
+        self.counts.prefetch(index);
+        Some(index)
+    }
+
+    #[inline(always)]
+    pub(crate) fn add_at(&mut self, index: usize, weight: f64) {
+        self.counts.add(index, weight);
+    }
+
+    /// Adds the buckets of the highest scale in the octave of `top`, which is their highest step unless a higher octave has spans too.
+    #[inline(always)]
+    pub(crate) fn add_tile(
         &mut self,
         (interval, top): (u32, Step),
-        (first, counts): (usize, &[u32]),
+        counts: &[u32; TILE],
         weight: f64,
         room: &mut Room,
     ) -> bool {
-        let Some(tile) = self.open(interval, top, room) else {
+        let Some(first) = self.open(interval, top, room) else {
             return false;
         };
         let shift = MAX_SCALE - self.scale;
-        if !(shift == 0 && weight == 1.0 && self.counts.add_whole(tile + first, counts)) {
-            for (bucket, &count) in (first..).zip(counts).filter(|(_, count)| **count > 0) {
+        if !(shift == 0 && weight == 1.0 && self.counts.add_tile(first, counts)) {
+            for (bucket, &count) in counts.iter().enumerate() {
                 self.counts
-                    .add(tile + (bucket >> shift), f64::from(count) * weight);
+                    .add(first + (bucket >> shift), f64::from(count) * weight);
             }
         }
         true
@@ -246,7 +286,7 @@ impl Histograms {
     /// False: some of it had no room.
     pub(crate) fn merge(&mut self, other: &Self, room: &mut Room) -> bool {
         self.lower_to(other.scale);
-        let (shift, mut fits) = (other.scale - self.scale, true);
+        let (shift, mut fits, mut pairs) = (other.scale - self.scale, true, Vec::new());
         for (octave, window) in other.tiles.iter() {
             for (interval, tile) in window.iter().filter(|(_, tile)| *tile != Tile::EMPTY) {
                 let top = Step::new(octave.cast_signed(), tile.top());
@@ -254,8 +294,14 @@ impl Histograms {
                     fits = false;
                     continue;
                 };
-                if let (0, Counts::Whole(counts)) = (shift, &other.counts)
-                    && (self.counts).add_whole(first, &counts[tile.counts(other.scale)])
+                self.counts.prefetch(first);
+                other.counts.prefetch(tile.counts(other.scale).start);
+                pairs.push((first, tile));
+            }
+            for (first, tile) in pairs.drain(..) {
+                if let (MAX_SCALE, Counts::Whole(counts)) = (self.scale, &other.counts)
+                    && let Some(counts) = counts[tile.counts(MAX_SCALE)].first_chunk()
+                    && self.counts.add_tile(first, counts)
                 {
                     continue;
                 }

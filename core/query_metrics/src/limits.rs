@@ -27,7 +27,7 @@ pub const MAX_POINTS: usize = 16 << 20;
 /// Exponential histograms have at most 2^this buckets for each power of two. Half a bucket is 2.19 %.
 pub const MAX_SCALE: u8 = 4;
 
-/// Counts of a query's exponential histograms: 4 bytes each, or 8 with fractional weights. Above it the scale is lowered.
+/// Counts of a query's exponential histograms: 2 bytes each, or 8 if one is large or a fraction. Above it the scale is lowered.
 pub const MAX_FINE_COUNTS: usize = 8 << 20;
 
 /// Values by interval of a final answer, 8 bytes each.

@@ -5,9 +5,10 @@ use vivace_boxed::boxed;
 use vivace_columns::{Cells, Chunk, Column, Selection};
 use vivace_pause::Pause;
 
-use crate::accumulate::Room;
+use crate::accumulate::{Points, Room};
 use crate::batch::{Batch, batches, starts_of};
 use crate::exemplar_scan::ExemplarScan;
+use crate::exponential::Step;
 use crate::group::{Grouper, SEVERAL};
 use crate::limits::PAUSE_EVERY;
 use crate::measure::{Measure, Values};
@@ -182,23 +183,16 @@ fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room
             Measure::Number { in_seconds } => {
                 add_rows(Measure::Number { in_seconds }, words, batch, groups, room)
             }
-            Measure::Buckets {
-                least,
-                is_fine: true,
-            } => add_rows(
-                Measure::Buckets {
-                    least,
-                    is_fine: true,
-                },
-                words,
+            Measure::Buckets { is_fine: true, .. } => add_steps(
+                |word| Step::of(word.cast_signed() as f64),
                 batch,
                 groups,
                 room,
             ),
-            Measure::Buckets {
-                least,
-                is_fine: false,
-            } => add_rows(
+            Measure::NumberBuckets { is_fine: true } => {
+                add_steps(|word| Step::of(f64::from_bits(word)), batch, groups, room)
+            }
+            Measure::Buckets { least, .. } => add_rows(
                 Measure::Buckets {
                     least,
                     is_fine: false,
@@ -208,8 +202,8 @@ fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room
                 groups,
                 room,
             ),
-            Measure::NumberBuckets { is_fine } => add_rows(
-                Measure::NumberBuckets { is_fine },
+            Measure::NumberBuckets { .. } => add_rows(
+                Measure::NumberBuckets { is_fine: false },
                 words,
                 batch,
                 groups,
@@ -233,6 +227,55 @@ fn add_rows(
         match all.get_mut(group as usize) {
             Some((_, points)) => fits &= points.add(interval, measure.reading(word), weight, room),
             None => has_several |= group == SEVERAL,
+        }
+    }
+    Added { fits, has_several }
+}
+
+/// Exponential histograms outgrow the CPU's cache, so the counts of some rows are found first, and then added to.
+#[inline(always)]
+fn add_steps(
+    step: impl Fn(u64) -> Step,
+    batch: &Batch,
+    groups: &mut Groups,
+    room: &mut Room,
+) -> Added {
+    const ROWS: usize = 128;
+    let (all, mut fits, mut has_several) = (&mut groups.all[..], true, false);
+    let places = batch.groups.chunks(ROWS).zip(batch.intervals.chunks(ROWS));
+    let values = batch.words.chunks(ROWS).zip(batch.weights.chunks(ROWS));
+    for ((groups, intervals), (words, weights)) in places.zip(values) {
+        let mut steps = [Step::ZERO; ROWS];
+        for (of_row, &word) in steps.iter_mut().zip(words) {
+            *of_row = step(word);
+        }
+        for ((&group, &interval), step) in groups.iter().zip(intervals).zip(&steps) {
+            if let Some((_, Points::Histograms(histograms))) = all.get(group as usize) {
+                histograms.prefetch_tile(interval, *step);
+            }
+        }
+        let mut indexes = [usize::MAX; ROWS];
+        for ((&group, &interval), (index, step)) in groups
+            .iter()
+            .zip(intervals)
+            .zip(indexes.iter_mut().zip(&steps))
+        {
+            match all.get_mut(group as usize) {
+                Some((_, Points::Histograms(histograms))) => {
+                    match histograms.locate(interval, *step, room) {
+                        Some(found) => *index = found,
+                        None => fits = false,
+                    }
+                }
+                _ => has_several |= group == SEVERAL,
+            }
+        }
+        for ((&group, &weight), &index) in groups.iter().zip(weights).zip(&indexes) {
+            if let Some((_, Points::Histograms(histograms))) = all.get_mut(group as usize)
+                && index != usize::MAX
+            {
+                histograms.add_at(index, weight);
+            }
         }
     }
     Added { fits, has_several }

@@ -168,7 +168,10 @@ impl<'j> RollupQuery<'j> {
             .map(|&stream| sidecar.range(PAGES, first.bytes(stream).start..last.bytes(stream).end));
         let mut unread: Vec<_> = join_all(reads).await.into_iter().collect::<Option<_>>()?;
         let bytes: usize = unread.iter().map(bytes::Bytes::len).sum();
-        let (mut cells, mut memory) = (PageCells::default(), FoundMemory::default());
+        let (mut cells, mut memory) = (
+            PageCells::of_series(adder.selected().clone()),
+            FoundMemory::default(),
+        );
         for page in pages {
             for (&stream, unread) in streams.iter().zip(&mut unread) {
                 let range = page.bytes(stream);

@@ -2,15 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use vivace_columns::{Chunk, Selection};
+use vivace_columns::{Bitmap, Chunk, Selection};
 
 use super::Aggregate;
 use super::exemplars::{ExemplarSearch, Need};
 use crate::accumulate::{Points, Reading, Room};
-use crate::exponential::step_of_bucket;
+use crate::exponential::{Step, step_of_bucket};
 use crate::group::Grouper;
-use crate::histogram::Histograms;
-use crate::limits::MAX_SCALE;
+use crate::histogram::{Histograms, TILE};
 use crate::observe::ObserveError;
 use crate::partials::Partials;
 use crate::plan::MetricsPlan;
@@ -23,11 +22,12 @@ const NANOS: f64 = 1e9;
 pub struct RollupCell<'a> {
     pub series: u32,
     pub spans: u64,
-    /// The exponent of the first of `buckets`, or its `fine_bucket`. 0: all of these spans last less than 2 ns.
+    /// The exponent of the first of `buckets`, or the `fine_bucket` of the shortest span. 0: all of these spans last less than 2 ns.
     pub lowest_bucket: u16,
+    /// Fine ones are whole powers of two, 16 each, of which the last has a multiple of 16 as its number.
     pub buckets: &'a [u32],
-    /// Of fine buckets: the longest span is in the upper half of the last.
-    pub ends_high: bool,
+    /// The `fine_bucket` of the longest span.
+    pub highest_bucket: (u16, bool),
     /// Of durations, in nanoseconds.
     pub least: u64,
     pub greatest: u64,
@@ -154,6 +154,11 @@ impl RollupAdder<'_> {
         search.note(self.leaf, &part.exemplars, &starts, need);
     }
 
+    /// The series whose cells may count.
+    pub fn selected(&self) -> &Bitmap {
+        &self.selection.spans
+    }
+
     /// Has to follow each page, so that histograms stay within their limit. Returns the memory of the partial results.
     pub fn end_page(&mut self) -> usize {
         self.partials.fit_scale();
@@ -170,19 +175,13 @@ fn add_fine(
     weight: f64,
     room: &mut Room,
 ) -> bool {
-    const PER_OCTAVE: usize = 1 << MAX_SCALE;
-    let (mut first, mut rest, mut fits) = (usize::from(cell.lowest_bucket), cell.buckets, true);
-    while !rest.is_empty() {
-        // An octave ends with a multiple of 16.
-        let place = (first + PER_OCTAVE - 1) % PER_OCTAVE;
-        let counts;
-        (counts, rest) = rest.split_at(rest.len().min(PER_OCTAVE - place));
-        if let Some(last) = counts.iter().rposition(|count| *count > 0) {
-            // Only the highest step of all octaves matters.
-            let top = step_of_bucket(first + last, cell.ends_high || !rest.is_empty());
-            fits &= into.add_buckets((interval, top), (place, counts), weight, room);
+    let (highest, is_upper) = cell.highest_bucket;
+    let (mut step, mut fits) = (step_of_bucket(highest.into(), is_upper), true);
+    for counts in cell.buckets.as_chunks::<TILE>().0.iter().rev() {
+        if counts.iter().fold(0, |bits, count| bits | count) != 0 {
+            fits &= into.add_tile((interval, step), counts, weight, room);
         }
-        first += counts.len();
+        step = Step::new(step.octave() - 1, Step::LAST_PLACE);
     }
     fits
 }

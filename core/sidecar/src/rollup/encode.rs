@@ -5,8 +5,8 @@ use vivace_pause::Pause;
 use super::cells::CellTable;
 use super::lanes::Packer;
 use super::limits::{
-    BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_TIER_RATIO, FINE_BYTES_PER_TEN_SPANS,
-    FINE_CELLS, PAGE_CELLS, PAUSE_EVERY, SERIES,
+    BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_FINE_TIER_RATIO, COARSER_TIER_RATIO,
+    FINE_BYTES_PER_TEN_SPANS, FINE_CELLS, PAGE_CELLS, PAUSE_EVERY, SERIES,
 };
 use super::page::{Merged, PageWriter, Stream};
 use super::summary;
@@ -71,7 +71,12 @@ async fn encode_tiers(
         } else {
             left / 4 * 3
         };
-        let is_shortcut = last_cells > PAGE_CELLS && cells * COARSER_TIER_RATIO <= last_cells;
+        let ratio = if is_fine {
+            COARSER_FINE_TIER_RATIO
+        } else {
+            COARSER_TIER_RATIO
+        };
+        let is_shortcut = last_cells > PAGE_CELLS && cells * ratio <= last_cells;
         let may_fit = |stream: Stream| {
             least_bits(stream, is_fine).is_some_and(|bits| cells * bits / 8 <= allowed)
         };

@@ -36,36 +36,58 @@ pub(super) fn put_cell([tops, gaps, counts]: &mut [Vec<u8>; 3], typical: u8, cel
     }
 }
 
-/// Appends the counts of a cell. Returns its lowest bucket, and whether the maximum is in the upper half of the highest.
+/// Returns the lowest and the highest bucket of a cell, and whether the maximum is in the upper half of that. Appends its counts, as whole
+/// powers of two, if it `is_wanted`.
 #[inline]
 pub(super) fn take_cell(
     [tops, gaps, counts]: &mut [&[u8]; 3],
-    (typical, spans): (u8, u64),
+    (typical, spans, is_wanted): (u8, u64, bool),
     out: &mut Vec<u32>,
-) -> Result<(usize, bool), Damaged> {
+) -> Result<(u16, (u16, bool)), Damaged> {
     let top = unzigzag(take_up_to(tops, 4 * BUCKETS)?);
     let highest = i64::from(typical) * PER_OCTAVE as i64 + (top >> 1);
     let highest = usize::try_from(highest).ok().filter(|one| *one < BUCKETS);
-    let (highest, is_upper) = (highest.ok_or(MALFORMED)?, top & 1 == 1);
+    let (highest, start) = (highest.ok_or(MALFORMED)?, out.len());
+    // Where a bucket is in `out`, and where the counts end, given the lowest bucket.
+    let place = |bucket: usize, lowest: usize| {
+        start + bucket + PER_OCTAVE - 1 - lowest.next_multiple_of(PER_OCTAVE)
+    };
+    let end = |lowest: usize| place(highest.next_multiple_of(PER_OCTAVE), lowest) + 1;
+    let lowest;
     if spans > LISTED_SPANS {
-        let width = take_up_to(gaps, highest)?;
-        let rest = spans.checked_sub(take_counts(counts, width, out)?);
+        lowest = highest - take_up_to(gaps, highest)?;
+        out.resize(place(lowest, lowest), 0);
+        let rest = spans.checked_sub(take_counts(counts, highest - lowest, out)?);
         out.push(
             rest.and_then(|rest| rest.try_into().ok())
                 .ok_or(MALFORMED)?,
         );
-        return Ok((highest - width, is_upper));
+        out.resize(if is_wanted { end(lowest) } else { start }, 0);
+    } else if let Some((own, rest)) = gaps.split_at_checked(spans as usize - 1)
+        && !is_wanted
+        && own.is_ascii()
+    {
+        (*gaps, lowest) = (rest, highest);
+    } else {
+        let (mut buckets, mut bucket) = ([highest as u16; LISTED_SPANS as usize], highest);
+        let buckets = &mut buckets[..spans as usize];
+        for of_span in &mut buckets[1..] {
+            bucket -= match **gaps {
+                [gap @ ..0x80, ref rest @ ..] if usize::from(gap) <= bucket => {
+                    *gaps = rest;
+                    gap.into()
+                }
+                _ => take_up_to(gaps, bucket)?,
+            };
+            *of_span = bucket as u16;
+        }
+        lowest = bucket;
+        if is_wanted {
+            out.resize(end(lowest), 0);
+            for &bucket in &*buckets {
+                out[place(bucket.into(), lowest)] += 1;
+            }
+        }
     }
-    let (mut depths, mut depth) = ([0u16; LISTED_SPANS as usize], 0);
-    let depths = &mut depths[..spans as usize];
-    for of_span in &mut depths[1..] {
-        depth += take_up_to(gaps, highest - depth)?;
-        *of_span = depth as u16;
-    }
-    let last = out.len() + depth;
-    out.resize(last + 1, 0);
-    for &depth in &*depths {
-        out[last - usize::from(depth)] += 1;
-    }
-    Ok((highest - depth, is_upper))
+    Ok((lowest as u16, (highest as u16, top & 1 == 1)))
 }

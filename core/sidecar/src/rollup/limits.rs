@@ -23,8 +23,10 @@ pub(super) const BASE_BYTES: u64 = 1024;
 /// A page ends with the first interval that brings it to this many cells.
 pub(super) const PAGE_CELLS: usize = 8192;
 
-/// A coarser tier that adds no stream is stored if it has at most this fraction of the cells of the last one.
+/// A coarser tier that adds no stream is stored if it has at most this fraction of the cells of the last one. A longer interval has
+/// more powers of two, so the builder's cells of fine tiers shrink less.
 pub(super) const COARSER_TIER_RATIO: usize = 4;
+pub(super) const COARSER_FINE_TIER_RATIO: usize = 3;
 
 /// Decompressed size of one lane, and of the summary.
 pub(super) const LANE_BYTES: usize = 8 << 20;

@@ -9,6 +9,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use vivace_columns::Bitmap;
 use vivace_query_metrics::RollupCell;
 
 use super::cells::{Cell, NO_ROW};
@@ -176,14 +177,24 @@ pub struct PageCells {
     intervals: Vec<Interval>,
     /// Series and spans of each cell.
     counts: Vec<(u32, u64)>,
-    /// Of each cell the lowest bucket, `ends_high`, and a range of `buckets`. Like those that follow, empty unless its stream was read.
-    histograms: Vec<(u16, bool, Range<u32>)>,
+    /// Of each cell the lowest bucket, the highest fine one, and a range of `buckets`. Like those that follow, empty unless its stream was read.
+    histograms: Vec<(u16, (u16, bool), Range<u32>)>,
     buckets: Vec<u32>,
     durations: Vec<(u64, u64, u128)>,
     rows: Vec<Option<[u32; 2]>>,
+    /// None: all series.
+    wanted: Option<Bitmap>,
 }
 
 impl PageCells {
+    /// The cells of other series may lack their fine buckets.
+    pub fn of_series(wanted: Bitmap) -> Self {
+        Self {
+            wanted: Some(wanted),
+            ..Self::default()
+        }
+    }
+
     /// Decodes one stream of a page. `Stream::Counts` begins a new page.
     pub fn read(
         &mut self,
@@ -263,7 +274,7 @@ impl PageCells {
             }
             self.buckets.push(rest.try_into().map_err(|_| MALFORMED)?);
             let buckets = first..self.buckets.len() as u32;
-            self.histograms.push((lowest as u16, false, buckets));
+            self.histograms.push((lowest as u16, (0, false), buckets));
         }
         Ok(())
     }
@@ -279,11 +290,17 @@ impl PageCells {
             let typical = summary.typical_buckets.get(series as usize);
             let (first, cell) = (
                 self.buckets.len() as u32,
-                (*typical.ok_or(MALFORMED)?, spans),
+                (
+                    *typical.ok_or(MALFORMED)?,
+                    spans,
+                    self.wanted
+                        .as_ref()
+                        .is_none_or(|wanted| wanted.contains(series)),
+                ),
             );
-            let (lowest, ends_high) = fine::take_cell(lanes, cell, &mut self.buckets)?;
+            let (lowest, highest) = fine::take_cell(lanes, cell, &mut self.buckets)?;
             let buckets = first..self.buckets.len() as u32;
-            self.histograms.push((lowest as u16, ends_high, buckets));
+            self.histograms.push((lowest, highest, buckets));
         }
         Ok(())
     }
@@ -335,14 +352,14 @@ impl PageCells {
     #[inline]
     fn cell(&self, cell: usize) -> RollupCell<'_> {
         let (series, spans) = self.counts[cell];
-        let (lowest_bucket, ends_high, buckets) =
+        let (lowest_bucket, highest_bucket, buckets) =
             self.histograms.get(cell).cloned().unwrap_or_default();
         let (least, greatest, sum) = self.durations.get(cell).copied().unwrap_or_default();
         RollupCell {
             series,
             spans,
             lowest_bucket,
-            ends_high,
+            highest_bucket,
             buckets: &self.buckets[buckets.start as usize..buckets.end as usize],
             least,
             greatest,

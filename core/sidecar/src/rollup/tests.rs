@@ -77,7 +77,7 @@ fn build(spans: impl Iterator<Item = Span>) -> Option<(Vec<u8>, Vec<u8>)> {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Totals {
     spans: u64,
-    buckets: BTreeMap<u16, u32>,
+    buckets: BTreeMap<i32, u32>,
     ends_high: bool,
     durations: (u64, u64, u128),
     rows: Option<[u32; 2]>,
@@ -100,11 +100,15 @@ fn read(summary: &Summary, tier: &Tier, pages: &[u8]) -> Result<Cells, Damaged> 
         }
         for (starts, cells) in cells.intervals(tier) {
             for cell in cells {
-                let buckets = (cell.lowest_bucket..).zip(cell.buckets.iter().copied());
+                let first = match tier.is_fine() {
+                    true => i32::from(cell.lowest_bucket.next_multiple_of(16)) - 15,
+                    false => cell.lowest_bucket.into(),
+                };
+                let buckets = (first..).zip(cell.buckets.iter().copied());
                 let totals = Totals {
                     spans: cell.spans,
                     buckets: buckets.filter(|(_, count)| *count > 0).collect(),
-                    ends_high: cell.ends_high,
+                    ends_high: cell.highest_bucket.1,
                     durations: (cell.least, cell.greatest, cell.sum),
                     rows: cell.rows,
                 };
@@ -126,7 +130,7 @@ fn naive(spans: impl Iterator<Item = Span>, tier: &Tier) -> Cells {
         let totals = all.entry((interval, series)).or_default();
         if tier.is_fine() {
             let exponent = (span.duration.max(1) as f64).log2() * 16.0;
-            let bucket = exponent.ceil() as u16;
+            let bucket = exponent.ceil() as i32;
             let is_high = span.duration > 0 && exponent > f64::from(bucket) - 0.5;
             match totals.buckets.keys().next_back() {
                 Some(&highest) if highest > bucket => {}
