@@ -4,6 +4,7 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
+use vivace_model::prefetch;
 use vivace_pause::Pause;
 
 use super::NANOS_PER_SECOND;
@@ -14,6 +15,9 @@ const BAND: usize = 16;
 
 /// Cells are allocated in slabs, so that growing never holds them twice.
 const SLAB: usize = 4096;
+
+/// Spans that are added together, so that the cache misses of their cells overlap. A table may exceed its limit by as many cells.
+pub(super) const PENDING: usize = 32;
 
 /// Stands for a row where there are fewer than two.
 pub(super) const NO_ROW: u32 = u32::MAX;
@@ -79,6 +83,8 @@ pub(super) struct CellTable {
     /// The last cell of each key.
     index: HashTable<u32>,
     hasher: RandomState,
+    /// Spans that are not in the cells yet: key, position in the band, duration and row.
+    pending: Vec<(Key, usize, u64, u32)>,
     /// Index in `RESOLUTIONS`.
     resolution: usize,
     /// It has 16 buckets for each power of two.
@@ -138,12 +144,46 @@ impl CellTable {
         };
         // The band of buckets 17 to 32 has everything from 66 us to 4 s. A band of fine buckets is a power of two.
         let (band, slot) = (bucket.div_ceil(BAND), (bucket + BAND - 1) % BAND);
-        let mut new = Cell {
-            key: Key {
+        let band = band as u16;
+        self.pending.push((
+            Key {
                 interval,
                 series,
-                band: band as u16,
+                band,
             },
+            slot,
+            duration,
+            row,
+        ));
+        if self.pending.len() == PENDING {
+            self.flush();
+        }
+    }
+
+    /// Has to come before the cells are read.
+    pub fn flush(&mut self) {
+        let mut pending = std::mem::take(&mut self.pending);
+        if self.len > SLAB {
+            for (key, ..) in &pending {
+                let mut candidates = self.index.iter_hash(self.hasher.hash_one(key));
+                if let Some(&number) = candidates.next() {
+                    let cell = self.get(number as usize);
+                    prefetch(&cell.key);
+                    prefetch(&cell.counts);
+                    prefetch(&cell.least);
+                }
+            }
+        }
+        for (key, slot, duration, row) in pending.drain(..) {
+            self.count(key, slot, duration, row);
+        }
+        self.pending = pending;
+    }
+
+    #[inline]
+    fn count(&mut self, key: Key, slot: usize, duration: u64, row: u32) {
+        let mut new = Cell {
+            key,
             counts: [0; BAND],
             least: duration,
             greatest: duration,
@@ -186,6 +226,7 @@ impl CellTable {
 
     /// Changes all keys, and merges the cells that then have the same.
     pub async fn regroup(&mut self, change: impl Fn(&mut Key), pause: Pause) {
+        self.flush();
         self.index.clear();
         self.len = 0;
         for (number, slab) in std::mem::take(&mut self.slabs).into_iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use vivace_pause::Pause;
 
-use super::cells::CellTable;
+use super::cells::{CellTable, PENDING};
 use super::lanes::Packer;
 use super::limits::{
     BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_FINE_TIER_RATIO, COARSER_TIER_RATIO,
@@ -14,8 +14,11 @@ use super::table::Table;
 
 /// A sort key has the interval, the series and the number of a cell.
 const CELL_BITS: u32 = 19;
-const _: () =
-    assert!(CELLS <= FINE_CELLS && FINE_CELLS <= 1 << CELL_BITS && SERIES <= 1 << (32 - CELL_BITS));
+const _: () = assert!(
+    CELLS <= FINE_CELLS
+        && FINE_CELLS + PENDING <= 1 << CELL_BITS
+        && SERIES <= 1 << (32 - CELL_BITS)
+);
 
 /// Rarely more than this is needed for the rows of a cell.
 const ROW_BYTES: usize = 5;
@@ -30,7 +33,10 @@ pub(super) struct EncodedTier {
 }
 
 /// The summary and the pages. None: nothing fits.
-pub(super) async fn encode(table: Table, pause: Pause) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(super) async fn encode(mut table: Table, pause: Pause) -> Option<(Vec<u8>, Vec<u8>)> {
+    std::iter::once(&mut table.cells)
+        .chain(&mut table.fine)
+        .for_each(CellTable::flush);
     let mut packer = Packer::new()?;
     let typical = typical_buckets(&table, pause).await;
     let (mut head, mut pages) = (Vec::new(), Vec::new());

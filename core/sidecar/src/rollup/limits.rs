@@ -13,7 +13,7 @@ pub(super) const TEXT_BYTES: usize = 256 << 10;
 pub(super) const CELLS: usize = 360_000;
 
 /// Those that it holds for the fine tiers, one for each power of two. Above it they lose their finest resolution.
-pub(super) const FINE_CELLS: usize = 1 << 19;
+pub(super) const FINE_CELLS: usize = 524_000;
 
 /// A rollup takes at most so many bytes for every ten spans, plus a constant: without its fine tiers, and with them.
 pub(super) const BYTES_PER_TEN_SPANS: u64 = 12;
