@@ -36,7 +36,7 @@ pub const KAFKA_CPU: f64 = 2.5;
 /// "Queries": 83 of them take 1,764 ms over 630,000 spans. For each query and span in its range.
 pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
 
-// The others are those of docs/operate/sizing.md and docs/concepts/sampling.md.
+// The others are those of README.md, docs/operate/sizing.md and docs/concepts/sampling.md.
 
 /// A span that is not in a final block at once is compacted once or twice.
 pub const COMPACTIONS: f64 = 2.0;

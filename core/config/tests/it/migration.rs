@@ -1,4 +1,4 @@
-//! Generates the tables of keys without effect in `docs/get-started/migrating-from-tempo.md`, and checks that they are up to date.
+//! Generates the tables of keys without effect in `protocol/spec/differences.md`, and checks that they are up to date.
 
 use std::path::Path;
 
@@ -68,8 +68,7 @@ fn the_migration_page_lists_every_key_without_effect() {
         reasons(&all, "Rejected", "Reason"),
         reasons(&all, "No effect", "Reason"),
     );
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../docs/get-started/migrating-from-tempo.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/spec/differences.md");
     let page = std::fs::read_to_string(&path).expect("the page can be read");
     let (before, rest) = page.split_once(&start).expect("the start marker");
     let (committed, after) = rest.split_once(END).expect("the end marker");
@@ -79,6 +78,6 @@ fn the_migration_page_lists_every_key_without_effect() {
     }
     assert!(
         committed == tables,
-        "docs/get-started/migrating-from-tempo.md is out of date; run: {REGENERATE}"
+        "protocol/spec/differences.md is out of date; run: {REGENERATE}"
     );
 }

@@ -1,4 +1,4 @@
-//! The trace index: which blocks of a group may have a trace. [docs/operate/storage.md](../../../../docs/operate/storage.md#trace-index-format) has the
+//! The trace index: which blocks of a group may have a trace. The crate's README.md has the
 //! format.
 //!
 //! An entry is a number: the hash of a trace ID times the number of blocks, plus the block's ordinal. The entries of all blocks are

@@ -10,13 +10,13 @@ use super::{Guarded, bearer, prepare, trace_id};
 use crate::common::{Result, Server, json_request, trace_ids_of};
 use crate::load::unix_nanos;
 
-const MANUAL: &str = include_str!("../../../../../docs/operate/storage.md");
+const MANUAL: &str = include_str!("../../../../../docs/operate/backup.md");
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs the commands of the section's code block with this index, beside the data directory.
 fn follow_manual(server: &Server, block: usize) -> Result {
     let (_, section) = MANUAL
-        .split_once("## Backup and restore")
+        .split_once("# Backup and restore")
         .ok_or("no section")?;
     let commands = section.split("```sh\n").nth(block + 1);
     let (commands, _) = commands

@@ -44,7 +44,7 @@ pub fn post(server: &Server, is_wanted: impl Fn(usize) -> bool) -> Result {
     Ok(())
 }
 
-/// Recorded answers that ours differ from on purpose, and why; docs/get-started/migrating-from-tempo.md has the same with examples.
+/// Recorded answers that ours differ from on purpose, and why; protocol/spec/differences.md has the same with examples.
 pub const DIFFERENCES: [(&str, &str); 16] = [
     (
         "bad-0322",
