@@ -38,6 +38,10 @@ const pairIn = (text: string): string[] =>
     .find(Boolean)
     ?.slice(1) ?? []
 
+/** A trace ID as logs have it. The API leaves out leading zeros, and takes capitals. Other text stays as it is. */
+export const fullTraceId = (id: string): string =>
+  /^[0-9a-f]{1,32}$/i.test(id) ? id.toLowerCase().padStart(32, '0') : id
+
 const distinct = (ids: (string | undefined)[]): string[] =>
   [...new Set(ids.flatMap((id) => id?.toLowerCase().padStart(32, '0') ?? []))].slice(0, MAX_CANDIDATES)
 

@@ -101,6 +101,12 @@ test('that is not there', async () => {
   await expect.poll(() => page.locator('.empty').textContent()).toContain('abcdef')
 })
 
+test.each(['all', 'outline'])('by an ID without leading zeros, loaded as %s', async (load) => {
+  const page = await open(`#/trace/${ODD.siblings.replace(/^0+/, '').toUpperCase()}?load=${load}`)
+  await expect.poll(() => page.locator('.trace-id').textContent()).toBe(ODD.siblings)
+  await page.locator(`a[href="https://logs.example/?trace=${ODD.siblings}"]`).waitFor()
+})
+
 test('with an id that is none', async () => {
   const page = await open('#/trace/xyz')
   await page.getByText('trace IDs can only contain hex characters').waitFor()

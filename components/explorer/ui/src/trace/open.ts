@@ -40,7 +40,7 @@ export async function openTrace(
   let asked: Promise<Opened | null> | undefined
   const summarize = (): Promise<Opened | null> =>
     (asked ??= fetchJson<Summary>(apiUrl(`${tracePath(id)}/summary`, { limit: LISTED }), signal).then(
-      (summary) => ({ summary }),
+      (summary) => ({ summary: { ...summary, traceId: id } }),
       // A server that is busy is not asked for the whole trace instead.
       (error: unknown) => (error instanceof ApiError && error.status === 429 ? Promise.reject(error) : null),
     ))

@@ -1,5 +1,6 @@
 import { batch, computed, effect, signal } from '@preact/signals'
 import { parseConditions } from '../condition'
+import { fullTraceId } from '../ids'
 import { change, go, link, parseRoute, route, type Params, type Route } from '../route'
 import { distinguish } from '../service-colour'
 import { restricted } from '../tenants'
@@ -135,7 +136,7 @@ export class TraceState {
       if (id) {
         this.begin()
         const { client, requests } = this
-        const opened = await openTrace(client, id, params, requests.signal)
+        const opened = await openTrace(client, fullTraceId(id), params, requests.signal)
         if (opened.summary) {
           client.close()
           outline = new (await import('./outline/lists')).Outline(this, opened.summary, requests.signal)
