@@ -30,6 +30,16 @@ test('behind a proxy, with a prefix and tenants, up to the first span', async ()
   await page.getByText('OTEL_LOGS_EXPORTER=none').waitFor()
   await page.getByRole('button', { name: 'Parts of the server' }).click()
   await page.getByText('query-frontend').waitFor()
+
+  // As a query frontend of a cluster answers.
+  await page.route('**/ui/server.json', async (route) =>
+    route.fulfill({ json: { ...(await (await route.fetch()).json()), receivers: [], discarded_spans: [] } }),
+  )
+  await page.reload()
+  await page.getByText('This process has none').waitFor()
+  await page.goto(page.url().replace(/#.*/, '#/overview?tenant=nobody'))
+  await page.getByText('the address below is a guess').waitFor()
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
 })
 
 test('an invalid tenant is named, and can be corrected', async () => {

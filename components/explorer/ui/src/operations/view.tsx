@@ -84,6 +84,17 @@ function RefusedSignals({ server }: { server: Server }): VNode | null {
 function Receivers({ now, before }: { now: Snapshot; before: Snapshot | undefined }): VNode {
   const seconds = before ? (now.at - before.at) / 1000 : 0
   const discarded = now.server.discarded_spans.filter(({ spans }) => spans > 0)
+  if (now.server.receivers.length === 0 && discarded.length === 0) {
+    return (
+      <section class="card">
+        <h2>Receivers</h2>
+        <p class="muted">
+          This process has none. In a cluster, the distributors and live stores count accepted, refused and
+          discarded spans in their <code>/metrics</code>.
+        </p>
+      </section>
+    )
+  }
   return (
     <section class="card">
       <h2>Receivers</h2>

@@ -20,8 +20,9 @@ function Snippet({ text, name, class: kind = '' }: { text: string; name: string;
 
 /** How to send traces to this server, without a change to the application's code. */
 export function Instructions(): VNode {
+  const receivers = server.value?.receivers ?? []
   const to = {
-    ...addresses(server.value?.receivers ?? [], location.hostname),
+    ...addresses(receivers, location.hostname),
     // Several tenants can be read at once, but not written.
     tenant: tenant.value.split('|')[0] ?? '',
     needsToken: settings.value?.gateway_enabled ?? false,
@@ -37,6 +38,12 @@ export function Instructions(): VNode {
           </Toggle>
         ))}
       </div>
+      {!receivers.some(({ name }) => name.startsWith('otlp')) && (
+        <p class="notice">
+          This page knows of no OTLP receiver, so the address below is a guess. In a cluster, use that of the
+          distributors.
+        </p>
+      )}
       {to.needsToken && (
         <p>
           First put a token that has the scope <code>traces:write</code> in <code>VIVACE_TOKEN</code>.
