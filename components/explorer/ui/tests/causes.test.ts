@@ -163,6 +163,9 @@ test('a long name hides neither its own end nor the last column', async () => {
   await row.waitFor()
   await expect.poll(() => endpoints.evaluate((box) => box.scrollWidth - box.clientWidth)).toBe(0)
   await row.getByRole('link', { name: 'slow traces' }).click()
+  await page.locator('.results .root').first().waitFor()
+  const results = page.getByRole('region', { name: 'Traces' })
+  await expect.poll(() => results.evaluate((box) => box.scrollWidth - box.clientWidth)).toBe(0)
   await page.locator('.results .root').first().click()
   const label = page.locator('.label', { hasText: ROUTE })
   const [cell, end] = [await label.boundingBox(), await label.getByText('/reservations').boundingBox()]

@@ -34,7 +34,7 @@ const VIEWS: [name: string, hash: string, ready: string, then?: (page: Page) => 
     '[role=treegrid]',
     (page) => page.getByRole('button', { name: 'Operations', exact: true }).click(),
   ],
-  ['no such trace', '#/trace/abc', '.empty'],
+  ['no such trace', '#/trace/abc', '.empty h1'],
   [
     'operations',
     '#/operations',
@@ -66,6 +66,11 @@ for (const [name, hash, ready] of VIEWS) {
       document.documentElement.clientWidth,
     ])
     expect(inside).toBeLessThanOrEqual(outside)
+    const hiddenWidths = (tables: Element[]) =>
+      tables.map(({ parentElement: box }) => box!.scrollWidth - box!.clientWidth).filter(Boolean)
+    await expect
+      .poll(() => page.locator('.endpoints, .map-table, .results').evaluateAll(hiddenWidths))
+      .toEqual([])
   })
 }
 

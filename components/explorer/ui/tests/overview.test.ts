@@ -24,7 +24,7 @@ const rollback = () =>
 
 /**
  * Every 2 s, `unknown_service:node` calls `a/b`, which asks its database ten times and sends `mail` a message. Every tenth request
- * fails in all its spans. `mail` runs for one minute only, `cron` has roots without a kind, and `lib` no requests.
+ * fails in all its spans. `mail` runs for one minute only, `cron` has roots of other kinds, and `lib` no requests.
  */
 const shop = (): Span[] =>
   Array.from({ length: 300 }, (_, i) => {
@@ -52,7 +52,9 @@ const shop = (): Span[] =>
       ...Array.from({ length: 10 }, () => child(served, 'a/b', KIND.client, query)),
       child(served, 'lib', KIND.internal),
       ...(i >= 270 ? [child(served, 'mail', KIND.consumer)] : []),
-      ...(i % 50 === 0 ? [span(start, { service: 'cron' })] : []),
+      ...(i % 50 === 0
+        ? [span(start, { service: 'cron', kind: i === 0 ? KIND.client : KIND.internal })]
+        : []),
     ]
   }).flat()
 
@@ -94,6 +96,12 @@ test('each service has the rate, errors and duration of its requests, and a page
     expect.stringMatching(/^unknown_service:node.*OTEL_SERVICE_NAME/),
   ])
 
+  await texts(page.getByRole('list', { name: 'Failing operations' }).locator('li')).toEqual([
+    'GET /items a/b 30',
+    expect.stringMatching(/ · passed on 30$/),
+    expect.stringMatching(/ · passed on 30$/),
+  ])
+
   await rows('Services').getByRole('link', { name: 'a/b' }).click()
   await roughTexts(rows('Versions')).toEqual([
     expect.stringMatching(/^1.0 until .* 0.5 10 % 10 ms 10 ms$/),
@@ -102,6 +110,8 @@ test('each service has the rate, errors and duration of its requests, and a page
   await roughTexts(rows('Endpoints')).toEqual(['GET /items 0.5 10 % 10 ms slow traces causes'])
   await roughTexts(rows('Callers')).toEqual(['unknown_service:node 0.5/s 10 % 10 ms all failed'])
   await roughTexts(rows('Callees')).toEqual(['sqlite database 5/s 0 % 10 ms all'])
+  // The call without a target is another service's.
+  await texts(page.getByText(/^Connections show/)).toEqual([expect.not.stringContaining('unknown target')])
   await page.getByRole('button', { name: 'Rates and durations of all spans' }).click()
   await texts(page.locator('.state b')).toEqual(['3,300 spans'])
   await expectAccessible(page)

@@ -26,8 +26,8 @@ export interface ServiceMap {
   activity: Activity
   /** Traces that were read to find out which service answers a call. */
   sampledTraces: number
-  /** Calls that are not drawn: no span answers them in the sample, and they name no peer. */
-  unknownCalls: number
+  /** By service, the calls that are not drawn: no span answers them in the sample, and they name no peer. */
+  unknownCalls: Map<string, number>
 }
 
 /** Spans that talk to a database or a queue. The target is named by the first of `names` that a span has. */
@@ -174,8 +174,11 @@ export async function loadMap(
     sampleCallees(query, calls, weighted, range, signal),
     addSource(graph, POLLS, measure),
   ])
-  let unknownCalls = 0
-  for (const call of calls) if (!addCall(graph, call)) unknownCalls += call.stats.count
+  const unknownCalls = new Map<string, number>()
+  for (const call of calls) {
+    const service = call.labels[SERVICE] ?? ''
+    if (!addCall(graph, call)) unknownCalls.set(service, (unknownCalls.get(service) ?? 0) + call.stats.count)
+  }
   await measureMerged(graph, query, range, signal)
   graph.setTimes((service) => lengthOf(timeOf(activity, service)))
   return { graph, activity, sampledTraces, unknownCalls }

@@ -1,12 +1,15 @@
 import type { VNode } from 'preact'
+import { sum } from '../api/metrics'
 import { count } from '../format'
 import { about, scope } from '../overview/scope'
 import { restricted } from '../tenants'
 import type { ServiceMap } from './load'
 
-/** Says what is measured and what comes from a sample. */
-export function Method({ map }: { map: ServiceMap }): VNode {
-  const edges = [...map.graph.edges.values()]
+/** Says what is measured and what comes from a sample: of the whole map, or of one service's connections. */
+export function Method({ map, service }: { map: ServiceMap; service?: string }): VNode {
+  const isShown = (name: string): boolean => service === undefined || name === service
+  const edges = [...map.graph.edges.values()].filter(({ from, to }) => isShown(from.name) || isShown(to.name))
+  const unknownCalls = sum([...map.unknownCalls].map(([name, calls]) => (isShown(name) ? calls : 0)))
   const estimated = edges.some((edge) => edge.estimated)
   return (
     <p class="muted small">
@@ -17,8 +20,8 @@ export function Method({ map }: { map: ServiceMap }): VNode {
       {estimated &&
         ` ≈ marks calls that are split between services by their ${scope.value.weighted ? 'weighted ' : ''}shares in that sample; they share one p95.`}
       {edges.some(({ stats }) => stats.isBound) && ' ≤ marks the highest p95 of several kinds of calls.'}
-      {map.unknownCalls > 0 &&
-        ` Not drawn: ${about()}${count(Math.round(map.unknownCalls), 'call')} with an unknown target.`}
+      {unknownCalls > 0 &&
+        ` ${service === undefined ? 'Not drawn' : 'Not listed'}: ${about()}${count(Math.round(unknownCalls), 'call')} with an unknown target.`}
       {restricted.value &&
         ' A service that your access policy hides is an external peer or an unknown target here.'}
     </p>

@@ -38,7 +38,7 @@ function tracesLink(edge: Edge, failed: boolean): string {
 }
 
 const NodeCell = ({ node }: { node: MapNode }): VNode => (
-  <td>
+  <td class="map-end">
     {node.kind === 'service' ? (
       <ServiceLink service={node.name} />
     ) : (
@@ -86,7 +86,7 @@ export function EdgeTable(props: { title: string; edges: Edge[]; ends: ('from' |
     <section class="card">
       <h2>{title}</h2>
       <div class="scroll" tabIndex={0} role="region" aria-label={title}>
-        <table class="map-table">
+        <table class="map-table stacked">
           <thead>
             <tr>
               {columns.map((column) => (

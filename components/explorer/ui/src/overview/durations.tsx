@@ -75,6 +75,7 @@ function Buttons({ heat, deploys }: { heat: Heat; deploys: Deploy[] }): VNode {
         <button
           type="button"
           key={`${deploy.service} ${deploy.version}`}
+          class="deploy"
           title="Compares everything since then with everything before"
           onClick={() => since(deploy.at)}
         >

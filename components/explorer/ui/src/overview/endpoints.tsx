@@ -4,6 +4,7 @@ import { errorRatio, loadCounts, loadQuantiles, type Counted } from '../api/figu
 import { aligned } from '../api/metrics'
 import { duration, number, percent } from '../format'
 import { Failure, serviceClass } from '../parts/common'
+import { Wrapped } from '../parts/elided'
 import { useLoad } from '../parts/load'
 import { SortHead, type Column } from '../parts/table'
 import { addCondition, isUnsampled, unweighted, type Condition } from '../query'
@@ -136,7 +137,7 @@ export function Endpoints({ survey }: { survey: Survey }): VNode {
           role="region"
           aria-label="Endpoints"
         >
-          <table>
+          <table class="endpoints stacked">
             <thead>
               <tr>
                 {columns.map((c) => (
@@ -158,7 +159,7 @@ export function Endpoints({ survey }: { survey: Survey }): VNode {
                       title="Only this endpoint"
                       onClick={() => filterBy(isService(endpoint.service), equals('name', endpoint.name))}
                     >
-                      {endpoint.name || 'unnamed'}
+                      <Wrapped text={endpoint.name || 'unnamed'} />
                     </button>{' '}
                     {route.value.view !== 'service' && (
                       <a class="muted" href={serviceLink(endpoint.service)}>

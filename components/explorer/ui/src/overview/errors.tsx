@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { byClause, groupKey, instantQuery, type Value } from '../api/metrics'
+import { byClause, instantQuery } from '../api/metrics'
 import { search } from '../api/search'
 import { ago, timestamp } from '../format'
 import { Failure, serviceClass } from '../parts/common'
@@ -9,30 +9,27 @@ import { addCondition, metricsQuery, spansQuery } from '../query'
 import { link } from '../route'
 import { mainSpan, traceLink } from '../search/links'
 import { serviceLink, serviceName } from '../service/link'
+import { OPERATION, PARENT, rankFailing } from './failing'
 import { about, equals, isService, scope } from './scope'
 import type { Survey } from './survey'
 
-const TRACES = 8
+const TRACES = 5
 const OPERATIONS = 6
-const BY = ['resource.service.name', 'name']
+/** Failed traces that tell where failures begin. */
+const SAMPLE = 50
 
 /** Which operations fail, and the newest failed traces. A trace opens where its failure begins. */
 export function Errors({ survey }: { survey: Survey }): VNode {
   const { range, key, spans } = survey
   const failed = spansQuery(spans, 'status = error')
   const traces = useLoad(key, (signal) =>
-    search(failed, range, { limit: TRACES }, signal).then((page) => page.traces),
+    search(failed, range, { limit: SAMPLE, columns: [PARENT] }, signal).then((page) => page.traces),
   )
   const operations = useLoad(key, (signal) =>
-    instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(BY)}`), range, signal),
+    instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(OPERATION)}`), range, signal),
   )
   const { q, from, to } = scope.value.links
-  // Callers pass a failure on, and would lead the list. The newest traces tell where failures begin, without a further query.
-  const origins = new Set(traces.data?.map(mainSpan).map((span) => `${span?.service}\0${span?.name}`))
-  const isOrigin = ({ labels }: Value): number => Number(origins.has(groupKey(labels, BY)))
-  const top = (operations.data ?? [])
-    .toSorted((a, b) => isOrigin(b) - isOrigin(a) || b.value - a.value)
-    .slice(0, OPERATIONS)
+  const top = rankFailing(operations.data ?? [], traces.data ?? []).slice(0, OPERATIONS)
   const error = traces.error ?? operations.error
   return (
     <section class="card">
@@ -56,15 +53,18 @@ export function Errors({ survey }: { survey: Survey }): VNode {
         </p>
       )}
       <ul class="list" aria-label="Newest failed traces">
-        {traces.data?.map((trace) => {
+        {traces.data?.slice(0, TRACES).map((trace) => {
           const main = mainSpan(trace)
           return (
             <li key={trace.id} class={serviceClass(main?.service ?? '')}>
-              <a href={traceLink(trace)}>
-                <Icon name="alert" /> <span class="dot" /> {main?.name || 'unnamed'}
-              </a>{' '}
-              <span class="muted">
-                {main?.service} in {trace.rootName || 'a trace without root'}
+              <span class="entry">
+                <a href={traceLink(trace)}>
+                  <Icon name="alert" /> <span class="dot" /> {main?.name || 'unnamed'}
+                </a>{' '}
+                <span class="muted">
+                  {serviceName(main?.service ?? '')}
+                  {trace.rootName && trace.rootName !== main?.name && ` in ${trace.rootName}`}
+                </span>
               </span>
               <time class="muted" title={timestamp(trace.startMs)}>
                 {ago(trace.startMs)}
@@ -77,22 +77,32 @@ export function Errors({ survey }: { survey: Survey }): VNode {
         <>
           <h3>Failing operations</h3>
           <ul class="list" aria-label="Failing operations">
-            {top.map(({ labels, value }) => {
+            {top.map(({ labels, value, isEcho }) => {
               const [service, name] = [labels['resource.service.name'] ?? '', labels['name'] ?? '']
               return (
                 <li key={`${service}\0${name}`} class={serviceClass(service)}>
-                  <a
-                    href={link('search', {
-                      q: [isService(service), equals('name', name)].reduce(addCondition, failed),
-                      from,
-                      to,
-                    })}
-                  >
-                    <span class="dot" /> {name || 'unnamed'}
-                  </a>{' '}
-                  <a class="muted" href={serviceLink(service)}>
-                    {serviceName(service)}
-                  </a>
+                  <span class="entry">
+                    <a
+                      href={link('search', {
+                        q: [isService(service), equals('name', name)].reduce(addCondition, failed),
+                        from,
+                        to,
+                      })}
+                    >
+                      <span class="dot" /> {name || 'unnamed'}
+                    </a>{' '}
+                    <a class="muted" href={serviceLink(service)}>
+                      {serviceName(service)}
+                    </a>{' '}
+                    {isEcho && (
+                      <span
+                        class="muted"
+                        title="In the newest failed traces, a child of this span has failed too"
+                      >
+                        · passed on
+                      </span>
+                    )}
+                  </span>
                   <b>
                     {about()}
                     {Math.round(value).toLocaleString('en')}

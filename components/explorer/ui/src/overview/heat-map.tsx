@@ -8,8 +8,10 @@ import { colour, theme } from '../theme'
 import { bucketTotal, type Box, type Heat } from './heat'
 import { about } from './scope'
 
-const ROW = 15
 const LEFT = 64
+
+/** In pixels. Few rows are higher, so that there is room to drag a box. */
+const rowHeight = ({ bounds }: Heat): number => Math.max(15, Math.min(40, Math.floor(150 / bounds.length)))
 
 /** Mixes two colours of the style sheet, `#rrggbb` each. */
 function mixer(from: string, to: string): (part: number) => string {
@@ -20,7 +22,8 @@ function mixer(from: string, to: string): (part: number) => string {
 
 function draw(canvas: HTMLCanvasElement, heat: Heat, width: number): void {
   const ratio = devicePixelRatio || 1
-  const height = heat.bounds.length * ROW
+  const row = rowHeight(heat)
+  const height = heat.bounds.length * row
   canvas.width = Math.round(width * ratio)
   canvas.height = Math.round(height * ratio)
   const context = canvas.getContext('2d')
@@ -29,12 +32,12 @@ function draw(canvas: HTMLCanvasElement, heat: Heat, width: number): void {
   const mix = mixer(colour('heat-0'), colour('heat-1'))
   const cell = width / heat.times.length
   heat.counts.forEach((counts, bucket) => {
-    const y = (heat.bounds.length - 1 - bucket) * ROW
+    const y = (heat.bounds.length - 1 - bucket) * row
     counts.forEach((count, time) => {
       if (count === 0) return
       // The root keeps single spans visible beside thousands.
       context.fillStyle = mix(Math.sqrt(count / heat.most))
-      context.fillRect(time * cell, y, Math.max(1, cell - 0.6), ROW - 1)
+      context.fillRect(time * cell, y, Math.max(1, cell - 0.6), row - 1)
     })
   })
 }
@@ -56,7 +59,8 @@ export function HeatMap(props: {
     if (canvas.current && width > 0) draw(canvas.current, heat, width)
   }, [heat, width, dark])
 
-  const height = heat.bounds.length * ROW
+  const row = rowHeight(heat)
+  const height = heat.bounds.length * row
   const start = (heat.times[0] ?? 0) - heat.step
   const end = heat.times.at(-1) ?? 0
   const bound = (bucket: number) => (bucket < 0 ? (heat.bounds[0] ?? 0) / 2 : (heat.bounds[bucket] ?? 0))
@@ -70,7 +74,7 @@ export function HeatMap(props: {
       ),
       bucket: Math.max(
         0,
-        Math.min(heat.bounds.length - 1, heat.bounds.length - 1 - Math.floor((y - area.top) / ROW)),
+        Math.min(heat.bounds.length - 1, heat.bounds.length - 1 - Math.floor((y - area.top) / row)),
       ),
     })
     const first = cell(event.clientX, event.clientY)
@@ -98,7 +102,7 @@ export function HeatMap(props: {
 
   const shown = drawn.value ?? box
   const x = (time: number) => `${Math.max(0, Math.min(1, (time - start) / (end - start))) * 100}%`
-  const y = (nanos: number) => heat.bounds.filter((b) => b > nanos).length * ROW
+  const y = (nanos: number) => heat.bounds.filter((b) => b > nanos).length * row
   const longest = bound(heat.bounds.length - 1)
   const top = shown && shown.high > 0 ? y(shown.high) : 0
   const bottom = shown && shown.low > 0 ? y(shown.low) : height
@@ -106,7 +110,7 @@ export function HeatMap(props: {
     <div ref={holder} class="heat">
       <div class="heat-durations" style={{ height: `${height}px` }} aria-hidden="true">
         {logTicks(bound(-1), longest, height).map((nanos) => (
-          <span key={nanos} style={{ top: `${Math.log2(longest / nanos) * ROW - 8}px` }}>
+          <span key={nanos} style={{ top: `${Math.log2(longest / nanos) * row - 8}px` }}>
             {duration(nanos)}
           </span>
         ))}

@@ -52,6 +52,9 @@ export function readHeat(chart: Chart): Heat {
 export const bucketTotal = (heat: Heat, bucket: number): number =>
   heat.counts[bucket]?.reduce((a, b) => a + b, 0) ?? 0
 
+/** Fewer spans than this are outliers. */
+const BAND = 10
+
 /**
  * The slowest buckets that have at most `wanted` of the spans, and the share that they have. Buckets are coarse: where that
  * leaves nothing, or only outliers above a slow band, one more is taken. Null if all spans are in one bucket.
@@ -61,7 +64,12 @@ export function slowest(heat: Heat, wanted: number): { box: Box; share: number }
   let low = 0
   for (let bucket = heat.bounds.length - 1; bucket > 0; bucket--) {
     const more = share + bucketTotal(heat, bucket) / heat.total
-    if (more > wanted && share > 0 && (share >= wanted / 5 || more > 0.5)) break
+    // Far above the flank of the usual durations, a thin band is the slow one.
+    const isApart =
+      share * heat.total >= BAND &&
+      bucketTotal(heat, bucket + 1) === 0 &&
+      bucketTotal(heat, bucket - 1) > bucketTotal(heat, bucket)
+    if (more > wanted && share > 0 && (share >= wanted / 5 || more > 0.5 || isApart)) break
     share = more
     low = heat.bounds[bucket - 1] ?? 0
     if (share > wanted) break

@@ -27,14 +27,16 @@ export function Newest({ survey }: { survey: Survey }): VNode {
           const service = trace.rootService || (trace.spans[0]?.service ?? '')
           return (
             <li key={trace.id} class={serviceClass(service)}>
-              <a href={traceLink(trace)}>
-                <span class="dot" /> {trace.rootName || trace.spans[0]?.name || trace.id}
-                {trace.errorCount > 0 && <Icon name="alert" label="failed" />}
-              </a>{' '}
-              <span class="muted">
-                {service && `${service}, `}
-                {count(trace.spanCount, 'span')},{' '}
-                {trace.duration < 1e6 ? 'under 1 ms' : duration(trace.duration)}
+              <span class="entry">
+                <a href={traceLink(trace)}>
+                  <span class="dot" /> {trace.rootName || trace.spans[0]?.name || trace.id}
+                  {trace.errorCount > 0 && <Icon name="alert" label="failed" />}
+                </a>{' '}
+                <span class="muted">
+                  {service && `${service}, `}
+                  {count(trace.spanCount, 'span')},{' '}
+                  {trace.duration < 1e6 ? 'under 1 ms' : duration(trace.duration)}
+                </span>
               </span>
               <time class="muted" title={timestamp(trace.startMs)}>
                 {ago(trace.startMs)}

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Chart, Series, Value } from '../api/metrics'
 import { deploys } from './deploys'
+import { PARENT, rankFailing } from './failing'
 import { differences } from './differences'
 import { readBox, readHeat, slowest, writeBox } from './heat'
 import { durationText } from './scope'
@@ -41,6 +42,8 @@ test.each([
   ['a band that most requests are in', [10, 90], 0.9],
   ['a slow band below an outlier', [700, 299, 1], 0.3],
   ['outliers above most requests', [100, 897, 3], 0.003],
+  ['a thin band far above the others', [1500, 5270, 3200, 0, 0, 30], 0.003],
+  ['a slow band far below outliers', [6970, 0, 3000, 0, 30], 0.303],
   ['one bucket', [100], undefined],
 ])('the slowest requests, of %s', (_, counts, share) => {
   const series = counts.map((count, i) => ({
@@ -134,5 +137,33 @@ test('differences are shares of the spans that have the attribute', () => {
   ).toEqual([
     ['span.provider', 'acme', 1, null],
     ['name', 'pay', 0.9, 0.1],
+  ])
+})
+
+test('an operation that passes failures on comes after those that the sample lacks', () => {
+  const failed = (name: string, id: string, parent: string) => ({
+    id,
+    name,
+    service: 'api',
+    startMs: 0,
+    duration: 1,
+    error: true,
+    values: new Map([[PARENT, parent]]),
+  })
+  const counts = { caller: 85, sampled: 27, unsampled: 30, mixed: 40 }
+  const operations = Object.entries(counts).map(([name, value]) => ({
+    labels: { 'resource.service.name': 'api', name },
+    literals: {},
+    value,
+  }))
+  const sample = [
+    { spans: [failed('caller', '0a', ''), failed('mixed', '0b', 'a'), failed('sampled', '0c', '0b')] },
+    { spans: [failed('caller', '0d', ''), failed('mixed', '0c', '0d')] },
+  ]
+  expect(rankFailing(operations, sample).map(({ labels, isEcho }) => [labels['name'], isEcho])).toEqual([
+    ['unsampled', false],
+    ['sampled', false],
+    ['mixed', false],
+    ['caller', true],
   ])
 })

@@ -11,3 +11,8 @@ export function Elided({ text }: { text: string }): VNode {
     </span>
   )
 }
+
+/** A long name whose lines end before a slash, if they can. */
+export const Wrapped = ({ text }: { text: string }): VNode => (
+  <>{text.split(/(?<=[^\s/]{3})(?=\/)/u).map((part, i) => [i > 0 && <wbr />, part])}</>
+)

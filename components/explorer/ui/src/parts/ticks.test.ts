@@ -8,6 +8,7 @@ test('times are round, and fewer on a narrow axis', () => {
     timeTicks({ start: 77, end: 77 + seconds }, width).map(({ text }) => text)
   expect(texts(3600, 1000)).toEqual(['00:10', '00:20', '00:30', '00:40', '00:50', '01:00'])
   expect(texts(3600, 300)).toEqual(['00:15', '00:30', '00:45'])
+  expect(texts(3600, 210)).toEqual(['00:15', '00:30', '00:45'])
   expect(texts(60, 300)).toEqual(['00:01:40', '00:02:00'])
   expect(texts(7 * 86400, 420)).toEqual(['01-03 00:00', '01-05 00:00', '01-07 00:00'])
   expect([texts(0, 300), texts(60, 0)]).toEqual([[], []])

@@ -26,7 +26,7 @@ export function timeTicks({ start, end }: Range, width: number): TimeTick[] {
   const text = (at: number, step: number): string =>
     tick(at * 1000, step < 60 ? 0 : Math.max(end - start, 3600) * 1000)
   const room = (step: number): number => text(start, step).length * LETTER
-  const step = DURATION_STEPS.find((one) => one >= 1 && one * pixels >= room(one) + 12 + width / 20)
+  const step = DURATION_STEPS.find((one) => one >= 1 && one * pixels >= room(one) + Math.max(10, width / 15))
   if (step === undefined || !Number.isFinite(pixels)) return []
   const margin = room(step) / 2 / pixels
   const offset = zoneOffset(start * 1000) * 60

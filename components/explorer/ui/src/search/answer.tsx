@@ -10,7 +10,7 @@ import { cutoffSeconds } from '../server'
 import { sampled } from '../tenants'
 import type { Found, More } from './pages'
 import { Results } from './results'
-import { Scatter } from './scatter'
+import { Scatter, shownRange } from './scatter'
 
 function Empty({ query, range }: { query: string; range: Range }): VNode {
   const conditions = readConditions(query)
@@ -51,13 +51,6 @@ function Empty({ query, range }: { query: string; range: Range }): VNode {
   )
 }
 
-/** If older traces are left out, the chart begins with the oldest that is there. */
-function shownRange({ traces, range, next, options }: Found): Range {
-  if (!next || options.order === 'slowest') return range
-  const oldest = Math.min(...traces.map((trace) => trace.startMs / 1000))
-  return { start: Math.min(range.end - 1, Math.max(range.start, Math.floor(oldest))), end: range.end }
-}
-
 /** What a search has found. While `isStale`, that is the answer to the former query, and `asked` is of the new one. */
 export function Answer(props: {
   more: More
@@ -80,7 +73,12 @@ export function Answer(props: {
         <Empty query={all.query} range={all.range} />
       ) : (
         <>
-          {!splitQuery(all.query).metrics && <Scatter traces={all.traces} range={shownRange(all)} />}
+          {!splitQuery(all.query).metrics && (
+            <Scatter
+              traces={all.traces}
+              range={shownRange(all.traces, all.range, Boolean(all.next) && all.options.order !== 'slowest')}
+            />
+          )}
           <Results found={all} {...asked} selected={selected} />
           {more.error !== undefined && (
             <fieldset class="bare" disabled={isStale}>

@@ -6,9 +6,11 @@ import { mainSpan } from './links'
 const bareKey = (column: string): string =>
   column.replace(/^(span|resource|event|link|instrumentation)?\./, '').replace(/^"(.*)"$/, '$1')
 
-/** The values that the matched spans have. */
+/** The values that the matched spans have. The server calls a missing one `nil`. */
 export const valuesOf = (trace: FoundTrace, column: string): string =>
-  [...new Set(trace.spans.map((span) => span.values.get(bareKey(column)) ?? ''))].filter(Boolean).join(', ')
+  [...new Set(trace.spans.map((span) => span.values.get(bareKey(column)) ?? ''))]
+    .filter((value) => value && value !== 'nil')
+    .join(', ')
 
 export const traceName = (trace: FoundTrace): string => trace.rootName || trace.spans[0]?.name || trace.id
 

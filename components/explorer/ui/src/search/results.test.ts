@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import type { FoundTrace } from '../api/search'
 import { shortId, sortTraces, valuesOf } from './columns'
 import { toCsv, toJson } from './export'
+import { shownRange } from './scatter'
 
 const trace = (value: string): FoundTrace => ({
   id: 'ab'.repeat(16),
@@ -45,6 +46,8 @@ test.each([
   ])
 })
 
+test('a missing attribute has no value', () => expect(valuesOf(trace('nil'), 'span.a')).toBe(''))
+
 test('the name of a column is no formula either', () => expect(toCsv([], ['=1'])).toContain(`,"'=1",`))
 
 test.each([
@@ -56,4 +59,11 @@ test.each([
 
 test('an ID of 64 bits shows its own digits', () => {
   expect(shortId('0bcdef0123456789'.padStart(32, '0'))).toBe('0bcdef01')
+})
+
+test('the newest traces fill their chart, also if they are old', () => {
+  const traces = [{ startMs: 100_500 }, { startMs: 119_500 }]
+  expect(shownRange(traces, { start: 0, end: 125 }, true)).toEqual({ start: 100, end: 125 })
+  expect(shownRange(traces, { start: 0, end: 3600 }, true)).toEqual({ start: 100, end: 120 })
+  expect(shownRange(traces, { start: 0, end: 3600 }, false)).toEqual({ start: 0, end: 3600 })
 })

@@ -3,6 +3,7 @@ import type { ComponentChildren, VNode } from 'preact'
 import type { FoundTrace, Order } from '../api/search'
 import { clock, count, duration, timestamp } from '../format'
 import { IconButton, serviceClass } from '../parts/common'
+import { Wrapped } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { change } from '../route'
 import { absence } from '../tenants'
@@ -44,7 +45,11 @@ function Matched({ trace }: { trace: FoundTrace }): VNode | null {
     <div class="matched">
       {(open.value ? trace.spans : [first]).map((span) => (
         <a key={span.id} href={traceLink(trace, span.id)} class={serviceClass(span.service)}>
-          <span class="dot" /> {span.name || 'unnamed'} <span class="muted">{duration(span.duration)}</span>
+          <span class="dot" />{' '}
+          <span>
+            <Wrapped text={span.name || 'unnamed'} />{' '}
+            <span class="muted length">{duration(span.duration)}</span>
+          </span>
           {span.error && <Icon name="alert" label="failed" />}
         </a>
       ))}
@@ -113,7 +118,7 @@ export function Rows(props: {
       ...(sort?.replace(/^-/, '') === column && { sort: undefined }),
     })
   return (
-    <table class="results">
+    <table class="results stacked">
       <thead>
         <tr>
           <Head column=":start" title="Start" sort={sort} />
@@ -147,7 +152,7 @@ export function Rows(props: {
             </td>
             <td class={`named ${serviceClass(trace.rootService)}`}>
               <a class="root" href={traceLink(trace)}>
-                {traceName(trace)}
+                <Wrapped text={traceName(trace)} />
               </a>{' '}
               <span class="muted">{trace.rootService || (trace.rootName ? '' : `root ${absence()}`)}</span>
             </td>
@@ -165,7 +170,13 @@ export function Rows(props: {
               <Matched trace={trace} />
             </td>
             {columns.map((column) => (
-              <td key={column}>{valuesOf(trace, column) || <span class="muted">–</span>}</td>
+              <td key={column} data-label={column}>
+                {valuesOf(trace, column) ? (
+                  <Wrapped text={valuesOf(trace, column)} />
+                ) : (
+                  <span class="muted">–</span>
+                )}
+              </td>
             ))}
             <td>
               <Services trace={trace} />

@@ -10,6 +10,18 @@ const HEIGHT = 150
 const LEFT = 74
 const BOTTOM = 20
 
+/**
+ * If older traces are left out (`isCut`), the chart begins with the oldest that is there. It ends with the newest if the silence
+ * after that would take most of the width.
+ */
+export function shownRange(traces: Pick<FoundTrace, 'startMs'>[], range: Range, isCut: boolean): Range {
+  if (!isCut) return range
+  const starts = traces.map((trace) => trace.startMs / 1000)
+  const [oldest, newest] = [Math.floor(Math.min(...starts)), Math.floor(Math.max(...starts)) + 1]
+  const start = Math.min(range.end - 1, Math.max(range.start, oldest))
+  return { start, end: newest > start && range.end - newest > newest - start ? newest : range.end }
+}
+
 /** Time against duration, on a scale on which each step is ten times the last. Failed traces are crosses. */
 export function Scatter({ traces, range }: { traces: FoundTrace[]; range: Range }): VNode {
   const [box, width] = useWidth<HTMLDivElement>()

@@ -61,7 +61,7 @@ function Neighbours({ service, survey }: { service: string; survey: Survey }): V
     <div class={`cards ${loaded.loading ? 'stale' : ''}`}>
       <EdgeTable title="Callers" ends={['from']} edges={edges.filter(({ to }) => to === node)} />
       <EdgeTable title="Callees" ends={['to']} edges={edges.filter(({ from }) => from === node)} />
-      <Method map={loaded.data} />
+      <Method map={loaded.data} service={service} />
     </div>
   )
 }
