@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::alphabet::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use bytes::Bytes;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost::Message;
 
 use super::proto::{Any, ProtoDuration, RETRY_INFO_URL, RetryInfo, RpcStatus};
@@ -14,6 +18,9 @@ use crate::http::compression::DecodeError;
 pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 pub(super) const GRPC_DETAILS: HeaderName = HeaderName::from_static("grpc-status-details-bin");
+
+const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
 
 /// How long a client is told to wait when this server is short of memory.
 const BUDGET_RETRY: Duration = Duration::from_secs(1);
@@ -175,7 +182,7 @@ impl Status {
             headers.insert(GRPC_MESSAGE, value);
         }
         if !self.details.is_empty()
-            && let Ok(value) = HeaderValue::try_from(base64::encode(&self.details))
+            && let Ok(value) = HeaderValue::try_from(BASE64.encode(&self.details))
         {
             headers.insert(GRPC_DETAILS, value);
         }
@@ -196,7 +203,7 @@ impl Status {
             .unwrap_or_default();
         let details = headers
             .get(GRPC_DETAILS)
-            .and_then(|value| base64::decode(value.as_bytes()))
+            .and_then(|value| decode_binary(value.as_bytes()))
             .unwrap_or_default();
         let mut metadata = headers.clone();
         for name in [GRPC_STATUS, GRPC_MESSAGE, GRPC_DETAILS] {
@@ -255,59 +262,16 @@ impl From<DecodeError> for Status {
 
 /// `grpc-message` encoding: everything but visible ASCII and space, and `%` itself, as `%XX`.
 fn percent_encode(text: &str) -> String {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if (b' '..=b'~').contains(&byte) && byte != b'%' {
-            out.push(char::from(byte));
-        } else {
-            out.push('%');
-            out.push(char::from(HEX[usize::from(byte >> 4)]));
-            out.push(char::from(HEX[usize::from(byte & 15)]));
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// Base64 as binary metadata has it: written without padding, read with or without.
-mod base64 {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-    pub(super) fn encode(bytes: &[u8]) -> String {
-        let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-        for group in bytes.chunks(3) {
-            let word = group.iter().enumerate().fold(0u32, |word, (i, byte)| {
-                word | u32::from(*byte) << (16 - 8 * i)
-            });
-            for i in 0..=group.len() {
-                let index = (word >> (18 - 6 * i)) & 63;
-                out.push(char::from(ALPHABET[index as usize]));
-            }
-        }
-        out
+/// Binary metadata is written without padding, and read with any amount of it.
+fn decode_binary(mut text: &[u8]) -> Option<Vec<u8>> {
+    while let Some(rest) = text.strip_suffix(b"=") {
+        text = rest;
     }
-
-    pub(super) fn decode(text: &[u8]) -> Option<Vec<u8>> {
-        let end = text
-            .iter()
-            .rposition(|byte| *byte != b'=')
-            .map_or(0, |i| i + 1);
-        let text = &text[..end];
-        if text.len() % 4 == 1 {
-            return None;
-        }
-        let mut out = Vec::with_capacity(text.len() / 4 * 3 + 2);
-        for group in text.chunks(4) {
-            let mut word = 0u32;
-            for (i, byte) in group.iter().enumerate() {
-                let value = ALPHABET.iter().position(|known| known == byte)?;
-                word |= (value as u32) << (18 - 6 * i);
-            }
-            let [_, bytes @ ..] = word.to_be_bytes();
-            out.extend_from_slice(&bytes[..group.len() - 1]);
-        }
-        Some(out)
-    }
+    BASE64.decode(text).ok()
 }
 
 #[cfg(test)]
@@ -332,16 +296,21 @@ mod tests {
 
         #[test]
         fn details_of_any_form_are_taken(text in proptest::collection::vec(any::<u8>(), 0..30)) {
-            let _ = base64::decode(&text);
+            let _ = decode_binary(&text);
         }
     }
 
     #[test]
     fn padding_is_optional() {
-        for text in [&b"AQI="[..], b"AQI"] {
-            assert_eq!(base64::decode(text), Some(vec![1, 2]));
+        for text in [&b"AQI="[..], b"AQI", b"AQI==", b"AQJ"] {
+            assert_eq!(decode_binary(text), Some(vec![1, 2]));
         }
-        assert_eq!(base64::encode(&[1, 2]), "AQI");
+        assert_eq!(BASE64.encode([1, 2]), "AQI");
+    }
+
+    #[test]
+    fn messages_escape_only_what_grpc_requires() {
+        assert_eq!(percent_encode("a b/~%\n\x7fé"), "a b/~%25%0A%7F%C3%A9");
     }
 
     #[test]

@@ -121,38 +121,7 @@ fn match_pieces<'t>(pieces: &'t [Piece], path: &str, values: &mut Vec<(&'t str, 
 
 /// Percent-decodes; a `%` that is not followed by two hex digits stays, and bytes that are not UTF-8 become U+FFFD.
 pub fn percent_decode(text: &str) -> Cow<'_, str> {
-    if !text.contains('%') {
-        return Cow::Borrowed(text);
-    }
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut i = 0;
-    while i < bytes.len() {
-        let pair = (bytes.get(i + 1).copied(), bytes.get(i + 2).copied());
-        if bytes[i] == b'%'
-            && let (Some(high), Some(low)) = pair
-            && let (Some(high), Some(low)) = (hex_digit(high), hex_digit(low))
-        {
-            out.push(high << 4 | low);
-            i += 3;
-        } else {
-            out.push(bytes[i]);
-            i += 1;
-        }
-    }
-    Cow::Owned(match String::from_utf8(out) {
-        Ok(text) => text,
-        Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
-    })
-}
-
-fn hex_digit(byte: u8) -> Option<u8> {
-    match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        b'A'..=b'F' => Some(byte - b'A' + 10),
-        _ => None,
-    }
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy()
 }
 
 /// The path a client should have asked for: no doubled slashes, `.` and `..` resolved, a trailing slash kept. `None` if it is clean.
@@ -298,6 +267,11 @@ mod tests {
         ] {
             assert_eq!(clean(path).as_deref(), expected, "{path}");
         }
+    }
+
+    #[test]
+    fn decoding_keeps_broken_escapes_and_replaces_invalid_utf8() {
+        assert_eq!(percent_decode("%%41+%zz%ff%4"), "%A+%zz\u{fffd}%4");
     }
 
     proptest! {
