@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Lints the Python, shell, TypeScript and JavaScript files that exempt.txt does not list, and checks the licences of dependencies
-# and that tests take their seeds from the testkit. Installs the linters into the target folder.
+# Lints the Python, shell, TypeScript and JavaScript files that exempt.txt does not list, and checks the licences of dependencies,
+# the keys of log lines, and that tests take their seeds from the testkit. Installs the linters into the target folder.
 #   .ci/lint/run.sh                all of them
-#   .ci/lint/run.sh typescript     some of python, shell, typescript, licences and seeds
+#   .ci/lint/run.sh typescript     some of python, shell, typescript, licences, seeds and logs
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 cd "$here/../.."
@@ -71,7 +71,13 @@ lint_seeds() {
   awk -f "$here/seeds.awk" "${files[@]}" || status=1
 }
 
-[ $# -gt 0 ] || set -- python shell typescript licences seeds
+lint_logs() {
+  mapfile -t files < <(sources '\.rs$')
+  echo "logs: ${#files[@]} files"
+  awk -f "$here/logs.awk" "${files[@]}" || status=1
+}
+
+[ $# -gt 0 ] || set -- python shell typescript licences seeds logs
 status=0
 for language in "$@"; do
   case "$language" in
@@ -80,7 +86,8 @@ for language in "$@"; do
     typescript) lint_typescript ;;
     licences) lint_licences ;;
     seeds) lint_seeds ;;
-    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences or seeds" >&2; exit 2 ;;
+    logs) lint_logs ;;
+    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences, seeds or logs" >&2; exit 2 ;;
   esac
 done
 exit "$status"

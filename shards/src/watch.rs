@@ -109,7 +109,10 @@ fn register(watched: Weak<dyn Refresh>) {
         };
         let thread = std::thread::Builder::new().name("file-watch".into());
         if let Err(error) = thread.spawn(run) {
-            tracing::error!(%error, "failed to start a thread; certificates and keys will not be reloaded");
+            tracing::error!(
+                %error,
+                "failed to start the thread that watches certificates and keys; they are not reloaded until a restart"
+            );
         }
     });
 }

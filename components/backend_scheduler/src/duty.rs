@@ -117,7 +117,12 @@ impl Inner {
             match self.write_work(held).await {
                 Ok(()) => {}
                 Err(Trouble::Store(error)) => {
-                    tracing::warn!(%error, object = crate::work_list::KEY, retry_in = %period, "failed to write the job list; retrying");
+                    tracing::warn!(
+                        %error,
+                        object = crate::work_list::KEY,
+                        retry_in = %period,
+                        "failed to write the backend-scheduler's job list; retrying"
+                    );
                 }
                 Err(Trouble::Raced) => {
                     tracing::error!(

@@ -129,7 +129,12 @@ impl Folder {
         let mut aside = path.as_os_str().to_owned();
         aside.push(".unreadable");
         let aside = PathBuf::from(aside);
-        tracing::error!(file = %path.display(), kept_as = %aside.display(), why, "failed to read a backend-scheduler work file; setting it aside and rescheduling its jobs");
+        tracing::error!(
+            file = %path.display(),
+            kept_as = %aside.display(),
+            error = why,
+            "failed to read a backend-scheduler work file; setting it aside and rescheduling its jobs"
+        );
         if let Err(error) = disk::rename(path, &aside).await {
             self.failed("rename a file", &error);
         }

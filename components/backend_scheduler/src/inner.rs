@@ -110,7 +110,7 @@ impl Inner {
             tracing::info!(
                 msg = "backend-scheduler on standby",
                 instance = self.config.instance,
-                why = holder
+                reason = holder
             );
         }
     }
@@ -137,8 +137,8 @@ impl Inner {
                     Trouble::Store(error) => error.to_string(),
                 };
                 tracing::warn!(
-                    why,
-                    "failed to write the job list at shutdown; the missing changes are in the lease"
+                    error = why,
+                    "failed to write the backend-scheduler's job list at shutdown; the missing changes are in its lease"
                 );
             }
             if let Err(error) = self.give_up_lease(held).await {
@@ -300,7 +300,7 @@ impl Inner {
         tracing::error!(
             object = key,
             kept_as = aside,
-            why,
+            error = why,
             "failed to read a backend-scheduler state object; setting it aside and rewriting it"
         );
         self.deps.store.put(&aside, bytes).await

@@ -44,7 +44,7 @@ impl Inner {
             Some(own) => own.batches().unwrap_or_else(|why| {
                 tracing::error!(
                     object = KEY,
-                    why,
+                    error = why,
                     "failed to read the redactions in progress; submit them again"
                 );
                 RedactionBatches::default()
@@ -151,7 +151,7 @@ fn read_batches(found: RedactionBatches) -> Batches {
                 tracing::error!(
                     batch = id,
                     tenant,
-                    why,
+                    error = why,
                     "failed to read a redaction; submit it again"
                 );
             }
@@ -181,6 +181,10 @@ fn read(json: &JobJson, batches: &Batches, keep: impl FnOnce(Job)) {
     };
     match json.read(criteria) {
         Ok(job) => keep(job),
-        Err(why) => tracing::info!(job = json.id, why, "skipping a job of a previous scheduler"),
+        Err(why) => tracing::info!(
+            job = json.id,
+            reason = why,
+            "skipping a job of a previous scheduler"
+        ),
     }
 }

@@ -123,7 +123,7 @@ fn parse(key: &str, bytes: &[u8]) -> Known {
     parsed.unwrap_or_else(|why| {
         tracing::error!(
             object = key,
-            why,
+            error = why,
             "failed to read the retention state; resetting it and scanning each block again"
         );
         Known {

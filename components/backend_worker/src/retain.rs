@@ -87,11 +87,11 @@ impl Worker {
         }
         if !due.old.is_empty() || !due.marked.is_empty() {
             tracing::info!(
-                msg = "retention",
+                msg = "applying block retention",
                 tenant,
                 too_old = due.old.len(),
                 to_delete = due.marked.len(),
-                older_than = ?keep.blocks,
+                older_than = ?keep.blocks
             );
         }
         let old = due.old.iter().map(|meta| async {

@@ -109,7 +109,10 @@ impl Worker {
                     self.retry("request a job", &error, pause);
                     failures = failures.saturating_add(1);
                     if failures == QUIET_FAILURES {
-                        tracing::warn!(msg = "error calling scheduler; retrying with backoff", %error);
+                        tracing::warn!(
+                            msg = "error calling scheduler; retrying with backoff; check that the backend scheduler is running and reachable",
+                            %error
+                        );
                     }
                 }
             }
@@ -126,7 +129,12 @@ impl Worker {
         // Polled first: a process that was frozen must not go on with a job that it has lost.
         let held = jobs.hold(&job.id);
         if let Either::Left((why, _)) = select(held, pin!(self.work(jobs, job))).await {
-            tracing::warn!(msg = "abandoning a job; the scheduler assigns it again", job = job.id, tenant = job.tenant, %why);
+            tracing::warn!(
+                msg = "the backend worker is abandoning a job; the scheduler reassigns it",
+                job = job.id,
+                tenant = job.tenant,
+                error = %why
+            );
         }
     }
 
@@ -134,7 +142,12 @@ impl Worker {
         self.metrics.jobs.inc();
         let done = self.metrics.busy.polls(self.carry_out(job)).await;
         let outcome = done.unwrap_or_else(|error| {
-            tracing::warn!(msg = "job failed; reporting the failure to the scheduler", job = job.id, tenant = job.tenant, %error);
+            tracing::warn!(
+                msg = "a job of the backend worker failed; reporting the failure to the scheduler",
+                job = job.id,
+                tenant = job.tenant,
+                %error
+            );
             Outcome::Failed {
                 why: error.to_string(),
                 kind: error.kind(),

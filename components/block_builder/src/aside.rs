@@ -39,8 +39,8 @@ impl Aside<'_> {
             offset = self.offset,
             bytes = payload.len(),
             file = %path.display(),
-            kept = room,
-            why,
+            saved = room,
+            error = why,
             "failed to decode an ingest log record; leaving it out of the block"
         );
         if !room {

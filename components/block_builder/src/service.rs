@@ -373,7 +373,12 @@ impl Inner {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "timed out".to_owned(),
             };
-            tracing::warn!(tenant = meta.tenant_id, block = %meta.block_id, why, "failed to publish a block; only Vivace can query it for now; retrying later");
+            tracing::warn!(
+                tenant = meta.tenant_id,
+                block = %meta.block_id,
+                error = why,
+                "failed to publish a block; only Vivace can query it for now; retrying later"
+            );
         });
         stream::iter(published)
             .buffer_unordered(BLOCKS_AT_ONCE * builders)

@@ -32,8 +32,12 @@ impl Cache {
         };
         if outcome == Outcome::Damaged {
             let name = key.name();
-            self.damaged.log(|kept| {
-                tracing::warn!(name, kept, "corrupt cache value; treating it as a miss")
+            self.damaged.log(|suppressed| {
+                tracing::warn!(
+                    name,
+                    suppressed,
+                    "corrupt cache value; treating it as a miss"
+                )
             });
         }
         self.metrics

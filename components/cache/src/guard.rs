@@ -71,9 +71,17 @@ impl Guard {
     }
 
     fn tell(&self, error: &Failure, left_alone: bool) {
-        self.throttle.log(|kept| {
+        self.throttle.log(|suppressed| {
             let server = &self.server;
-            tracing::warn!(server, %error, left_alone, kept, "cache request failed; continuing without the cache");
+            // Documented line: it keeps its older keys.
+            tracing::warn!(
+                server,
+                %error,
+                left_alone,
+                suppressed,
+                kept = suppressed,
+                "cache request failed; continuing without the cache"
+            );
         });
     }
 }

@@ -111,7 +111,11 @@ impl CommitLog {
         match CommitEntry::decode(&self.storage.get(&key).await?) {
             Ok(entry) => Ok(entry.reached),
             Err(error) => {
-                tracing::warn!(key, %error, "failed to read a commit; using the offset in its name");
+                tracing::warn!(
+                    key,
+                    %error,
+                    "failed to decode a block builder's commit in the bucket; using the offset in the object's name"
+                );
                 Ok(PartitionProgress {
                     position: name.committed.unwrap_or_default(),
                     ..PartitionProgress::default()
@@ -148,7 +152,7 @@ impl CommitLog {
             tracing::warn!(
                 partition = self.partition,
                 missing_blocks = proposed - blocks.len(),
-                "blocks of an uncommitted result were deleted from the bucket; building them again from Kafka"
+                "blocks were deleted from the bucket before the block builder committed them; building them again from Kafka"
             );
             // In a new generation the other blocks count, and their spans are left out.
             let before = head.reached.clone().unwrap_or_default();
@@ -232,7 +236,10 @@ impl CommitLog {
         });
         for name in needless {
             if let Err(error) = self.storage.delete(&name.to_string()).await {
-                tracing::warn!(%error, "failed to delete an old commit; retrying at the next one");
+                tracing::warn!(
+                    %error,
+                    "failed to delete an old commit of a block builder from the bucket; retrying at the next commit"
+                );
                 break;
             }
         }

@@ -51,9 +51,9 @@ pub(crate) fn refuse(signal: &str) -> Refusal {
     let requests = requests(signal);
     if requests.get() == 0 {
         tracing::warn!(
-            msg = "refused an OTLP export; further ones are only counted",
+            msg = "refused an OTLP export that is not traces; further ones are counted, but not logged",
             signal,
-            why = message
+            error = message
         );
     }
     requests.inc();

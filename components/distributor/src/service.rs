@@ -135,8 +135,15 @@ impl DistributorService {
         }
         if let Err(refusal) = &result {
             let mut failures = self.inner.failures.borrow_mut();
-            if let Some(kept_back) = failures.pass(Instant::now().as_nanos()) {
-                tracing::warn!(err = %refusal, tenant, kept_back, "pusher failed to consume trace data");
+            if let Some(suppressed) = failures.pass(Instant::now().as_nanos()) {
+                // Documented line: it keeps its older keys.
+                tracing::warn!(
+                    err = %refusal,
+                    tenant,
+                    suppressed,
+                    kept_back = suppressed,
+                    "pusher failed to consume trace data"
+                );
             }
         }
         result
@@ -472,12 +479,17 @@ impl DistributorService {
             counter.fetch_add(count, Relaxed);
         }
         let mut lines = self.inner.truncations.borrow_mut();
-        if let Some(kept_back) = lines.pass(Instant::now().as_nanos()) {
+        if let Some(suppressed) = lines.pass(Instant::now().as_nanos()) {
             let cut = counts.iter().filter(|(_, count)| *count > 0);
             let cut: Vec<String> = cut
                 .map(|(scope, count)| format!("{scope}:{count}"))
                 .collect();
-            tracing::warn!(tenant = %known.name, truncated = cut.join(","), kept_back, "attributes were truncated");
+            tracing::warn!(
+                tenant = %known.name,
+                truncated = cut.join(","),
+                suppressed,
+                "attributes were truncated to their size limit; to keep more, raise max_attribute_bytes or the tenant's other attribute limits"
+            );
         }
     }
 

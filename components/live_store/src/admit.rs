@@ -273,8 +273,8 @@ impl Store {
         entry.shared.bytes_received.fetch_add(received, Relaxed);
         for reject in &rejected {
             entry.shared.discard(reject.reason, reject.spans());
-            if let Some(kept_back) = state.lines.pass(Instant::now().as_nanos()) {
-                log_rejected(tenant, reject, limits, kept_back);
+            if let Some(suppressed) = state.lines.pass(Instant::now().as_nanos()) {
+                log_rejected(tenant, reject, limits, suppressed);
             }
         }
         let kept = match rejected.is_empty() {
@@ -352,9 +352,10 @@ fn without(
     builder.finish()
 }
 
-fn log_rejected(tenant: &str, reject: &Rejected, limits: crate::TraceLimits, kept_back: u64) {
+fn log_rejected(tenant: &str, reject: &Rejected, limits: crate::TraceLimits, suppressed: u64) {
     let trace = reject.trace;
     match reject.reason {
+        // Documented line: it keeps its older keys.
         DiscardReason::TraceTooLarge => tracing::warn!(
             max = limits.max_bytes_per_trace,
             traceSz = reject.bytes,
@@ -362,14 +363,17 @@ fn log_rejected(tenant: &str, reject: &Rejected, limits: crate::TraceLimits, kep
             %trace,
             insight = true,
             tenant,
-            kept_back,
+            suppressed,
+            kept_back = suppressed,
             "TRACE_TOO_LARGE"
         ),
+        // Documented line: it keeps its older keys.
         DiscardReason::LiveTracesExceeded => tracing::warn!(
             max = limits.max_live_traces,
             %trace,
             tenant,
-            kept_back,
+            suppressed,
+            kept_back = suppressed,
             "LIVE_TRACES_EXCEEDED"
         ),
     }

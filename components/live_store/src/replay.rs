@@ -72,8 +72,16 @@ impl Store {
                 Err(error) => {
                     report.undecodable += 1;
                     self.inner.shared.undecodable();
-                    if let Some(kept_back) = lines.pass(Instant::now().as_nanos()) {
-                        tracing::error!(partition, offset, %error, kept_back, "failed to decode an ingest log record; skipping it");
+                    if let Some(suppressed) = lines.pass(Instant::now().as_nanos()) {
+                        // Documented line: it keeps its older keys.
+                        tracing::error!(
+                            partition,
+                            offset,
+                            %error,
+                            suppressed,
+                            kept_back = suppressed,
+                            "failed to decode an ingest log record; skipping it"
+                        );
                     }
                     report
                         .first_undecodable
@@ -103,7 +111,7 @@ impl Store {
             tracing::warn!(
                 used,
                 limit,
-                "the trace index is full after replay; rejecting writes until blocks are flushed"
+                "the live store's trace index is full after replay; rejecting writes until blocks are flushed; raise memory.limit if it was lowered"
             );
         }
     }

@@ -271,8 +271,14 @@ impl Store {
     pub fn skipped(&self, partition: u32, offset: u64, error: &BoxError) {
         self.inner.shared.undecodable();
         let lines = &mut self.inner.state.borrow_mut().lines;
-        if let Some(kept_back) = lines.pass(Instant::now().as_nanos()) {
-            tracing::error!(partition, offset, %error, kept_back, "failed to decode a Kafka record; skipping it");
+        if let Some(suppressed) = lines.pass(Instant::now().as_nanos()) {
+            tracing::error!(
+                partition,
+                offset,
+                %error,
+                suppressed,
+                "failed to decode a Kafka record; skipping it"
+            );
         }
     }
 

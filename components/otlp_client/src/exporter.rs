@@ -211,7 +211,12 @@ impl Inner {
             && let Some(suppressed) = self.may_log()
         {
             let warning = &exported.message;
-            tracing::warn!(tenant, %warning, suppressed, "forward endpoint accepted spans with a warning");
+            tracing::warn!(
+                tenant,
+                %warning,
+                suppressed,
+                "the sampler's forward endpoint accepted spans with a warning"
+            );
         }
     }
 
@@ -225,7 +230,7 @@ impl Inner {
                 reason,
                 error,
                 suppressed,
-                "forward endpoint refused kept spans; dropping them"
+                "the sampler's forward endpoint refused sampled spans; dropping them"
             );
         }
     }

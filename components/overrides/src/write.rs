@@ -55,7 +55,10 @@ impl From<side::Error> for OverridesApiError {
 /// Tenants are not told the names of buckets and paths.
 impl From<vivace_storage::Error> for OverridesApiError {
     fn from(error: vivace_storage::Error) -> Self {
-        tracing::warn!(%error, "failed to access user-configurable overrides");
+        tracing::warn!(
+            %error,
+            "failed to access the store of user-configurable overrides; the request fails with 503"
+        );
         let text = "the store of overrides is unavailable; a change may still have been made";
         Self(StatusCode::SERVICE_UNAVAILABLE, text.into())
     }

@@ -31,7 +31,7 @@ async fn read(
         tracing::warn!(
             tenant,
             object = key,
-            why,
+            error = why,
             "failed to parse the history of sampling policies; earlier versions cannot be restored"
         );
     };

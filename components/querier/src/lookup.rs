@@ -247,11 +247,26 @@ impl Querier {
 
     pub(crate) fn warn_of_sidecar(&self, tenant: &str, id: Uuid, section: &str, error: &str) {
         let now = Instant::now().as_nanos();
-        if let Some(kept_back) = self.inner.lines.borrow_mut().pass(now) {
+        if let Some(suppressed) = self.inner.lines.borrow_mut().pass(now) {
             if section == TRACE_INDEX {
-                tracing::warn!(tenant, index = %id.simple(), error, kept_back, "cannot use a trace index; reading bloom filters instead");
+                // Documented line: it keeps its older keys.
+                tracing::warn!(
+                    tenant,
+                    index = %id.simple(),
+                    error,
+                    suppressed,
+                    kept_back = suppressed,
+                    "cannot use a trace index; reading bloom filters instead"
+                );
             } else {
-                tracing::warn!(tenant, block = %id, section, error, kept_back, "cannot use the sidecar; scanning the block instead");
+                tracing::warn!(
+                    tenant,
+                    block = %id,
+                    section,
+                    error,
+                    suppressed,
+                    "cannot use a block's sidecar; scanning the block instead"
+                );
             }
         }
     }
@@ -419,9 +434,16 @@ impl Block<'_> {
         }
         let now = Instant::now().as_nanos();
         let pass = self.inner.lines.borrow_mut().pass(now);
-        if let Some(kept_back) = pass {
+        if let Some(suppressed) = pass {
             let is_damaged = error.damaged_block().is_some();
-            tracing::warn!(%error, is_damaged, kept_back, "failed to read a block; queries that need it are partial or fail");
+            // Documented line: it keeps its older keys.
+            tracing::warn!(
+                %error,
+                is_damaged,
+                suppressed,
+                kept_back = suppressed,
+                "failed to read a block; queries that need it are partial or fail"
+            );
         }
         Err(error)
     }

@@ -19,7 +19,7 @@ pub fn of_interfaces(names: &[String], prefers_v6: bool) -> IpAddr {
             })
             .collect(),
         Err(error) => {
-            tracing::warn!("failed to list the network interfaces: {error}");
+            tracing::warn!(%error, "failed to list the network interfaces");
             Vec::new()
         }
     };
@@ -39,7 +39,9 @@ fn choose(mut all: Vec<(String, IpAddr)>, names: &[String], prefers_v6: bool) ->
     }
     let other = all.first().map(|(_, ip)| *ip);
     let ip = other.unwrap_or_else(|| IpAddr::from([127, 0, 0, 1]));
-    tracing::warn!("none of the network interfaces {names:?} has an address; advertising {ip}");
+    tracing::warn!(
+        "none of the network interfaces {names:?} has an address; advertising {ip}; set instance_interface_names or the address to advertise if that is wrong"
+    );
     ip
 }
 

@@ -114,11 +114,12 @@ impl<D: Desc> Keyed<D> {
                     }
                 }
                 Err(error) => {
-                    self.trouble.log(|kept| {
+                    self.trouble.log(|suppressed| {
                         tracing::warn!(
                             key = D::KEY,
-                            kept,
-                            "failed to read the ring; retrying with backoff: {error}"
+                            %error,
+                            suppressed,
+                            "failed to read the ring; retrying with backoff"
                         );
                     });
                     self.world.sleep(backoff.next_delay()).await;

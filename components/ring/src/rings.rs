@@ -105,14 +105,15 @@ impl Rings {
     fn observe(world: &World, mut settings: RingSettings) -> Result<Self, Error> {
         let mut started = Self::within(world.clone(), &settings);
         if let Err(error @ Error::Listen { .. }) = &started {
-            tracing::warn!("{error}; using a free port instead");
+            tracing::warn!(
+                %error,
+                "failed to listen on the gossip port; using a free port instead"
+            );
             settings.listens_anywhere = true;
             started = Self::within(world.clone(), &settings);
         }
         started.or_else(|error| {
-            tracing::warn!(
-                "failed to watch the rings; their pages and metrics stay empty: {error}"
-            );
+            tracing::warn!(%error, "failed to watch the rings; their pages and metrics stay empty");
             Self::within(world.clone(), &settings.in_memory())
         })
     }
@@ -277,7 +278,7 @@ impl Rings {
             Ok(())
         });
         if let Err(error) = left.await {
-            tracing::warn!("failed to leave the rings gracefully: {error}");
+            tracing::warn!(%error, "failed to leave the rings gracefully");
         }
     }
 }

@@ -147,7 +147,7 @@ impl Tenant {
                 let rules = Rules::compile(set, now).inspect_err(|problems| {
                     tracing::error!(
                         tenant = name,
-                        ?problems,
+                        error = ?problems,
                         "failed to compile the sampling policies; keeping all spans of the tenant"
                     );
                 });

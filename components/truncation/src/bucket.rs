@@ -53,7 +53,11 @@ impl Upkeep {
             drop(task);
             let upload = timeout(STOP_TIMEOUT, upkeep.update(false)).await;
             if let Err(error) = upload.unwrap_or_else(|late| Err(late.into())) {
-                tracing::warn!(object = KEY, %error, "failed to upload the truncated traces before the shutdown");
+                tracing::warn!(
+                    object = KEY,
+                    %error,
+                    "failed to upload the list of truncated traces at shutdown"
+                );
             }
         }
     }
@@ -79,14 +83,22 @@ impl Upkeep {
                 }
                 Ok(true) => sleep(UPLOAD_PAUSE).await,
                 Err(error) => {
-                    tracing::warn!(object = KEY, %error, "failed to upload the truncated traces; retrying");
+                    tracing::warn!(
+                        object = KEY,
+                        %error,
+                        "failed to upload the list of truncated traces; retrying"
+                    );
                     sleep(UPLOAD_PAUSE).await;
                 }
             }
             if self.is_shared && polled.elapsed() >= POLL_PERIOD {
                 polled = Instant::now();
                 if let Err(error) = self.load(&mut version).await {
-                    tracing::warn!(object = KEY, %error, "failed to refresh the truncated traces; retrying");
+                    tracing::warn!(
+                        object = KEY,
+                        %error,
+                        "failed to refresh the list of truncated traces; retrying"
+                    );
                 }
             }
         }

@@ -92,11 +92,12 @@ impl TruncatedTraces {
         state.pending.insert(tenant, &new);
         if state.pending.len() > MAX_PENDING {
             let marks = state.pending.trim(MAX_PENDING - MAX_PENDING / 8);
-            if state.lines.pass(Instant::now().as_nanos()).is_some() {
+            if let Some(suppressed) = state.lines.pass(Instant::now().as_nanos()) {
                 let limit = MAX_PENDING;
                 tracing::warn!(
                     marks,
                     limit,
+                    suppressed,
                     "too many truncated traces wait for the object store; the oldest are no longer reported as partial"
                 );
             }

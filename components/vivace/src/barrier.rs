@@ -65,7 +65,7 @@ impl Barrier {
         if timeout(limit, self.passed.wait()).await.is_err() {
             tracing::warn!(
                 ?limit,
-                "timed out waiting for all shards; continuing without the remaining ones"
+                "timed out waiting for all shards at shutdown; continuing without the remaining ones"
             );
         }
     }

@@ -152,6 +152,7 @@ fn run(invocation: &Invocation) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
+            // Documented line: it keeps its older keys.
             tracing::error!(msg = "error running Tempo", err = %error);
             ExitCode::FAILURE
         }
@@ -313,6 +314,7 @@ pub fn run_shards(process: Process, plan: Plan) -> Result<(), BoxError> {
     let all = Arc::clone(&process);
     let outcome = runtime::run(runtime, move || start::run(Arc::clone(&all)));
     if let Some((module, why)) = process.modules.failure() {
+        // Documented line: it keeps its older keys.
         tracing::error!(msg = "module failed", module, err = why);
     }
     Ok(outcome?)

@@ -76,7 +76,7 @@ impl Lane {
 
     #[cfg(not(feature = "glommio"))]
     fn start_glommio() -> io::Result<Arc<Self>> {
-        let why = "this binary was built without glommio: build it with `--features glommio`, or choose another disk lane";
+        let why = "this binary was built without glommio: build it with `--features glommio`, or choose another runtime.disk";
         Err(io::Error::new(io::ErrorKind::Unsupported, why))
     }
 
@@ -238,7 +238,7 @@ impl Lanes {
 fn started(outcome: io::Result<Arc<Lane>>) -> Started {
     match outcome {
         Ok(lane) => {
-            tracing::info!(lane = lane.name(), "disk lane started");
+            tracing::info!(driver = lane.name(), "disk I/O driver started");
             gauge_vec(
                 "vivace_disk_lane_info",
                 "Disk I/O backends (lanes) in use.",
@@ -249,7 +249,10 @@ fn started(outcome: io::Result<Arc<Lane>>) -> Started {
             Ok(lane)
         }
         Err(error) => {
-            tracing::warn!(%error, "failed to start disk lane");
+            tracing::warn!(
+                %error,
+                "failed to start a disk I/O driver; with runtime.disk: auto, pwrite replaces io_uring"
+            );
             Err(Refused {
                 kind: error.kind(),
                 text: error.to_string(),

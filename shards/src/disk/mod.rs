@@ -176,7 +176,7 @@ async fn on_path<T: Send + 'static>(
 
 /// The lane, or the simulated machine, is gone.
 fn stopped() -> io::Error {
-    io::Error::new(io::ErrorKind::BrokenPipe, "the disk lane has stopped")
+    io::Error::new(io::ErrorKind::BrokenPipe, "the disk I/O driver has stopped")
 }
 
 #[cfg(test)]

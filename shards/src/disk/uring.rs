@@ -52,7 +52,10 @@ pub(super) fn start(
             stats: Stats::new(),
         };
         if let Err(error) = lane.run() {
-            tracing::error!(%error, "io_uring disk lane failed; all further disk operations will fail");
+            tracing::error!(
+                %error,
+                "the io_uring disk driver failed; all further disk operations will fail; restart the process, with runtime.disk: pwrite if this repeats"
+            );
         }
     })?;
     outcome

@@ -39,7 +39,7 @@ where
             .map(|text| (*text).to_owned())
             .or_else(|| payload.downcast_ref::<String>().cloned())
             .unwrap_or_default();
-        tracing::error!(panic = said, "a request handler panicked");
+        tracing::error!(error = said, "a request handler panicked");
         HandlerPanicked
     })
 }

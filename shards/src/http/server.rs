@@ -151,7 +151,7 @@ pub async fn serve(
         tracing::warn!(
             server = options.name,
             connections = connections.len(),
-            "drain timeout exceeded; closing remaining connections"
+            "timed out waiting for in-flight requests at shutdown; closing the remaining connections"
         );
         let cut = metrics::connections_cut().with_label_values(&[options.name, "drain_timeout"]);
         cut.inc_by(connections.len() as u64);

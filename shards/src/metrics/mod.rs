@@ -106,7 +106,11 @@ pub fn encode(families: &[MetricFamily]) -> String {
 
 /// Logs why a metric is not exported. The caller still gets one that counts, so a mistake in a name never stops data.
 fn detached(name: &str, why: &dyn std::fmt::Display) {
-    tracing::error!(metric = name, why = %why, "failed to register metric; it will not be exported");
+    tracing::error!(
+        metric = name,
+        error = %why,
+        "failed to register metric; it will not be exported"
+    );
 }
 
 macro_rules! plain {

@@ -111,7 +111,7 @@ impl Start {
             tracing::warn!(
                 shard = self.id,
                 cpu,
-                "failed to pin shard to its CPU; running unpinned"
+                "failed to pin a shard to its CPU; running unpinned; set runtime.pin: never to disable pinning"
             );
         }
         let run = Arc::clone(&self.run);

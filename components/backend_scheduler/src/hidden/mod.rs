@@ -235,7 +235,11 @@ impl TraceHider for HiddenTraces {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => format!("the search took longer than {COUNT_PATIENCE:?}"),
             };
-            tracing::warn!(tenant, why, "failed to count the traces of a redaction");
+            tracing::warn!(
+                tenant,
+                error = why,
+                "failed to count the traces of a redaction"
+            );
             None
         }
         .boxed_local()

@@ -117,6 +117,7 @@ impl Waits {
             wait.warned = Some(Instant::now());
             let (what, why) = (wait.awaited.cause.name(), &wait.awaited.detail);
             let seconds = since.elapsed().as_secs();
+            // Documented line: it keeps its older keys.
             tracing::warn!(
                 tenant,
                 batch,

@@ -180,7 +180,7 @@ impl TraceIndexer {
                 tracing::warn!(
                     tenant = name,
                     index = object.file_name(),
-                    why,
+                    error = why,
                     "deleting an unusable trace index; its blocks are indexed again"
                 );
                 self.delete(name, &object).await?;

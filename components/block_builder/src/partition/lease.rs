@@ -87,7 +87,7 @@ pub async fn build_with_lease(
             Ok(Verdict::Stalled) => {
                 tracing::warn!(
                     partition,
-                    "the block builder is not committing; releasing its lease, so that another process tries"
+                    "the block builder is not committing; releasing its lease, so that another process can take over"
                 );
                 lease.stall_timeout = (2 * lease.stall_timeout).min(MAX_STALL_TIMEOUT);
                 lease.release().await;

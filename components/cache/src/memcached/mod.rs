@@ -145,8 +145,12 @@ async fn update(
             let looked_up =
                 looked_up.unwrap_or_else(|_| Err(format!("timed out after {LOOKUP:?}")));
             if let Err(error) = looked_up {
-                throttle.log(|kept| {
-                    tracing::warn!(error, kept, "failed to resolve memcached servers; retrying");
+                throttle.log(|suppressed| {
+                    tracing::warn!(
+                        error,
+                        suppressed,
+                        "failed to resolve memcached servers; retrying; check the cache's host or addresses"
+                    );
                 });
                 pause = interval.min(LOOKUP_AGAIN);
             }

@@ -60,7 +60,9 @@ impl Forwarders {
             }
         });
         if drained.await.is_err() {
-            tracing::warn!("timed out draining the queues of forwarders; dropping what is left");
+            tracing::warn!(
+                "timed out draining the queues of forwarders at shutdown; dropping the queued spans"
+            );
         }
     }
 }

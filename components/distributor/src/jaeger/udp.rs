@@ -123,7 +123,10 @@ impl Running {
             if !is_draining && stop.is_set() {
                 is_draining = true;
                 if let Err(error) = socket.stop_receiving() {
-                    tracing::warn!(%error, "failed to close a UDP socket to new packets");
+                    tracing::warn!(
+                        %error,
+                        "the Jaeger UDP receiver failed to stop receiving packets at shutdown"
+                    );
                 }
             }
             let received = socket.try_receive(&mut buffer);
@@ -145,7 +148,10 @@ impl Running {
                 Err(error) => Err(error),
             };
             if let Err(error) = waited {
-                tracing::warn!(%error, "failed to read from a UDP socket");
+                tracing::warn!(
+                    %error,
+                    "the Jaeger UDP receiver failed to read from its socket; retrying"
+                );
                 sleep(UDP_ERROR_PAUSE).await;
             }
         }

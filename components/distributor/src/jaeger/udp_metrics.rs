@@ -63,10 +63,18 @@ impl Packets {
 
     pub fn lost(&self, loss: Loss, packets: usize, sender: Option<SocketAddr>, why: impl Display) {
         self.dropped[loss as usize].inc_by(packets as u64);
-        if let Some(kept_back) = self.lines.borrow_mut().pass(Instant::now().as_nanos()) {
+        if let Some(suppressed) = self.lines.borrow_mut().pass(Instant::now().as_nanos()) {
             let (transport, reason) = (self.transport, REASONS[loss as usize]);
             let sender = sender.map(tracing::field::display);
-            tracing::warn!(transport, reason, packets, sender, err = %why, kept_back, "dropped UDP packets");
+            tracing::warn!(
+                transport,
+                reason,
+                packets,
+                sender,
+                error = %why,
+                suppressed,
+                "the Jaeger receiver dropped UDP packets"
+            );
         }
     }
 }

@@ -98,8 +98,8 @@ impl Tracker {
         if let Some(problem) = &plan.problem {
             tracing::warn!(
                 tenant,
-                problem,
-                "ignoring an invalid cost attribution dimension"
+                error = problem,
+                "ignoring an invalid cost attribution dimension; fix the tenant's cost_attribution.dimensions"
             );
         }
         if plans.len() >= CACHED_PLANS {

@@ -188,9 +188,17 @@ impl Inner {
                 ),
             };
             if let Some(error) = why
-                && let Some(kept_back) = self.failures.borrow_mut().pass(Instant::now().as_nanos())
+                && let Some(suppressed) = self.failures.borrow_mut().pass(Instant::now().as_nanos())
             {
-                tracing::warn!(upstream = component, address = %lease.address(), error, kept_back, "failed to forward a request");
+                // Documented line: it keeps its older keys.
+                tracing::warn!(
+                    upstream = component,
+                    address = %lease.address(),
+                    error,
+                    suppressed,
+                    kept_back = suppressed,
+                    "failed to forward a request"
+                );
             }
             if may_repeat && !std::mem::replace(&mut is_last, true) {
                 // The only instance gets a second chance on a new connection, unless it has answered.

@@ -176,7 +176,10 @@ impl Audit {
                 Err(_) if is_failing => {}
                 Err(error) => {
                     is_failing = true;
-                    tracing::error!(%error, "failed to write the audit log; changes are refused and other events dropped");
+                    tracing::error!(
+                        %error,
+                        "failed to write the audit log; changes to tokens and access policies are refused, and other events dropped; check gateway.audit.sink and its disk"
+                    );
                 }
             }
             if head != logged && (is_last || logged_at.elapsed() >= AUDIT_CHECKPOINT) {

@@ -94,7 +94,7 @@ impl Provider {
             Err(error) => {
                 tracing::warn!(
                     error,
-                    "failed to fetch the keys of the OIDC provider; retrying"
+                    "failed to fetch the keys of the OIDC provider; retrying; check gateway.oidc.issuer and gateway.oidc.jwks_url"
                 );
                 published
                     .take_if(|old| old.fetched_at.elapsed() >= KEYS_STALE)

@@ -28,7 +28,7 @@ impl Store {
             if self.generation() == 0 {
                 tracing::warn!(
                     revision = snapshot.document.revision,
-                    "using the local copy of tokens and access policies"
+                    "tokens and access policies could not be loaded from the store; using the local copy until they are"
                 );
                 self.install(Some(&snapshot), confirmed_at);
             }

@@ -15,7 +15,10 @@ impl Store {
     /// Loads the local copy, with its time. From now on an object that does not follow it is an outage.
     pub async fn recall(&self) -> Option<(Arc<Snapshot>, u64)> {
         let loaded = self.copy.load().await.unwrap_or_else(|error| {
-            tracing::error!(%error, "failed to read the local copy of tokens and access policies");
+            tracing::error!(
+                %error,
+                "failed to read the local copy of tokens and access policies in gateway.store.cache_path; ignoring it"
+            );
             None
         })?;
         lock(&self.lineage).get_or_insert(loaded.0.document.lineage());

@@ -91,8 +91,10 @@ impl ClientContext for Context {
             .is_new(format!("{code:?} {broker}"), Instant::now())
         {
             self.throttle.log(|suppressed| {
+                // Documented line: it keeps its older keys.
                 tracing::warn!(
                     client = self.client,
+                    error = reason,
                     reason,
                     suppressed,
                     "Kafka client error; retrying"

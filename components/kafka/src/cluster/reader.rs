@@ -195,11 +195,14 @@ impl ClusterReader {
 
     async fn wait(&mut self, why: &str) {
         let partition = self.partition;
-        self.throttle.log(|kept| {
+        self.throttle.log(|suppressed| {
+            // Documented line: it keeps its older keys.
             tracing::warn!(
                 partition,
+                error = why,
                 why,
-                kept,
+                suppressed,
+                kept = suppressed,
                 "failed to consume from Kafka partition; retrying"
             );
         });

@@ -314,7 +314,11 @@ impl<S: SampleSinks> Collector<S> {
     fn resolve(&self, limits: &TenantLimits, tenant: &str) -> Option<Arc<GeneratorSettings>> {
         let (settings, problems) = self.common.resolve(limits, tenant);
         for problem in &problems {
-            tracing::warn!(msg = "updating the processors failed: some of the tenant's settings are invalid", tenant, error = %problem);
+            tracing::warn!(
+                msg = "some of the tenant's metrics generator settings are invalid; fix its overrides",
+                tenant,
+                error = %problem
+            );
         }
         self.metrics
             .configured(tenant, settings.as_deref(), problems.len());

@@ -78,7 +78,11 @@ impl<S: SampleSink> Output<S> {
                 self.checkpoint = Some(own);
             }
             Err(error) => {
-                tracing::error!(msg = "failed to decode the tenant's checkpoint; some spans may be missed or counted twice", tenant, %error);
+                tracing::error!(
+                    msg = "the metrics generator failed to decode the tenant's checkpoint; some spans may be missed or counted twice",
+                    tenant,
+                    %error
+                );
             }
         }
     }
@@ -187,7 +191,7 @@ impl<S: SampleSink> Output<S> {
             });
             if lost > 0 {
                 tracing::error!(
-                    msg = "dropping samples that could not be stored across repeated changes of the tenant's settings",
+                    msg = "the metrics generator is dropping samples that it could not write to the remote write queue while the tenant's settings changed; check the disk of metrics_generator.storage.path",
                     tenant,
                     lost
                 );
@@ -206,7 +210,11 @@ impl<S: SampleSink> Output<S> {
             return false;
         };
         if let Err(error) = sink.finish(&checkpoint.encode()) {
-            tracing::error!(msg = "collecting metrics failed: cannot store the samples; retrying at the next collection", tenant, %error);
+            tracing::error!(
+                msg = "the metrics generator failed to write samples to the remote write queue; retrying at the next collection; check the disk of metrics_generator.storage.path",
+                tenant,
+                %error
+            );
             return false;
         }
         self.checkpoint = Some(checkpoint.clone());

@@ -50,7 +50,7 @@ pub fn start(
     async move {
         stop.trigger("the listeners have stopped");
         if timeout(FLUSH_TIMEOUT, task).await.is_err() {
-            tracing::warn!("timed out exporting the last of the own traces");
+            tracing::warn!("timed out exporting own traces at shutdown; dropping the queued spans");
         }
     }
 }

@@ -21,7 +21,7 @@ pub async fn read(
         tracing::warn!(
             tenant,
             object = key,
-            why,
+            error = why,
             "failed to parse the sampling recommendations; dismissed ones may come back"
         );
     };

@@ -79,7 +79,11 @@ async fn refresh(name: String, address: &Address) -> Result<Vec<SocketAddr>, Str
             if let Some(cached) = cache.get_mut(&name)
                 && !std::mem::replace(&mut cached.is_failing, true)
             {
-                tracing::warn!("{error}; using the last known addresses");
+                tracing::warn!(
+                    name,
+                    %error,
+                    "the querier failed to resolve a name; using its last known addresses"
+                );
             }
         }
     });

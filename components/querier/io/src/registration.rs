@@ -35,8 +35,7 @@ pub async fn register(
     let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();
     if names.is_empty() {
         tracing::error!(
-            msg = "this querier has no query frontend and will receive no queries",
-            why = "querier.frontend_worker.frontend_address is not set"
+            msg = "this querier has no query frontend and will receive no queries; set querier.frontend_worker.frontend_address"
         );
         return stop.wait().await;
     }
@@ -116,12 +115,12 @@ impl<'n> Frontends<'n> {
     }
 
     fn warn(&mut self, frontend: &str, why: &str) {
-        if let Some(kept_back) = self.lines.pass(Instant::now().as_nanos()) {
+        if let Some(suppressed) = self.lines.pass(Instant::now().as_nanos()) {
             tracing::warn!(
                 frontend,
-                why,
-                kept_back,
-                "failed to register with a query frontend; retrying"
+                error = why,
+                suppressed,
+                "failed to register with a query frontend; retrying; check querier.frontend_worker.frontend_address"
             );
         }
     }

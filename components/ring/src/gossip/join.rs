@@ -100,10 +100,13 @@ impl Gossip {
                     false => tried.failures.join("; "),
                 };
                 if logged.as_ref() != Some(&why) {
-                    self.trouble.log(|kept| {
+                    self.trouble.log(|suppressed| {
                         let seeds = settings.join_members.join(", ");
+                        // Documented line: it keeps its older keys.
                         tracing::warn!(
-                            kept,
+                            error = why,
+                            suppressed,
+                            kept = suppressed,
                             tries,
                             seeds,
                             "failed to join the gossip cluster; retrying with backoff: {why}"

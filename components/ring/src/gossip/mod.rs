@@ -206,11 +206,12 @@ impl Gossip {
         let is_told = self.joined.borrow().is_some();
         for pair in &values.pairs {
             if let Err(error) = self.values.merge(pair, is_told) {
-                self.trouble.log(|kept| {
+                self.trouble.log(|suppressed| {
                     tracing::warn!(
-                        kept,
+                        %error,
+                        suppressed,
                         key = pair.key,
-                        "failed to decode a gossiped value from {}; ignoring it: {error}",
+                        "failed to decode a gossiped value from {}; ignoring it",
                         values.name
                     );
                 });
@@ -247,7 +248,7 @@ impl Gossip {
         if let Some(address) = one
             && let Err(error) = self.exchange(address).await
         {
-            tracing::debug!("push/pull sync with {address} failed: {error}");
+            tracing::debug!(%error, "push/pull sync with {address} failed");
         }
     }
 }
@@ -265,7 +266,7 @@ fn tell_unsupported(settings: &Memberlist) {
         ),
     ] {
         if is_set {
-            tracing::warn!("memberlist.{key} has no effect here");
+            tracing::warn!("memberlist.{key} has no effect in Vivace; remove it");
         }
     }
 }

@@ -150,10 +150,11 @@ impl Net {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     // Too many open files, for example.
-                    self.strangers.log(|kept| {
+                    self.strangers.log(|suppressed| {
                         tracing::warn!(
-                            kept,
-                            "failed to accept a gossip connection; retrying: {error}"
+                            %error,
+                            suppressed,
+                            "failed to accept a gossip connection; retrying"
                         );
                     });
                     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -168,8 +169,12 @@ impl Net {
                     .await
                     .unwrap_or_else(|_| Err(late("timed out reading the message")));
                 if let Err(refused) = served {
-                    net.strangers.log(|kept| {
-                        tracing::warn!(kept, "rejected a gossip message from {from}: {refused}");
+                    net.strangers.log(|suppressed| {
+                        tracing::warn!(
+                            error = %refused,
+                            suppressed,
+                            "rejected a gossip message from {from}"
+                        );
                     });
                 }
                 drop(place);

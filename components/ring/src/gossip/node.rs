@@ -172,8 +172,9 @@ impl Node {
                 },
             };
             if let Err(error) = done {
-                self.trouble
-                    .log(|kept| tracing::warn!(kept, "gossip protocol error; continuing: {error}"));
+                self.trouble.log(|suppressed| {
+                    tracing::warn!(%error, suppressed, "gossip protocol error; continuing");
+                });
             }
             self.carry_out();
         }
@@ -189,7 +190,8 @@ impl Node {
             tokio::spawn(async move {
                 if let Err(error) = net.send(to.address, packet.to_vec()).await {
                     tracing::debug!(
-                        "failed to send a gossip packet to {} at {}: {error}",
+                        %error,
+                        "failed to send a gossip packet to {} at {}",
                         to.name,
                         to.address
                     );
@@ -221,7 +223,11 @@ impl Node {
             OwnedNotification::MemberUp(Member { name, address, .. }) => {
                 tracing::info!(name, %address, "a member joined the gossip cluster");
                 if *name == me.name && *address != me.address {
-                    tracing::warn!(name, %address, "another gossip member has the same name as this one");
+                    tracing::warn!(
+                        name,
+                        %address,
+                        "another gossip member has the same name as this one; give each its own memberlist.node_name"
+                    );
                 }
             }
             OwnedNotification::MemberDown(Member { name, address, .. }) => {
@@ -243,7 +249,8 @@ impl Node {
         self.config.max_transmissions = transmissions(self.retransmit_factor, members.len());
         if let Err(error) = self.foca.set_config(self.config.clone()) {
             tracing::warn!(
-                "failed to update the gossip settings; keeping the previous ones: {error}"
+                %error,
+                "failed to update the gossip settings; keeping the previous ones"
             );
         }
         self.metrics.members.set(members.len() as i64 + 1);

@@ -86,10 +86,11 @@ impl Distributors {
     pub async fn beats(&self) {
         loop {
             if let Err(error) = self.beat().await {
-                self.trouble.log(|kept| {
+                self.trouble.log(|suppressed| {
                     tracing::warn!(
-                        kept,
-                        "failed to send the distributor's ring heartbeat; retrying: {error}"
+                        %error,
+                        suppressed,
+                        "failed to send the distributor's ring heartbeat; retrying"
                     );
                 });
             }
@@ -116,10 +117,10 @@ impl Distributors {
         });
         beat.await?;
         if let HeartbeatOutcome::Taken { by } = found {
-            self.trouble.log(|kept| {
+            self.trouble.log(|suppressed| {
                 tracing::error!(
                     id = instance.id,
-                    kept,
+                    suppressed,
                     "another distributor with the same id has registered at {by}: each needs a distributor.ring.instance_id of its own"
                 );
             });

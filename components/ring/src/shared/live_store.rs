@@ -61,11 +61,13 @@ impl Shared {
     }
 
     fn tell_taken(&self, me: &Instance, by: &str) {
-        self.taken.log(|kept| {
+        self.taken.log(|suppressed| {
+            // Documented line: it keeps its older keys.
             tracing::error!(
                 id = me.id,
                 address = me.address,
-                kept,
+                suppressed,
+                kept = suppressed,
                 "another live store with the same id has registered at {by}: each needs an instance_id of its own"
             );
         });
@@ -80,10 +82,11 @@ impl Shared {
             self.world.sleep(self.heartbeat_period).await;
             metrics::instances(RingDesc::KEY, &self.live_stores(), now());
             if let Err(error) = self.beat().await {
-                self.trouble.log(|kept| {
+                self.trouble.log(|suppressed| {
                     tracing::warn!(
-                        kept,
-                        "failed to send the live store's ring heartbeat; retrying: {error}"
+                        %error,
+                        suppressed,
+                        "failed to send the live store's ring heartbeat; retrying"
                     );
                 });
             }
@@ -185,10 +188,11 @@ impl Shared {
         loop {
             self.world.sleep(LIFECYCLE_TICK).await;
             if let Err(error) = self.tick().await {
-                self.trouble.log(|kept| {
+                self.trouble.log(|suppressed| {
                     tracing::warn!(
-                        kept,
-                        "failed to reconcile partition states; retrying: {error}"
+                        %error,
+                        suppressed,
+                        "failed to reconcile the states of the partition ring; retrying"
                     );
                 });
             }
@@ -253,7 +257,7 @@ impl Shared {
         if let Some(distributors) = &self.distributors
             && let Err(error) = distributors.leave().await
         {
-            tracing::warn!("failed to unregister the distributor from the ring: {error}");
+            tracing::warn!(%error, "failed to unregister the distributor from the ring");
         }
         let me = std::mem::take(&mut *self.me.lock().await);
         let Some(instance) = me.instance else {
@@ -264,7 +268,8 @@ impl Shared {
             Ok(()) => tracing::info!(id, "the live store has left the ring"),
             Err(error) => tracing::warn!(
                 id,
-                "failed to unregister the live store from the ring: {error}"
+                %error,
+                "failed to unregister the live store from the ring"
             ),
         }
     }

@@ -166,7 +166,8 @@ impl Shared {
                 Err(error @ (Error::Store { .. } | Error::Contended { .. })) => {
                     if backoff.failures() == 0 {
                         tracing::warn!(
-                            "failed to register in the ring; retrying with backoff: {error}"
+                            %error,
+                            "failed to register in the ring; retrying with backoff"
                         );
                     }
                 }

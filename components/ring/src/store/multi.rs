@@ -61,10 +61,11 @@ impl Store for Multi {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("timed out after {:?}", self.mirror_timeout),
         };
-        self.trouble.log(|kept| {
+        self.trouble.log(|suppressed| {
             tracing::warn!(
-                kept,
-                "failed to mirror a ring to the secondary store: {why}"
+                error = why,
+                suppressed,
+                "failed to mirror a ring to the secondary store"
             );
         });
         Ok(true)

@@ -26,7 +26,13 @@ impl Counts {
         Ok(match storage.get(KEY).await {
             Err(error) if error.is_not_found() => None,
             bytes => {
-                let failed = |error: &serde_json::Error| tracing::error!(key = KEY, %error, "failed to parse the numbers of partitions in the bucket; the next sampler that starts replaces them");
+                let failed = |error: &serde_json::Error| {
+                    tracing::error!(
+                        key = KEY,
+                        %error,
+                        "failed to parse the samplers' partition counts in the bucket; the next sampler that starts replaces them"
+                    )
+                };
                 let parsed = serde_json::from_slice(&bytes?);
                 parsed.inspect_err(failed).ok().map(Self)
             }
@@ -46,7 +52,11 @@ impl Counts {
         if stored.as_ref() != Some(&counts) {
             let bytes = serde_json::to_vec(&counts.0)?;
             if let Err(error) = storage.put(KEY, bytes.into()).await {
-                tracing::warn!(key = KEY, %error, "failed to save the number of partitions in the bucket; retrying at the next start");
+                tracing::warn!(
+                    key = KEY,
+                    %error,
+                    "failed to save the sampler's partition count in the bucket; retrying at the next start"
+                );
             }
         }
         Ok(counts)

@@ -73,8 +73,8 @@ async fn write(sink: &dyn PartitionSink, tenant: &str, batch: SpanBatch, retrier
                 tracing::error!(
                     tenant,
                     spans,
-                    why,
-                    "dropping kept spans that do not fit into a record of the ingest log"
+                    error = why,
+                    "the sampler is dropping sampled spans that exceed the ingest log's maximum record size"
                 );
             }
             Err(error) => {

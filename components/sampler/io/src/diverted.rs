@@ -123,7 +123,7 @@ impl SamplerClient {
         };
         tracing::info!("using the sampling policies of a sampler until the bucket answers");
         if let Err(error) = policies.adopt(shared).await {
-            tracing::warn!(%error, "failed to use the sampling policies of a sampler");
+            tracing::warn!(%error, "failed to apply the sampling policies received from a sampler");
         }
         true
     }
@@ -162,7 +162,11 @@ impl SamplerClient {
                 Ok(Err(Error::NoTopic { .. })) => (false, DIVERSION_POLL),
                 Ok(Err(error @ Error::Refused { .. })) => {
                     if !std::mem::replace(&mut is_refused, true) {
-                        tracing::warn!(group, %error, "failed to read whether a sampler gateway has started without the policies; answers may then lack spans without being partial");
+                        tracing::warn!(
+                            group,
+                            %error,
+                            "failed to read whether a sampler gateway has started without the sampling policies; query results may lack spans without being marked partial; check Kafka's ACLs for this consumer group"
+                        );
                     }
                     (false, DIVERSION_REFUSED_PAUSE)
                 }

@@ -231,7 +231,11 @@ impl Logs for OfPartition {
             .commit(self.number, GROUP, step.position.index_from)
             .await
         {
-            tracing::warn!(partition = self.number, %error, "failed to commit an offset of the decision log; retrying with the next step");
+            tracing::warn!(
+                partition = self.number,
+                %error,
+                "the sampler failed to commit its offset in the decision log; retrying after its next decisions"
+            );
         }
     }
 }

@@ -127,7 +127,12 @@ impl KeptSpanSender<'_> {
                 Ok(None) => return,
                 // A batch holds 1 GiB, and a record a quarter of that.
                 Err(error) => {
-                    return tracing::error!(partition, tenant, %error, "failed to copy kept spans; they are lost");
+                    return tracing::error!(
+                        partition,
+                        tenant,
+                        %error,
+                        "the sampler failed to copy sampled spans for forwarding; they are lost"
+                    );
                 }
             }
             breathe().await;

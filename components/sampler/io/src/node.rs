@@ -178,7 +178,7 @@ impl ShardSamplers {
         let sessions = self.context.sessions.take();
         if timeout(STOP_PATIENCE, join_all(sessions)).await.is_err() {
             tracing::warn!(
-                "the sampler stops before its last step is finished; the step is forwarded again after the next start"
+                "timed out forwarding the sampler's last decided traces at shutdown; they are forwarded again after the next start"
             );
         }
         drop(self.tasks.take());

@@ -66,7 +66,8 @@ impl Loader {
             Ok(document) => document,
             Err(Damaged { why }) => {
                 if !std::mem::replace(&mut self.redactions.state().is_damaged, true) {
-                    tracing::error!(why, "{}", NotRead::Damaged);
+                    // Documented line: it keeps its older keys.
+                    tracing::error!(error = why, why, "{}", NotRead::Damaged);
                 }
                 return Ok(());
             }

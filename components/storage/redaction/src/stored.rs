@@ -91,7 +91,7 @@ pub async fn change(
                 tracing::error!(
                     object = KEY,
                     kept_as = aside,
-                    why,
+                    error = why,
                     "failed to parse the pending redactions; restoring them from the backend-scheduler's copy"
                 );
                 storage.put(&aside, bytes).await?;

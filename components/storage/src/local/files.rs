@@ -159,7 +159,11 @@ impl Drop for Unfinished {
         if let Some(path) = self.path.take()
             && let Err(error) = fs::remove_file(&path)
         {
-            tracing::warn!(path = %path.display(), %error, "failed to remove an incomplete file");
+            tracing::warn!(
+                path = %path.display(),
+                %error,
+                "failed to remove an incomplete file from the local store"
+            );
         }
     }
 }

@@ -78,7 +78,7 @@ impl Poller {
         tracing::warn!(
             tenant,
             blocks = gone.len(),
-            "all known blocks of the tenant are gone from the store"
+            "all known blocks of the tenant are gone from the object store; if that is not intended, check the bucket's name, prefix and lifecycle rules"
         );
         Ok(())
     }

@@ -146,7 +146,11 @@ impl Poller {
         };
         let written = timeout(self.config.period / 2, write).await;
         if let Err(error) = written.unwrap_or_else(|_| Err("timed out".into())) {
-            tracing::warn!(object = KEY, %error, "failed to write the shared listing; other processes list the bucket themselves");
+            tracing::warn!(
+                object = KEY,
+                %error,
+                "failed to write the shared listing of blocks; other processes list the bucket themselves"
+            );
         }
     }
 
@@ -157,7 +161,11 @@ impl Poller {
         let listing = match self.read_shared().await {
             Ok(listing) => listing?,
             Err(error) => {
-                tracing::warn!(object = KEY, %error, "failed to read the shared listing; listing the bucket");
+                tracing::warn!(
+                    object = KEY,
+                    %error,
+                    "failed to read the shared listing of blocks; listing the bucket instead"
+                );
                 return None;
             }
         };

@@ -79,7 +79,7 @@ impl Site {
                         store = name,
                         region,
                         error,
-                        "failed to switch to the bucket's region"
+                        "failed to switch to the bucket's region; set it as the store's region"
                     );
                     return None;
                 }

@@ -52,7 +52,7 @@ pub fn start(
                         name,
                         wanted,
                         got,
-                        "net.core.rmem_max caps socket_buffer_size"
+                        "net.core.rmem_max caps socket_buffer_size of a UDP receiver; raise the sysctl, or bursts of packets may be dropped"
                     );
                 }
                 let receiver = jaeger::UdpReceiver {

@@ -299,7 +299,7 @@ pub async fn first_poll(shard: &Shard, store: &Store, stop: &Signal) {
     if timeout(FIRST_POLL_MAX, first).await.is_err() {
         tracing::warn!(
             msg = "the first blocklist poll has not completed; ingestion continues, and queries of blocks fail until it does",
-            why = store.blocklist.why_incomplete(),
+            error = store.blocklist.why_incomplete()
         );
     }
     shard.set(Module::Store, State::Running);

@@ -26,7 +26,10 @@ pub async fn run(shard: Rc<Shard>) {
         sleep(pause).await;
         let done = shard.keep_up().await;
         if let (Err(error), false) = (&done, has_failed) {
-            tracing::warn!(%error, "failed to renew the commits of idle partitions; retrying");
+            tracing::warn!(
+                %error,
+                "the block builder failed to renew the commits of idle partitions; retrying"
+            );
         }
         has_failed = done.is_err();
         pause = if has_failed { SOON } else { PERIOD };

@@ -104,7 +104,7 @@ impl State {
         if self.problem.as_ref() != Some(&problem) {
             tracing::warn!(
                 error = problem,
-                "cannot get a SASL token for Kafka; retrying"
+                "failed to get a SASL OAUTHBEARER token for Kafka; retrying"
             );
             self.problem = Some(problem);
         }

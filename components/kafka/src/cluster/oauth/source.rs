@@ -147,7 +147,7 @@ impl Source {
             // Kafka accepts no authorization id but the token's own principal, so none is needed.
             ONCE.call_once(|| {
                 tracing::warn!(
-                    "the OAUTHBEARER `zid` is not sent; Kafka authorizes the principal of the token"
+                    "the OAUTHBEARER authorization ID (zid) has no effect; Kafka authorizes the principal of the token"
                 )
             });
         }

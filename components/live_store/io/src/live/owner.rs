@@ -120,7 +120,12 @@ impl Tail for Index {
         match record::decode(Bytes::from(parts.concat())) {
             Ok((header, batch)) => self.store.insert(partition, offset, &header.tenant, batch),
             Err(error) => {
-                tracing::error!(partition, offset, %error, "failed to decode a record that was just written; it is not indexed");
+                tracing::error!(
+                    partition,
+                    offset,
+                    %error,
+                    "the live store failed to decode an ingest log record that was just written; its spans are missing from queries of recent data"
+                );
             }
         }
     }

@@ -80,13 +80,15 @@ impl Link {
                 Answer::Refused(why) => return Outcome::Refused(why),
                 Answer::Later { why, pause } => (why, pause),
             };
-            self.endpoint.trouble.log(|kept| {
+            self.endpoint.trouble.log(|suppressed| {
+                // Documented line: it keeps its older keys.
                 tracing::warn!(
                     tenant = self.tenant_name,
                     endpoint = self.endpoint.name,
                     url = self.endpoint.shown,
                     error = why,
-                    more = kept,
+                    suppressed,
+                    more = suppressed,
                     "failed to send samples to the remote write endpoint; retrying with backoff"
                 );
             });
@@ -117,14 +119,16 @@ impl Link {
 
     fn count_failed(&self, samples: usize, answer: &str, message: &str) {
         self.metrics.refused(samples);
-        self.refusals.log(|kept| {
+        self.refusals.log(|suppressed| {
+            // Documented line: it keeps its older keys.
             tracing::warn!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,
                 url = self.endpoint.shown,
                 samples,
                 answer,
-                more = kept,
+                suppressed,
+                more = suppressed,
                 "{message}"
             );
         });

@@ -108,9 +108,14 @@ impl Sender {
                     None
                 }
                 Err(error) => {
-                    self.link.endpoint.trouble.log(|_| {
+                    self.link.endpoint.trouble.log(|suppressed| {
                         let tenant = &self.link.tenant_name;
-                        tracing::error!(tenant, %error, "failed to read the remote write queue; retrying");
+                        tracing::error!(
+                            tenant,
+                            %error,
+                            suppressed,
+                            "failed to read the remote write queue; retrying"
+                        );
                     });
                     Some(DISK_PAUSE)
                 }
@@ -202,14 +207,14 @@ impl Link {
     /// Tells of samples that are lost without a request.
     fn lose(&self, why: Dropped, samples: u64) {
         self.metrics.dropped(why, samples);
-        self.endpoint.losses.log(|kept| {
+        self.endpoint.losses.log(|suppressed| {
             tracing::error!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,
                 url = self.endpoint.shown,
                 samples,
                 reason = why.reason(),
-                more = kept,
+                suppressed,
                 "dropped samples from the remote write queue before they were sent"
             );
         });

@@ -94,7 +94,7 @@ impl Link {
     fn count_refused(&self, series: &[Series<'_>], answer: &str) {
         self.metrics.refused(Counts::of(series).all());
         let Some(first) = series.first() else { return };
-        self.refusals.log(|kept| {
+        self.refusals.log(|suppressed| {
             tracing::warn!(
                 tenant = self.tenant_name,
                 endpoint = self.endpoint.name,
@@ -102,7 +102,7 @@ impl Link {
                 series = text(first.to_string().as_bytes()),
                 others = series.len() - 1,
                 answer,
-                more = kept,
+                suppressed,
                 "the remote write endpoint rejected samples; dropping them"
             );
         });

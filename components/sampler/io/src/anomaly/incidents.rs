@@ -105,7 +105,11 @@ impl IncidentService {
                 let room = (all / (tenants.len() as u64 + 1)).max(all.saturating_sub(used));
                 let updated = self.update(&name, &mut tenant, room.min(MAX_HISTORY_BYTES));
                 if let Err(error) = updated.await {
-                    tracing::error!(tenant = name, %error, "failed to update the incidents");
+                    tracing::error!(
+                        tenant = name,
+                        %error,
+                        "anomaly detection failed to update the tenant's incidents"
+                    );
                 }
                 tenants.insert(name, tenant);
             }

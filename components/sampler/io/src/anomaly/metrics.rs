@@ -72,7 +72,11 @@ const REASONS: [&str; 2] = ["episode", "outlier"];
 
 pub fn failed(operation: &str, error: &dyn std::fmt::Display) {
     METRICS.failures.with_label_values(&[operation]).inc();
-    tracing::warn!(operation, %error, "anomaly detection failed to use the object store, and continues with what it has");
+    tracing::warn!(
+        operation,
+        %error,
+        "anomaly detection failed to use the object store; continuing with its state in memory"
+    );
 }
 
 pub fn sample_failed(tenant: &str, error: &dyn std::fmt::Display) {

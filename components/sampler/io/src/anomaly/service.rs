@@ -79,7 +79,7 @@ impl AnomalyService {
     pub async fn stop(&self) {
         if timeout(STOP_PATIENCE, self.synchronize(0)).await.is_err() {
             tracing::warn!(
-                "the anomaly baselines were not saved in time; the next start uses those of a few minutes ago"
+                "timed out saving the anomaly baselines at shutdown; the next start uses the last saved ones"
             );
         }
     }
@@ -114,7 +114,10 @@ impl AnomalyService {
                 continue;
             }
             if let Err(error) = self.evaluate(interval * INTERVAL, exchange.as_mut()).await {
-                tracing::error!(%error, "failed to evaluate a minute for anomalies");
+                tracing::error!(
+                    %error,
+                    "anomaly detection failed to evaluate the last minute; skipping it"
+                );
             }
             self.drop_unused();
         }

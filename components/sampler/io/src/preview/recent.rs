@@ -60,7 +60,9 @@ impl Run<'_> {
         let mut responses = stream::iter(ranges).map(ask).buffered(DRAWS_AT_ONCE);
         let mut answered = 0;
         while let Some((partition, response)) = responses.next().await {
-            match response.and_then(|response| Ok(response.drawn.ok_or("its sampler is gone")?)) {
+            match response
+                .and_then(|response| Ok(response.drawn.ok_or("no sampler serves the partition")?))
+            {
                 Ok(drawn) => {
                     self.add(partition, drawn).await?;
                     answered += 1;

@@ -49,7 +49,7 @@ impl Decisions {
                 partition,
                 expected_offset = expected,
                 offset = written,
-                "the decision topic has lost records, or was recreated; after a restart, late spans of traces that they kept are decided again"
+                "the decision topic has lost records, or was recreated; after a restart, late spans of the affected traces are decided again"
             );
         }
         if written <= expected {

@@ -66,9 +66,11 @@ impl SamplerClient {
             range: Some(range.into()),
         });
         let response = self.ask(range.partition, &job.caller.tenant, question, RANGE_TIMEOUT);
-        let answer = response
-            .await
-            .and_then(|response| Ok(response.unsampled.ok_or("its sampler is gone")?));
+        let answer = response.await.and_then(|response| {
+            Ok(response
+                .unsampled
+                .ok_or("no sampler serves the partition")?)
+        });
         let mut found = FromSamplers::default();
         match answer {
             Err(error) => add_gap(&mut found.gaps, range.partition, error),

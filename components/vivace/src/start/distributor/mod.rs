@@ -253,7 +253,7 @@ fn receive(
         if shard.id == 0 {
             tracing::error!(
                 msg = "the distributor cannot receive spans",
-                why = NO_RECEIVER
+                error = NO_RECEIVER
             );
         }
     }

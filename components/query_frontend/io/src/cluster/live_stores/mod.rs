@@ -241,7 +241,7 @@ impl LiveStores {
             if began.elapsed() >= POLL_WAIT {
                 tracing::warn!(
                     partition,
-                    cause,
+                    error = cause,
                     "the blocklist is out of sync with the live data of a partition; query results are partial until it catches up"
                 );
                 waited_in_vain.set(Some(Instant::now()));
