@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use chrono::DateTime;
 use serde::Serialize;
-use vivace_causes::{Change, Deploy, Report, Status, Summary, find_change, rank, service_name};
+use vivace_causes::{
+    Change, Deploy, Report, Status, Summary, find_change, rank, rank_at_guess, service_name,
+};
 use vivace_protocol::internal::{Caller, CausesQuestion, TraceSelection};
 use vivace_shards::http::Response;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
@@ -86,6 +88,7 @@ impl Answer {
             start,
             end,
             mut deploys,
+            ..
         }: Change,
     ) {
         let causes = &self.report.causes;
@@ -118,6 +121,8 @@ impl Answer {
         });
     }
 }
+
+type Rank = fn(&Summary, &Summary) -> Report;
 
 /// The summary of one side, and its memory.
 struct Summarized {
@@ -163,7 +168,7 @@ impl Api {
                 let settled = unix_nanos().saturating_sub(nanos(SETTLING));
                 let found = match &call {
                     CausesCall::Sides(sides) => {
-                        self.rank_causes(callers, sides, settled, &mut progress)
+                        self.rank_causes(callers, (sides, rank), settled, &mut progress)
                             .await
                     }
                     CausesCall::Auto(traces) => {
@@ -217,9 +222,14 @@ impl Api {
             query: traces.query.clone(),
             window,
         });
-        let mut answer = self.rank_causes(callers, &sides, settled, progress).await?;
-        if answer.report.status == Status::Changed {
-            answer.add_change(change);
+        let rank = if change.is_clear { rank } else { rank_at_guess };
+        let mut answer = self
+            .rank_causes(callers, (&sides, rank), settled, progress)
+            .await?;
+        match answer.report.status {
+            Status::Changed => answer.add_change(change),
+            Status::Unchanged if change.is_clear => {}
+            _ => answer = Answer::new(unchanged, [traces; 2], [1.0; 2]),
         }
         Ok(answer)
     }
@@ -227,7 +237,7 @@ impl Api {
     async fn rank_causes(
         &self,
         callers: &[Caller],
-        [baseline, observed]: &[TraceSelection; 2],
+        ([baseline, observed], rank): (&[TraceSelection; 2], Rank),
         settled: u64,
         progress: &mut Progress,
     ) -> Result<Answer, QueryError> {

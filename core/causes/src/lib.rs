@@ -22,5 +22,7 @@ pub use describe::service_name;
 pub use record::{
     Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES, is_in_sample,
 };
-pub use report::{Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank};
+pub use report::{
+    Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank, rank_at_guess,
+};
 pub use summary::Summary;

@@ -110,11 +110,22 @@ pub struct CriticalTime {
 
 /// Ranks services by how well they explain what is slower or fails more often in `observed`.
 pub fn rank(baseline: &Summary, observed: &Summary) -> Report {
+    rank_among(baseline, observed, 1.0)
+}
+
+/// The same for the sides of a change that is not clear. Their border was chosen for their difference, so that has to be larger.
+pub fn rank_at_guess(baseline: &Summary, observed: &Summary) -> Report {
+    /// About so many borders in a range are independent.
+    const BORDERS: f64 = 25.0;
+    rank_among(baseline, observed, BORDERS)
+}
+
+fn rank_among(baseline: &Summary, observed: &Summary, comparisons: f64) -> Report {
     let truncated = baseline.is_cut() || observed.is_cut();
     let compared = Compared::new([baseline, observed]);
     match compared.pooled() {
-        Some(pooled) => report(&Compared::new(pooled.each_ref()), truncated),
-        None => report(&compared, truncated),
+        Some(pooled) => report(&Compared::new(pooled.each_ref()), truncated, comparisons),
+        None => report(&compared, truncated, comparisons),
     }
 }
 
@@ -150,17 +161,17 @@ impl Report {
     }
 }
 
-fn report(compared: &Compared<'_>, truncated: bool) -> Report {
+fn report(compared: &Compared<'_>, truncated: bool, comparisons: f64) -> Report {
     let totals = compared.totals.each_ref();
     let traces = totals.map(|side| side.weights.traces);
     let durations = totals.map(|side| ratio(side.time, side.weights.sum));
     let has_enough = traces.iter().all(|traces| *traces >= MIN_TRACES);
-    let evidence = if has_enough {
+    let mut evidence = if has_enough {
         gather(compared)
     } else {
         Vec::new()
     };
-    let scored = match has_changed(&evidence) {
+    let scored = match has_changed(&mut evidence, comparisons) {
         true => score::services(&evidence),
         false => Vec::new(),
     };
@@ -215,9 +226,12 @@ fn report(compared: &Compared<'_>, truncated: bool) -> Report {
         );
     }
     let [before, after] = compared.incomplete;
-    if before > 0 || after > 0 {
-        message += &format!(" Left out {after} incomplete traces and {before} of the baseline.");
-    }
+    message += &match (after, before) {
+        (0, 0) => String::new(),
+        (_, 0) => format!(" Left out {after} incomplete traces."),
+        (0, _) => format!(" Left out {before} incomplete traces of the baseline."),
+        _ => format!(" Left out {after} incomplete traces and {before} of the baseline."),
+    };
     if truncated {
         message +=
             " There are too many operations; those with the longest names were not compared.";

@@ -84,7 +84,7 @@ pub(crate) fn services<'e, 's>(all: &'e [Evidence<'s>]) -> Vec<Scored<'e, 's>> {
         } else {
             most_time
         };
-        one.shift * relevance(one.impact, largest)
+        one.shift * one.certainty * relevance(one.impact, largest)
     };
     let mut services: BTreeMap<&'s str, Service<'e, 's>> = BTreeMap::new();
     let mut edges: BTreeMap<(&'s str, &'s str), Edge> = BTreeMap::new();

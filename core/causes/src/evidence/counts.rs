@@ -129,6 +129,7 @@ fn calls<'s>(
         calls: counts[1],
         is_tail: false,
         is_new: false,
+        certainty: 1.0,
         usual_limit: None,
         examples,
         z,

@@ -17,6 +17,7 @@ use crate::sums::{
 const FALSE_ALARMS: f64 = 0.025;
 /// Once something has changed, evidence of this strength is reported.
 const NOTABLE_Z: f64 = 2.5;
+const LEAST_CERTAINTY: f64 = 0.25;
 /// About 10 %.
 const LEAST_SHIFT: f64 = 0.1;
 /// The standard deviation by which the logarithm of a healthy latency differs between two ranges, however many traces they have.
@@ -65,6 +66,8 @@ pub(crate) struct Evidence<'s> {
     /// 0 if the shift is too small.
     pub z: f64,
     cautious_z: f64,
+    /// Below 1 if chance could have given one of the many groups such evidence.
+    pub certainty: f64,
     /// It adds enough to matter.
     is_relevant: bool,
     /// Nanoseconds in slow spans of both sides. It does not depend on which side has them, so it may weight the test.
@@ -86,8 +89,8 @@ impl Evidence<'_> {
     }
 }
 
-/// A weighted Bonferroni correction: half of the false alarms are shared equally, and half by where the time is.
-pub(crate) fn has_changed(all: &[Evidence<'_>]) -> bool {
+/// A weighted Bonferroni correction: half of the false alarms are shared equally, and half by where the time is. Also sets `certainty`.
+pub(crate) fn has_changed(all: &mut [Evidence<'_>], comparisons: f64) -> bool {
     let tests = |one: &Evidence<'_>| match one.kind {
         _ if one.is_new => 0.0,
         // The mean and the tail.
@@ -96,11 +99,13 @@ pub(crate) fn has_changed(all: &[Evidence<'_>]) -> bool {
     };
     let count: f64 = all.iter().map(tests).sum();
     let excess = all.iter().map(|one| one.excess).sum::<f64>().max(1.0);
-    let mut notable = all.iter().filter(|one| one.is_notable() && !one.is_new);
-    notable.any(|one| {
-        let share = (1.0 / count + one.excess / excess / tests(one)) / 2.0;
-        p_value(one.cautious_z) < FALSE_ALARMS * share
-    })
+    let mut has_changed = false;
+    for one in all.iter_mut().filter(|one| !one.is_new) {
+        let limit = FALSE_ALARMS * (1.0 / count + one.excess / excess / tests(one)) / 2.0;
+        one.certainty = (p_value(one.cautious_z).ln() / limit.ln()).clamp(LEAST_CERTAINTY, 1.0);
+        has_changed |= one.is_notable() && p_value(one.cautious_z) < limit / comparisons;
+    }
+    has_changed
 }
 
 pub(crate) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
@@ -281,6 +286,7 @@ fn time<'s>(
         calls,
         is_tail,
         is_new: false,
+        certainty: 1.0,
         examples: all.slowest,
         usual_limit: Some(before.usual_limit()),
         z,
@@ -396,6 +402,7 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
         calls,
         is_tail: false,
         is_new: false,
+        certainty: 1.0,
         examples: examples.clone(),
         usual_limit: None,
         z,

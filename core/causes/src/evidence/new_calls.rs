@@ -75,6 +75,7 @@ fn gap<'s>(
         calls,
         is_tail: false,
         is_new: true,
+        certainty: 1.0,
         usual_limit: None,
         examples: all.slowest,
         z: if shift >= LEAST_SHIFT {

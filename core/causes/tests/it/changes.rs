@@ -115,7 +115,7 @@ impl Hour {
     }
 
     fn change(&self, seed: u64) -> Option<Change> {
-        find_change(&self.summary(seed, 1))
+        find_change(&self.summary(seed, 1)).filter(|change| change.is_clear)
     }
 }
 
@@ -250,4 +250,28 @@ fn unique_names(traces: u64, jobs: usize) -> Summary {
         all.merge(&recorder.finish());
     }
     all
+}
+
+#[test]
+fn rare_endpoints_of_one_service_show_a_change_together() {
+    let (mut recorder, mut random) = (Recorder::of_timeline(HOUR), Rng::with_seed(1));
+    for number in 0..300 {
+        let second = number * 12;
+        let span = Span {
+            id: 1,
+            duration: random.u64(30..90)
+                * if second >= 3300 {
+                    10_000_000
+                } else {
+                    1_000_000
+                },
+            service: recorder.name("web"),
+            name: recorder.name(&format!("GET /{}", random.u8(..150))),
+            weight: 1.0,
+            ..Span::default()
+        };
+        recorder.add_to_timeline((START + second) * SECOND, &[span]);
+    }
+    let change = find_change(&recorder.finish()).unwrap();
+    assert_eq!((change.start, change.is_clear), (START + 3300, false));
 }
