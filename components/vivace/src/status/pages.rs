@@ -1,7 +1,7 @@
 //! `/status` and `/status/{endpoint}`.
 
 use http::StatusCode;
-use vivace_config::View;
+use vivace_config::{Config, View};
 use vivace_protocol::access::ENDPOINTS;
 use vivace_shards::http::{RequestContext, Response, response};
 
@@ -36,6 +36,9 @@ pub fn all(process: &Process) -> Response {
 /// One section; an unknown one is 404.
 pub fn one(process: &Process, request: &RequestContext) -> Response {
     let name = request.params.get("endpoint").unwrap_or_default();
+    if name == vivace_openapi::PAGE {
+        return openapi(&process.config);
+    }
     let mode = request
         .query()
         .split('&')
@@ -43,6 +46,13 @@ pub fn one(process: &Process, request: &RequestContext) -> Response {
     match body(process, name, mode) {
         Ok(Some(text)) => response::text(StatusCode::OK, text),
         Ok(None) => response::not_found(),
+        Err(text) => response::error(StatusCode::INTERNAL_SERVER_ERROR, &text),
+    }
+}
+
+fn openapi(config: &Config) -> Response {
+    match vivace_openapi::to_json(&config.server.http_path_prefix, &config.http_api_prefix) {
+        Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
         Err(text) => response::error(StatusCode::INTERNAL_SERVER_ERROR, &text),
     }
 }

@@ -115,6 +115,7 @@ fn operators_pages() -> Result {
         ("/status/version", "tempo, version 3."),
         ("/status/services", "Running"),
         ("/status/endpoints", "/api/traces/{traceID}"),
+        ("/status/openapi.json", r#""/api/traces/{traceID}":"#),
         ("/status/config", "http_listen_port"),
         ("/status/config?mode=diff", "---"),
         ("/status/runtime_config", "defaults:"),
