@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a fresh machine lacks, then runs the tests. Ends at the first step that fails, except in the soak.
 #   ./test.sh            the linters, the Rust tests with real servers, the explorer in a browser, the size of the generated code
-#   ./test.sh full       the same, then the slow parts: the default build, instruction counts, chart, image and packages
+#   ./test.sh full       the same, then the slow parts: the default build, instruction counts, OpenAPI, workflow, chart, image, packages
 #   ./test.sh changed    only those slow parts whose inputs have changed since they last passed
 #   ./test.sh quick      formatting, clippy and the Rust tests; those that need a server or an SDK are skipped
 #   ./test.sh soak [PART...]   long runs with new seeds: 45 minutes for a part at most, and 4 hours for all. See .ci/soak.sh
@@ -103,7 +103,7 @@ apt_install() {
 }
 
 install_packages() {
-  have cargo || fail "cargo (Rust 1.95 or newer) is needed: https://rustup.rs"
+  have cargo || fail "cargo is needed, at least the rust-version of Cargo.toml: https://rustup.rs"
   local missing=()
   have cc || missing+=(gcc)
   have c++ || missing+=(g++)
@@ -170,10 +170,16 @@ default_build() { cargo clippy -p vivace -q -- -A clippy::all -D warnings; }
 
 instruction_counts() { ./bench/guard/run.sh; }
 
+# With --examples, cargo resolves features as it does for the tests, and reuses their build.
+build_binaries() { cargo build -q --workspace --bin vivace --bin vivace-load --examples; }
+
+openapi() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./components/openapi/test.sh; }
+
+workflow() { .ci/lint/run.sh workflows; }
+
 # deploy PART MODE
 deploy() {
-  # With --examples, cargo resolves features as it does for the tests, and reuses their build.
-  cargo build -q --workspace --bin vivace --bin vivace-load --examples || return
+  build_binaries || return
   VIVACE_BIN="$target/debug/vivace" "./deploy/$1/test.sh" "$2"
 }
 chart() { deploy helm quick; }
@@ -193,6 +199,8 @@ inputs_of() {
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
+    openapi) sources_of vivace && printf '%s\n' components/openapi core/testkit/install.sh ;;
+    workflow) printf '%s\n' .github .ci/lint ;;
     chart) printf '%s\n' deploy docs/operate/kubernetes.md core/testkit/install.sh core/config/src components/*/src components/*/*/src ;;
     image | packages) printf '%s\n' deploy docs .ci/lint core/testkit/install.sh LICENSE shards core/config/src components/vivace/src \
       components/explorer/dist components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
@@ -282,6 +290,8 @@ run_default() {
 run_changed() {
   slow_part default_build 3
   slow_part instruction_counts 4
+  slow_part openapi 2
+  slow_part workflow 1
   slow_part chart 2
   slow_part image 2
   slow_part packages 2

@@ -11,6 +11,7 @@ processes     the other ignored tests with real processes: rolling restarts, bro
 measurements  all ignored tests that no other part has: a simulated month, the bias of sampling, timings
 peers         glommio, a newer Prometheus and the OpenTelemetry Collector
 instructions  instruction counts of the hot loops
+openapi       the description of the API against real responses, and a generated client
 deploy        the chart, the alerts, the image and the packages, around real clusters
 dist          the optimized build that is released
 brokers       three Kafka brokers and every component fail in turn
@@ -159,6 +160,8 @@ soak_explorer() {
 }
 
 soak_instructions() { instruction_counts; }
+
+soak_openapi() { openapi; }
 
 soak_deploy() {
   local status=0 folder

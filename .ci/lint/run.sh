@@ -3,6 +3,8 @@
 # the keys of log lines, and that tests take their seeds from the testkit. Installs the linters into the target folder.
 #   .ci/lint/run.sh                all of them
 #   .ci/lint/run.sh typescript     some of python, shell, typescript, licences, seeds and logs
+#   .ci/lint/run.sh workflows      only on request: the GitHub workflow
+#   .ci/lint/run.sh advisories     only on request, with the internet: known vulnerabilities of the dependencies that are shipped
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 cd "$here/../.."
@@ -47,7 +49,8 @@ lint_typescript() {
   [ "${#files[@]}" = 0 ] || "$tools/node/node_modules/.bin/oxlint" --config "$here/oxlint.json" --deny-warnings "${files[@]}" || status=1
 }
 
-lint_licences() {
+# cargo_deny OPTION...
+cargo_deny() {
   local version=0.19.0
   local folder="$tools/cargo-deny-$version"
   if [ ! -x "$folder/bin/cargo-deny" ]; then
@@ -58,10 +61,27 @@ lint_licences() {
       cargo install --locked --root "$folder" "cargo-deny@$version"
     fi
   fi
+  "$folder/bin/cargo-deny" --workspace --locked "$@" || status=1
+}
+
+lint_licences() {
   # Downloads the crates that are missing, if any. The check itself needs no network.
   cargo fetch --quiet --locked
-  "$folder/bin/cargo-deny" --workspace --locked --offline check --config "$here/deny.toml" --hide-inclusion-graph licenses sources || status=1
+  cargo_deny --offline check --config "$here/deny.toml" --hide-inclusion-graph licenses sources
   python3 "$here/npm_licences.py" || status=1
+}
+
+lint_advisories() {
+  cargo_deny check --config "$here/deny.toml" advisories
+  npm audit --prefix components/explorer/ui --omit=dev || status=1
+}
+
+lint_workflows() {
+  local version=1.7.12
+  local folder="$tools/actionlint-$version"
+  install_python
+  [ -x "$folder/bin/actionlint" ] || micromamba create -q -y -p "$folder" --override-channels -c conda-forge "actionlint=$version"
+  "$folder/bin/actionlint" -shellcheck "$tools/python/bin/shellcheck" .github/workflows/*.yml || status=1
 }
 
 # The soak gives new seeds only to tests that ask the testkit for them.
@@ -87,7 +107,9 @@ for language in "$@"; do
     licences) lint_licences ;;
     seeds) lint_seeds ;;
     logs) lint_logs ;;
-    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences, seeds or logs" >&2; exit 2 ;;
+    workflows) lint_workflows ;;
+    advisories) lint_advisories ;;
+    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences, seeds, logs, workflows or advisories" >&2; exit 2 ;;
   esac
 done
 exit "$status"
