@@ -75,7 +75,7 @@ pub fn add_routes(router: Router, process: &Arc<Process>) -> Router {
             Methods::Any,
             "/status/{endpoint}",
             "status_endpoint",
-            async move |request: RequestContext| pages::one(&one_of, &request),
+            async move |request: RequestContext| pages::one(&one_of, &request).await,
         )
         .route(
             get(),

@@ -1,9 +1,12 @@
 //! `/status` and `/status/{endpoint}`.
 
+use std::sync::Arc;
+
 use http::StatusCode;
 use vivace_config::{Config, View};
 use vivace_protocol::access::ENDPOINTS;
 use vivace_shards::http::{RequestContext, Response, response};
+use vivace_shards::side;
 
 use super::{ascii_table, overrides};
 use crate::process::Process;
@@ -34,10 +37,10 @@ pub fn all(process: &Process) -> Response {
 }
 
 /// One section; an unknown one is 404.
-pub fn one(process: &Process, request: &RequestContext) -> Response {
+pub async fn one(process: &Process, request: &RequestContext) -> Response {
     let name = request.params.get("endpoint").unwrap_or_default();
     if name == vivace_openapi::PAGE {
-        return openapi(&process.config);
+        return openapi(Arc::clone(&process.config)).await;
     }
     let mode = request
         .query()
@@ -50,8 +53,12 @@ pub fn one(process: &Process, request: &RequestContext) -> Response {
     }
 }
 
-fn openapi(config: &Config) -> Response {
-    match vivace_openapi::to_json(&config.server.http_path_prefix, &config.http_api_prefix) {
+/// Beside the shards, since it takes longer than a time slice.
+async fn openapi(config: Arc<Config>) -> Response {
+    let write =
+        move || vivace_openapi::to_json(&config.server.http_path_prefix, &config.http_api_prefix);
+    let written = side::blocking(write).await;
+    match written.unwrap_or_else(|error| Err(error.to_string())) {
         Ok(json) => response::with_type(StatusCode::OK, "application/json", json),
         Err(text) => response::error(StatusCode::INTERNAL_SERVER_ERROR, &text),
     }
