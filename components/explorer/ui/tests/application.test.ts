@@ -61,7 +61,7 @@ test(
     await page.getByRole('link', { name: 'Why is it slow?' }).first().click()
     await texts(page.locator('.verdict h2')).toEqual(['Most likely cause: inventory'])
     const cause = page.getByRole('list', { name: 'Likely causes' }).getByRole('listitem').first()
-    await cause.getByRole('link', { name: 'Example 1' }).click()
+    await cause.getByRole('link', { name: 'Example 1' }).first().click()
     await texts(page.locator('.row.active')).toEqual([expect.stringMatching(/^GET \/stock\/.* inventory /)])
   },
 )
