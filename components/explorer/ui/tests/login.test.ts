@@ -282,7 +282,7 @@ test('behind -target=gateway, which forwards the page from a query frontend', as
   const page = await open('#/operations', at)
   await signOn(page, 'sre')
   await page.getByRole('heading', { name: 'Storage and queries' }).waitFor()
-  await page.getByRole('button', { name: 'Tenant blue' }).waitFor()
+  await page.getByRole('button', { name: 'Tenant blue', exact: true }).waitFor()
   await click(page, 'Log out')
   await pasteToken(page, cart)
   await titled(page, 'Status needs the scope operator')

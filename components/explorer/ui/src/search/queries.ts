@@ -46,7 +46,7 @@ function writeAll(kind: Kind, all: StoredQuery[]): boolean {
 
 /** The newest first. */
 export function listQueries(kind: Kind): StoredQuery[] {
-  changes.value
+  void changes.value
   return readAll(kind).filter((query) => query.owner === owner())
 }
 
