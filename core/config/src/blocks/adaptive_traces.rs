@@ -87,7 +87,7 @@ block! {
         late: Late;
         /// Source of a trace's randomness. `hash` suits trace IDs that are not random. Unset means `auto`, or `hash` with `keep`.
         randomness: Explicit<String>;
-        /// Spans that get the attribute `at.policy`. Unset means `root`; `none` turns it off.
+        /// Spans that get the attribute `at.policy`. `none` turns it off. Unset means `root`, or `none` with the gateway.
         annotate: Explicit<String>;
         /// `true` pins a dropped or undecided trace when it is looked up by ID. Unset means `false`.
         keep_on_read: Explicit<bool>;

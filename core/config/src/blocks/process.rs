@@ -89,8 +89,8 @@ block! {
         automemlimit_enabled: bool;
         /// Fraction of the cgroup limit or the machine's memory to use when `limit` is 0.
         automemlimit_ratio: f64 = 0.8;
-        /// Size of the in-memory cache of bloom filters and Parquet footers, taken out of `limit`. 0 means 1/16 of the limit, at
-        /// most 512MiB, or 256MiB per shard if that is more.
+        /// Size of the in-memory cache of bloom filters, Parquet footers and columns. It takes half of the memory budget at most.
+        /// 0 means 1/16 of the budget, at most 512MiB, or 256MiB per shard if that is more.
         #[effect(own())]
         block_cache: Size;
     }
