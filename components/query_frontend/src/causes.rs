@@ -137,6 +137,12 @@ async fn by_size<T: Send + 'static>(
     if rows <= ROWS_ON_THE_SHARD {
         return Ok(work());
     }
+    beside_the_shard(work).await
+}
+
+async fn beside_the_shard<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, QueryError> {
     side::blocking(work).await.map_err(|error| {
         TraceSourceError::Unavailable(format!("failed to compare the traces: {error}")).into()
     })
@@ -212,7 +218,7 @@ impl Api {
             .earliest_start()
             .map_or(first, |earliest| first.max(earliest - earliest % SECOND));
         let unchanged = Report::without_change(&summary);
-        let Some(change) = by_size(summary.rows(), move || find_change(&summary)).await? else {
+        let Some(change) = beside_the_shard(move || find_change(&summary)).await? else {
             return Ok(Answer::new(unchanged, [traces; 2], [1.0; 2]));
         };
         drop(charge);

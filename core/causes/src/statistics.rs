@@ -1,7 +1,14 @@
 //! One-sided tests over strata. Each pair has the baseline first.
 
+/// The least increases that matter: of the logarithm of a latency or a count (about 10 %), and of an error rate.
+pub(crate) const LEAST_SHIFT: f64 = 0.1;
+pub(crate) const LEAST_ADDED_ERRORS: f64 = 0.005;
+/// The standard deviation by which the logarithm of a healthy latency differs between two ranges, however many traces they have.
+pub(crate) const DRIFT: f64 = 0.035;
+/// The variance of logarithms when nothing is known.
+pub(crate) const USUAL_VARIANCE: f64 = 0.25;
 /// Variances are at least these, so that constant values do not make every difference certain.
-const LEAST_LOG_VARIANCE: f64 = 0.0025;
+pub(crate) const LEAST_LOG_VARIANCE: f64 = 0.0025;
 const LEAST_COUNT_VARIANCE: f64 = 0.01;
 /// As how many observations a prior variance counts.
 const PRIOR_SIZE: f64 = 2.0;

@@ -2,18 +2,14 @@
 
 use std::ops::{Add, Range, Sub};
 
-use crate::statistics::{Events, Sample, difference_of_logs};
+use crate::statistics::{
+    DRIFT, Events, LEAST_ADDED_ERRORS, LEAST_LOG_VARIANCE, LEAST_SHIFT, Sample, USUAL_VARIANCE,
+    difference_of_logs,
+};
 use crate::timeline::{Cells, LOG_UNIT, Moments, UNIT};
 
-/// The standard deviations by which the logarithms of a healthy latency and error rate differ between two stretches.
-const DRIFT: f64 = 0.035;
+/// Like `DRIFT`, for the logarithm of an error rate.
 const ERROR_DRIFT: f64 = 0.1;
-/// The variance of logarithms when nothing is known, and at least.
-const USUAL_VARIANCE: f64 = 0.25;
-const LEAST_VARIANCE: f64 = 0.0025;
-/// About 10 %.
-const LEAST_SHIFT: f64 = 0.1;
-const LEAST_ADDED_ERRORS: f64 = 0.005;
 /// Of the operation, on each side.
 const LEAST_TRACES: f64 = 5.0;
 /// Twice the log-likelihood that a change has to gain by having ended.
@@ -47,7 +43,7 @@ impl Totals {
     }
 
     fn variance(self) -> f64 {
-        (self.log_squares / self.weight - self.mean().powi(2)).max(LEAST_VARIANCE)
+        (self.log_squares / self.weight - self.mean().powi(2)).max(LEAST_LOG_VARIANCE)
     }
 
     fn error_rate(self) -> f64 {

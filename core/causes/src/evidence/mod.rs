@@ -6,7 +6,10 @@ mod new_calls;
 use std::collections::BTreeMap;
 
 use crate::report::FindingType;
-use crate::statistics::{Events, Sample, difference_of_logs, p_value};
+use crate::statistics::{
+    DRIFT, Events, LEAST_ADDED_ERRORS, LEAST_SHIFT, Sample, USUAL_VARIANCE, difference_of_logs,
+    p_value,
+};
 use crate::strata::{Compared, Row};
 use crate::summary::{CLIENT, FOREGROUND, Group, Operation, Role};
 use crate::sums::{
@@ -18,21 +21,14 @@ const FALSE_ALARMS: f64 = 0.025;
 /// Once something has changed, evidence of this strength is reported.
 const NOTABLE_Z: f64 = 2.5;
 const LEAST_CERTAINTY: f64 = 0.25;
-/// About 10 %.
-const LEAST_SHIFT: f64 = 0.1;
-/// The standard deviation by which the logarithm of a healthy latency differs between two ranges, however many traces they have.
-const DRIFT: f64 = 0.035;
 /// Of the duration of the requests that have the operation.
 const LEAST_ADDED_SHARE: f64 = 0.02;
-const LEAST_ADDED_ERRORS: f64 = 0.005;
 /// The slowest shares of the traces that are tested as tails.
 const TAILS: [f64; 4] = [0.2, 0.05, 0.01, 0.002];
 /// So are the traces this many buckets above the median: 4, 11, 32 and 90 times as slow. One of them sets a distant mode apart.
 const DISTANCES: [usize; 4] = [4, 7, 10, 13];
 /// What time counts for that is not on the critical path, or that the calls beside a span explain.
 const OFF_PATH: f64 = 0.1;
-/// The variance of logarithms when nothing is known.
-const USUAL_VARIANCE: f64 = 0.25;
 
 /// The outcome of one test.
 pub(crate) struct Evidence<'s> {
