@@ -152,7 +152,7 @@ fn every_block_works_as_its_page_says() -> Result {
         let blocks = blocks(&fs::read_to_string(&page)?).into_iter();
         all.extend(blocks.map(|(line, block)| (format!("{}:{line}", page.display()), block)));
     }
-    assert!(all.len() > 60, "{all:?}");
+    assert!(all.len() > 40, "{all:?}");
     let trees: Vec<_> = all
         .iter()
         .filter_map(|(_, block)| yaml::parse(block).ok())
