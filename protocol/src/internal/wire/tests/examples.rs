@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
+use vivace_causes::{Parent, Recorder};
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
 use vivace_engine::{
     AnswerOptions, FoundTags, MatchedFilters, Order, Part, SortPosition, SpanResult, SpanSetResult,
@@ -144,6 +145,21 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         others: [id(2), id(3)].into(),
         most: 100,
     };
+    let causes = |is_timeline: bool| {
+        let question = CausesQuestion {
+            except: (!is_timeline).then(|| TraceSelection {
+                query: "{ status = error }".into(),
+                window: 6..=7,
+            }),
+            sample_rate: 0.25,
+            is_timeline,
+            ..CausesQuestion::all(5..=8, 9)
+        };
+        (
+            job(Question::Causes(question), &[]),
+            Source::Live(Vec::new()),
+        )
+    };
     let (search_slice, metrics_ids) = (job(search.clone(), &[2]), job(metrics.clone(), &[]));
     let traces = Source::Traces {
         ids: vec![id(1), id(3)],
@@ -163,7 +179,48 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         ),
         ("search_slice", (search_slice, slice)),
         ("metrics_ids", (metrics_ids, ids)),
+        ("causes_live", causes(false)),
+        ("timeline_live", causes(true)),
     ]
+}
+
+/// Of one trace, in which a server's call fails.
+fn summary(is_timeline: bool) -> JobOutput {
+    let mut recorder = match is_timeline {
+        true => Recorder::of_timeline(3600),
+        false => Recorder::default(),
+    };
+    let root = vivace_causes::Span {
+        id: 1,
+        duration: 9_000_000,
+        self_time: 4_000_000,
+        critical_time: 4_000_000,
+        service: recorder.name("web"),
+        name: recorder.name("GET /"),
+        kind: 2,
+        place: ["1.0", "zone", "pod"].map(|value| recorder.name(value)),
+        weight: 2.0,
+        ..vivace_causes::Span::default()
+    };
+    let call = vivace_causes::Span {
+        id: 2,
+        parent: Parent::At(0),
+        duration: 5_000_000,
+        self_time: 5_000_000,
+        critical_time: 5_000_000,
+        name: recorder.name("SELECT"),
+        kind: 3,
+        is_error: true,
+        peer: recorder.name("database"),
+        ..root
+    };
+    let start = 1_700_000_000_000_000_000;
+    recorder.note_start(start);
+    match is_timeline {
+        true => recorder.add_to_timeline(start, &[root, call]),
+        false => recorder.add(id(1), &[root, call]),
+    }
+    JobOutput::Causes(Box::new(recorder.finish()))
 }
 
 /// A partial result of each kind by the name of its file, with the query if it is one for metrics.
@@ -197,6 +254,8 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         ("buckets", Some(BUCKETS), metrics(BUCKETS)),
         ("histograms", Some(HISTOGRAMS), metrics(HISTOGRAMS)),
         ("compared", Some(COMPARED), metrics(COMPARED)),
+        ("summary", None, partial(summary(false))),
+        ("timeline", None, partial(summary(true))),
         ("tags", None, partial(JobOutput::Tags(tags))),
     ]
 }
