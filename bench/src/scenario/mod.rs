@@ -86,43 +86,44 @@ pub fn run(options: &Options) -> Result<Vec<Summary>, Error> {
 
 fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, Error> {
     eprintln!("{}", scenario.name());
-    let times = |times: usize, once: &dyn Fn(&Options) -> Result<Vec<Measured>, Error>| {
+    let repeated = |usual: usize, once: &dyn Fn(&Options) -> Result<Vec<Summary>, Error>| {
+        let times = options.runs(usual);
         let runs = (1..=times).map(|number| {
             eprintln!("  {number} of {times}");
             once(options)
         });
-        Ok(vec![Summary::new(
-            scenario,
-            &runs.collect::<Result<Vec<_>, _>>()?,
-        )])
+        runs.collect::<Result<_, _>>().map(Summary::across)
     };
-    let repeat = options.repeat.max(1);
+    let times = |usual: usize, once: &dyn Fn(&Options) -> Result<Vec<Measured>, Error>| {
+        repeated(usual, &|options| {
+            Ok(vec![Summary::new(scenario, &[once(options)?])])
+        })
+    };
     match scenario {
-        Scenario::Start => times(repeat, &start::empty),
-        Scenario::Replay => times(repeat, &start::replay),
-        Scenario::RateHttp => times(repeat, &ingest::at_rate),
+        Scenario::Start => times(3, &start::empty),
+        Scenario::Replay => times(3, &start::replay),
+        Scenario::RateHttp => times(3, &ingest::at_rate),
         Scenario::FullHttp | Scenario::FullGrpc => {
-            times(repeat, &|options| ingest::full_speed(scenario, options))
+            times(3, &|options| ingest::full_speed(scenario, options))
         }
-        Scenario::Mixed => times(repeat, &ingest::mixed),
-        Scenario::Everyday => times(repeat, &everyday::everyday),
-        Scenario::Blocks => times(repeat, &blocks::full_speed),
-        Scenario::ManyBlocks => times(repeat, &many_blocks::many_blocks),
-        Scenario::Fair => times(repeat, &fair::fair),
-        Scenario::Cluster => times(repeat, &cluster::cluster),
-        Scenario::Sampling => times(repeat, &sampling::sampling),
-        Scenario::Receivers => times(repeat, &receivers::receivers),
-        Scenario::Gateway => times(repeat, &gateway::gateway),
-        Scenario::SmallTenants => times(repeat, &small_tenants::small_tenants),
-        Scenario::Steady => steady::steady(options),
-        Scenario::Cores => cores::cores(options),
-        // Its data is the same each time.
-        Scenario::Storage => Ok(vec![storage::storage(options)?]),
-        // These repeat by themselves.
+        Scenario::Mixed => times(3, &ingest::mixed),
+        Scenario::Everyday => times(3, &everyday::everyday),
+        Scenario::Blocks => times(3, &blocks::full_speed),
+        Scenario::ManyBlocks => times(3, &many_blocks::many_blocks),
+        Scenario::Fair => times(3, &fair::fair),
+        Scenario::Cluster => times(3, &cluster::cluster),
+        Scenario::Sampling => times(3, &sampling::sampling),
+        Scenario::Receivers => times(3, &receivers::receivers),
+        Scenario::Gateway => times(3, &gateway::gateway),
+        Scenario::SmallTenants => times(3, &small_tenants::small_tenants),
         Scenario::Explorer => times(1, &|_| explorer::explorer()),
-        Scenario::Queries => queries::queries(options),
-        Scenario::Scale => scale::scale(options),
+        Scenario::Steady => repeated(1, &steady::steady),
+        Scenario::Cores => repeated(1, &cores::cores),
+        Scenario::Storage => repeated(1, &|options| Ok(vec![storage::storage(options)?])),
+        Scenario::Queries => repeated(1, &queries::queries),
+        Scenario::Scale => repeated(1, &scale::scale),
+        Scenario::CutTraces => repeated(1, &queries::cut_traces),
+        // It repeats its queries, and loads its data once.
         Scenario::WholeTraces => whole_traces::whole_traces(options),
-        Scenario::CutTraces => queries::cut_traces(options),
     }
 }

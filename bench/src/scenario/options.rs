@@ -80,9 +80,9 @@ pub struct Options {
     /// Only these (comma-separated); all if not given.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub only: Vec<Scenario>,
-    /// Times that each scenario is run.
-    #[arg(long, default_value_t = 3)]
-    pub repeat: usize,
+    /// Times that each scenario is run [default: 3; 1 for steady, cores, scale, storage, queries, cut-traces and explorer].
+    #[arg(long)]
+    pub repeat: Option<usize>,
     /// Seconds measured in each ingest scenario.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
@@ -218,6 +218,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// How often a scenario runs: as `--repeat` says, or `usual` times.
+    pub(super) fn runs(&self, usual: usize) -> usize {
+        self.repeat.unwrap_or(usual).max(1)
+    }
+
     /// The other server, if there is one.
     pub fn external(&self) -> Option<External> {
         Some(External {

@@ -147,6 +147,31 @@ pub struct Summary {
 impl Summary {
     /// From its runs. Figures are those of the first run; one that a run lacks is left out of that run.
     pub fn new(scenario: Scenario, runs: &[Vec<Measured>]) -> Self {
+        Self::of_runs(scenario.name(), runs)
+    }
+
+    /// From several runs that each made a summary of each name. Tables are those of the first run.
+    pub fn across(runs: Vec<Vec<Self>>) -> Vec<Self> {
+        let figures = |summary: &Self| -> Vec<Measured> {
+            let rows = summary.rows.iter();
+            rows.map(|row| Measured::new(&row.name, row.unit, row.median).target(row.target))
+                .collect()
+        };
+        let merged = runs.iter().take(1).flatten().map(|first| {
+            let same = runs.iter().flatten();
+            let same = same.filter(|summary| summary.scenario == first.scenario);
+            Self {
+                table: first.table.clone(),
+                ..Self::of_runs(
+                    first.scenario.clone(),
+                    &same.map(figures).collect::<Vec<_>>(),
+                )
+            }
+        });
+        merged.collect()
+    }
+
+    fn of_runs(scenario: String, runs: &[Vec<Measured>]) -> Self {
         let names = runs.first().map_or(&[][..], Vec::as_slice);
         let rows = names.iter().map(|first| {
             let values = runs.iter().filter_map(|run| {
@@ -165,7 +190,7 @@ impl Summary {
             }
         });
         Self {
-            scenario: scenario.name(),
+            scenario,
             runs: runs.len(),
             rows: rows.collect(),
             table: None,
@@ -300,6 +325,28 @@ mod tests {
         );
         assert!(even.text().contains("MISSED"));
         assert!(Summary::new(Scenario::Start, &[]).rows.is_empty());
+    }
+
+    #[test]
+    fn repeated_runs_are_merged_by_name() {
+        let run = |cpu: f64| {
+            let layout = |name, cpu| {
+                Summary::new(Scenario::Steady, &[vec![Measured::new("CPU", "us", cpu)]]).named(name)
+            };
+            vec![layout("process", cpu), layout("cluster", 10.0 * cpu)]
+        };
+        let merged = Summary::across(vec![run(2.0), run(7.0), run(1.0)]);
+        let merged = merged.iter().map(|summary| {
+            let (name, row) = (summary.scenario.as_str(), &summary.rows[0]);
+            (name, summary.runs, [row.low, row.median, row.high])
+        });
+        assert_eq!(
+            merged.collect::<Vec<_>>(),
+            [
+                ("process", 3, [1.0, 2.0, 7.0]),
+                ("cluster", 3, [10.0, 20.0, 70.0])
+            ]
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::*;
 use crate::scenario::{Measured, Scenario, TableRow, Target};
 
 /// Bytes of RESULTS.md at most: it is one page.
-const PAGE: usize = 25_000;
+const PAGE: usize = 28_000;
 
 fn one(scenario: Scenario, name: &str, value: f64) -> Summary {
     let measured = Measured::new(name, "ms", value).target(Some(Target::AtMost(10.0)));

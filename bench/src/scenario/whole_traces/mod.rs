@@ -160,7 +160,7 @@ fn measure(
     let mut lines = Vec::new();
     for (query, expected) in queries {
         let mut runs = Vec::new();
-        let repeat = options.repeat.max(1);
+        let repeat = options.runs(3);
         while runs.len() < repeat {
             server.restart()?;
             let Some(cold) = ask(&mut server, query, expected)? else {
@@ -257,7 +257,7 @@ fn summary(options: &Options, subject: &Subject, lines: &[Line]) -> Summary {
         add("warm", |run| run.warm.ms);
     }
     let summary = Summary {
-        runs: options.repeat.max(1),
+        runs: options.runs(3),
         ..Summary::new(Scenario::WholeTraces, &[measured])
     };
     summary.with_table(Table {
