@@ -19,8 +19,9 @@ crashes       new seeds: crashes of one process, three replicas and a cluster
 deletion      new seeds: no file has a redacted or expired trace
 sampling      new seeds: samplers, their policies and their crashes
 seeds         new seeds: all other tests that take some
-properties    new seeds: the proptest properties'
-timed_parts=(brokers crashes deletion sampling seeds properties)
+properties    new seeds: the proptest properties
+fuzz          coverage-guided fuzzing of the parsers of untrusted input'
+timed_parts=(brokers crashes deletion sampling seeds properties fuzz)
 part_minutes_max=45
 total_minutes_max=220
 # The release that clusters are upgraded from.
@@ -107,6 +108,13 @@ soak_deletion() { seeded_rounds "$of_deletion"; }
 soak_sampling() { seeded_rounds "$of_sampling"; }
 soak_seeds() { seeded_rounds "not (($of_crashes) | ($of_deletion) | ($of_sampling))"; }
 soak_properties() { rounds "$(tests_in 'proptest!|TestRunner' 99)"; }
+
+soak_fuzz() {
+  ./fuzz/run.sh build
+  local seconds=$((VIVACE_SOAK_MINUTES * 60)) left=$((deadline - 180 - SECONDS))
+  [ "$seconds" -le "$left" ] || seconds=$((left > 0 ? left : 1))
+  ./fuzz/run.sh "$seconds"
+}
 
 soak_cluster() { ignored_tests "$of_cluster" --no-capture; }
 soak_brokers() { ignored_tests 'test(/^cluster_soak::brokers::/)' --no-capture; }
