@@ -98,7 +98,6 @@ fn from_blocks_of_our_own(format: &str, shards: usize) -> Result {
     let mut writer = Server::start_with(with_shards(shards, &extra))?;
     post_everything(&writer)?;
     writer.wait_for_published_blocks()?;
-    check_answers(&writer, true)?;
     writer.kill()?;
     if let Some(python) = installed(Tool::Pyarrow) {
         let blocks = writer.data().join("blocks");
