@@ -192,7 +192,12 @@ impl Service {
     }
 
     async fn exchange(&self, request: HttpRequest) -> Answered {
-        let broken = |error: HttpError| Trouble::Passing(chain(&error));
+        let uri = request.uri().clone();
+        let broken = |error: HttpError| {
+            let port = uri.port().map(|port| format!(":{port}"));
+            let (host, port) = (uri.host().unwrap_or_default(), port.unwrap_or_default());
+            Trouble::Passing(format!("{host}{port}: {}", chain(&error)))
+        };
         let is_head = request.method() == Method::HEAD;
         let answer = self.client.execute(request).await.map_err(broken)?;
         let (parts, body) = answer.into_parts();

@@ -96,15 +96,18 @@ pub(super) fn of_store(request: &HttpRequest, answer: &Parts, body: &[u8]) -> Re
         // To a page of a gateway.
         302 | 303 | 307 if region.is_none() => passing(answer, body),
         _ if PASSING.contains(&code) => passing(answer, body),
-        400 if STALE.contains(&code) => Trouble::Final(Failure::Denied {
-            status,
-            text: text(),
-        }),
+        // `object_store` recognizes a denial only in some operations: not in a listing, for example.
+        number if matches!(number, 401 | 403) || number == 400 && STALE.contains(&code) => {
+            Trouble::Final(Failure::Denied {
+                status,
+                text: text(),
+            })
+        }
         404 if is_no_bucket(body) => Trouble::Final(Failure::NoBucket { text: text() }),
         // A gateway that does not know the store says nothing of the object.
         404 if !answer::is_error_of_store(body) => passing(answer, body),
         // `object_store` tells these apart.
-        304 | 401 | 403 | 404 | 409 | 412 => return Ok(()),
+        304 | 404 | 409 | 412 => return Ok(()),
         status => Trouble::Final(Failure::Refused {
             status,
             text: text(),

@@ -116,6 +116,10 @@ async fn harm(server: &Server) -> Result {
     let error = storage.get(key).await.unwrap_err();
     assert!(matches!(error, Error::Permission { .. }), "{error}");
     assert_eq!(proxy.calm(), 0);
+    proxy.harm("GET", "prefix=", Harm::Status(403), 1);
+    let error = storage.list_folders("harm").await.unwrap_err();
+    assert!(matches!(error, Error::Permission { .. }), "{error}");
+    assert_eq!(proxy.calm(), 0);
     proxy.harm(write, key, Harm::Status(400), 1);
     let refused = storage.put(key, bytes.clone()).await.unwrap_err();
     assert!(matches!(refused, Error::Refused { .. }), "{refused}");
