@@ -11,7 +11,7 @@ use vivace_backend_scheduler::RedactionRelay;
 use vivace_block_builder::partition::ReportedSkips;
 use vivace_commits::Mirror;
 use vivace_config::Config;
-use vivace_follower::{HealthReporter, needs_operator};
+use vivace_follower::HealthReporter;
 use vivace_gateway_proxy::{ClusterKeys, Upstreams};
 use vivace_kafka::{Kafka, TopicMetadata};
 use vivace_messages::Shortfalls;
@@ -68,9 +68,7 @@ pub async fn open(kafka: &Kafka, health: &HealthReporter) -> Result<TopicMetadat
     loop {
         match kafka.open().await {
             Err(error) if error.is_waited_for() => {
-                if needs_operator(&error) {
-                    health(Some(&error.to_string()));
-                }
+                health(Some(&error.to_string()));
                 if attempts % TRIES_PER_LOG == 0 {
                     tracing::warn!(%error, attempts, "failed to open the Kafka topic; retrying");
                 }

@@ -399,6 +399,24 @@ fn a_store_without_conditional_writes_is_refused() {
 }
 
 #[test]
+fn a_replica_that_starts_without_kafka_says_so_until_it_is_ready() -> Result {
+    let cluster = cluster(0).0;
+    cluster.topic.away_until(cluster.sim.now() + 2 * MINUTE);
+    cluster.start(&cluster.members[0]);
+    let client = cluster.sim.add_process("probe", 1);
+    for (wait, expected) in [(MINUTE, "cannot open Kafka topic"), (3 * MINUTE, "ready\n")] {
+        cluster.go_on(wait)?;
+        let is_over = cluster.client(client, move || async move {
+            let (_, body) = probe::get(http_port(0), "/ready").await;
+            assert!(body.contains(expected), "{body}");
+            Ok(())
+        });
+        cluster.wait_for(client, &is_over)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_replica_that_starts_without_the_bucket_takes_the_policies_of_another() -> Result {
     for seed in seeds(1) {
         let (cluster, topics) = cluster(seed);
