@@ -7,7 +7,7 @@ use std::time::Duration;
 use vivace_boxed::boxed;
 use vivace_redaction::{ByTenant, Redactions};
 use vivace_shards::time::{Instant, sleep, timeout};
-use vivace_shards::{BoxError, Class, rand, side, spawn};
+use vivace_shards::{BoxError, Class, SharedThrottle, rand, side, spawn};
 use vivace_storage::{
     ConditionalGet, ConflictRetry, Modification, ModifyError, ObjectVersion, Storage,
 };
@@ -65,8 +65,11 @@ impl Upkeep {
     #[boxed]
     async fn run(&self) {
         let mut version = None;
+        let failures = SharedThrottle::per_minute(1);
         while let Err(error) = self.load(&mut version).await {
-            tracing::warn!(object = KEY, %error, "failed to load the truncated traces; queries are not served until they are loaded; retrying");
+            failures.log(|suppressed| {
+                tracing::warn!(object = KEY, %error, suppressed, "failed to load the truncated traces; queries are not served until they are loaded; retrying");
+            });
             sleep(LOAD_RETRY).await;
         }
         self.traces.is_loaded.send_replace(true);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
-use vivace_shards::{BoxError, Class, Task, spawn};
+use vivace_shards::{BoxError, Class, SharedThrottle, Task, spawn};
 use vivace_storage::{Blocklist, Storage};
 
 use crate::stored::{self, Damaged};
@@ -40,8 +40,11 @@ impl Redactions {
             others_redact,
             verified_at: 0,
         };
+        let failures = SharedThrottle::per_minute(1);
         while let Err(error) = loader.reload().await {
-            tracing::warn!(%error, "failed to load the pending redactions; queries are not served until they are loaded; retrying");
+            failures.log(|suppressed| {
+                tracing::warn!(%error, suppressed, "failed to load the pending redactions; queries are not served until they are loaded; retrying");
+            });
             sleep(RETRY).await;
         }
         let is_due =
