@@ -1321,7 +1321,7 @@ components:
     id: {name: id, in: path, required: true, schema: *string}
     name: {name: name, in: path, required: true, schema: *string}
     start: {name: start, in: query, schema: {$ref: "#/components/schemas/Moment"}}
-    end: {name: end, in: query, schema: {$ref: "#/components/schemas/Moment"}}
+    end: {name: end, in: query, schema: {$ref: "#/components/schemas/Moment"}, description: A search that has start needs end too.}
     startTime: {name: startTime, in: query, schema: {$ref: "#/components/schemas/Moment"}}
     endTime: {name: endTime, in: query, schema: {$ref: "#/components/schemas/Moment"}}
     since: {name: since, in: query, schema: *string, description: "Instead of start and end: a duration up to now, such as 90m or 1d."}
@@ -2038,7 +2038,7 @@ components:
         pinned: *boolean
         probability: *number
         probability_before_limits: *number
-        threshold: *string
+        threshold: {type: string, description: "After rate limits. The trace is kept if randomness is at least this, padded with zeros on the right."}
         randomness: *string
         randomness_source: *string
         spans: *integer
