@@ -11,7 +11,7 @@ x-guarded: &guarded
 services:
   # Creates the cluster key and the admin token on the first start.
   init:
-    image: &image docker.io/library/buildpack-deps:bookworm-curl
+    image: &image docker.io/library/buildpack-deps:trixie-curl
     volumes: &volumes ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
     environment: [TARGET=gateway, NAME=gateway-0, GATEWAY=true]
     working_dir: /var/tempo
@@ -27,6 +27,7 @@ services:
     volumes: *volumes
     depends_on: *initialized
     restart: on-failure
+    stop_grace_period: 60s
     hostname: gateway-0
     environment: {TARGET: gateway, NAME: gateway-0, GATEWAY: "true"}
     ports: ["3200:3200", "4317:4317", "4318:4318"]

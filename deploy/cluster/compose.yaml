@@ -1,12 +1,14 @@
 # The cluster of cluster.sh in containers: `cargo build --release`, then `docker compose up` here. Spans go to ports 4317 and 4318, queries to 3200.
-# compose.gateway.yaml puts a gateway in front.
+# Nothing asks for credentials, so the ports are published on localhost only. compose.gateway.yaml puts a gateway in front.
 x-vivace: &vivace
-  # Debian 12 with OpenSSL 3, which the binary links.
-  image: docker.io/library/buildpack-deps:bookworm-curl
+  # Debian 13 with OpenSSL 3, which the binary links. The machine that builds the binary must not have a newer glibc than its 2.41.
+  image: docker.io/library/buildpack-deps:trixie-curl
   entrypoint: ["/vivace", "-config.file=/etc/vivace.yaml", "-config.expand-env=true"]
   volumes: ["../../target/release/vivace:/vivace:ro", "./vivace.yaml:/etc/vivace.yaml:ro", "data:/var/tempo"]
   depends_on: [kafka]
   restart: on-failure
+  # Without it, Podman 4.3 kills a container at once.
+  stop_grace_period: 60s
 
 services:
   kafka:
@@ -22,11 +24,14 @@ services:
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: 1
+      KAFKA_LOG_DIRS: /var/lib/kafka/data
+    volumes: ["kafka:/var/lib/kafka/data"]
+    stop_grace_period: 60s
   query-frontend:
     <<: *vivace
     hostname: query-frontend
     environment: {TARGET: query-frontend, NAME: query-frontend}
-    ports: ["3200:3200"]
+    ports: ["127.0.0.1:3200:3200"]
   live-store-zone-a-0:
     <<: *vivace
     hostname: live-store-zone-a-0
@@ -64,12 +69,12 @@ services:
     hostname: distributor-0
     environment: {TARGET: distributor, NAME: distributor-0}
     # Spans that are sent here are stored without sampling.
-    ports: ["4417:4317", "4418:4318"]
+    ports: ["127.0.0.1:4417:4317", "127.0.0.1:4418:4318"]
   sampler-gateway-0:
     <<: *vivace
     hostname: sampler-gateway-0
     environment: {TARGET: sampler-gateway, NAME: sampler-gateway-0}
-    ports: ["4317:4317", "4318:4318"]
+    ports: ["127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
   sampler-0:
     <<: *vivace
     hostname: sampler-0
@@ -93,3 +98,4 @@ services:
 
 volumes:
   data:
+  kafka:

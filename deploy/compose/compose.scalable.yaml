@@ -14,6 +14,8 @@ services:
     <<: *process
     hostname: vivace-0
     environment: {NAME: vivace-0}
+    # Podman 4.3 resolves the names of services and their aliases, but not host names.
+    networks: {default: {aliases: [vivace-0]}}
     ports: !override ["127.0.0.1:3200:3200", "127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
   vivace-1:
     <<: *process
@@ -30,8 +32,6 @@ services:
 
   kafka:
     extends: {file: ../cluster/compose.yaml, service: kafka}
-    environment: {KAFKA_LOG_DIRS: /var/lib/kafka/data}
-    volumes: ["kafka:/var/lib/kafka/data"]
     restart: unless-stopped
 
   prometheus:

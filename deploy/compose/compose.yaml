@@ -6,8 +6,9 @@ x-vivace: &vivace
   image: ${VIVACE_IMAGE:-vivace:0.2.0}
   read_only: true
   cap_drop: [ALL]
-  # The default profile refuses io_uring.
-  security_opt: ["no-new-privileges", "seccomp=../seccomp/vivace.json"]
+  # The default seccomp profile refuses io_uring. Podman's API cannot take another one from Docker Compose ("file name too long"):
+  # with Podman, set VIVACE_SECURITY_OPT=no-new-privileges=true to keep the default profile. Vivace then uses epoll.
+  security_opt: ["no-new-privileges", "${VIVACE_SECURITY_OPT:-seccomp=../seccomp/vivace.json}"]
 
 services:
   vivace:

@@ -62,6 +62,8 @@ def test_three_processes_differ_only_in_name_and_ports():
     processes = [services[name] for name in ("vivace", "vivace-1", "vivace-2")]
     names = [process.pop("hostname") for process in processes]
     assert [process.pop("environment")["NAME"] for process in processes] == names
+    aliases = [process.pop("networks")["default"]["aliases"] for process in processes]
+    assert aliases == [["vivace-0"], ["vivace"], ["vivace"]]
     published = [port["published"] for process in processes for port in process.pop("ports") if port["host_ip"] == "127.0.0.1"]
     assert len(set(published)) == 9
     assert processes[0] == processes[1] == processes[2]
