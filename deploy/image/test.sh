@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image and runs it under Podman, alone and as the compose file does. Needs root or sudo.
 #   deploy/image/test.sh quick
-#   deploy/image/test.sh soak     also the SBOM's schema, the compose file's Prometheus, and a cluster around a real Kafka under the seccomp profile
+#   deploy/image/test.sh soak     also the SBOM's schema, Prometheus, a cluster under the seccomp profile, and `docker compose up` (see ../README.md)
 # VIVACE_BIN names the binary, with vivace-load beside it. Further arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -1,6 +1,6 @@
 """A pytest plugin for the tests of the image and of the packages: Podman with storage of its own, and a client of Vivace.
 
-run.sh gives the tests a network namespace. The containers share it, so the tests reach them on 127.0.0.1.
+run.sh gives the tests a network namespace. Containers without a network share it, so the tests reach them on 127.0.0.1.
 """
 
 import json
@@ -59,8 +59,13 @@ def eventually(attempt):
             time.sleep(0.2)
 
 
-def get(path, port=3200):
-    with HTTP.open(f"http://127.0.0.1:{port}{path}", timeout=30) as response:
+def get(path, port=3200, token=None, body=None):
+    """With a body, posts it as JSON."""
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", headers={"Authorization": f"Bearer {token}"} if token else {})
+    if body:
+        request.data = json.dumps(body).encode()
+        request.add_header("Content-Type", "application/json")
+    with HTTP.open(request, timeout=30) as response:
         return response.read().decode()
 
 
@@ -68,20 +73,18 @@ def wait_until_ready(port=3200):
     eventually(lambda: get("/ready", port))
 
 
-def send_trace(port=4318):
+def send_trace(port=4318, token=None, **fields):
     """Sends one span, whose name is the ID of its trace, and returns that ID."""
     trace, now = "f" + secrets.token_hex(16)[1:], time.time_ns()
     span = {"traceId": trace, "spanId": secrets.token_hex(8), "name": trace, "startTimeUnixNano": now - 1000, "endTimeUnixNano": now}
     resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "packaging"}}]}
-    body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span]}]}]}).encode()
-    request = urllib.request.Request(f"http://127.0.0.1:{port}/v1/traces", body, {"Content-Type": "application/json"})
-    with HTTP.open(request, timeout=30) as response:
-        assert json.load(response) == {}
+    body = {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span | fields]}]}]}
+    assert json.loads(get("/v1/traces", port, token, body)) == {}
     return trace
 
 
-def has_trace(trace, port=3200):
-    batches = json.loads(get(f"/api/v2/traces/{trace}", port))["trace"].get("resourceSpans", [])
+def has_trace(trace, port=3200, token=None):
+    batches = json.loads(get(f"/api/v2/traces/{trace}", port, token))["trace"].get("resourceSpans", [])
     return [span["name"] for batch in batches for scope in batch["scopeSpans"] for span in scope["spans"]] == [trace]
 
 
@@ -150,6 +153,7 @@ class Podman:
             'netns = "host"\nhttp_proxy = false\nlog_driver = "k8s-file"\n'
             '[engine]\nruntime = "runc"\ncgroup_manager = "cgroupfs"\nevents_logger = "none"\n'
             f'tmp_dir = "{folder}/tmp"\nimage_copy_tmp_dir = "{folder}"\n'
+            f'[network]\nnetwork_backend = "netavark"\nnetwork_config_dir = "{folder}/networks"\n'
         )
         self.environment = os.environ | {
             "CONTAINERS_CONF": str(folder / "containers.conf"),

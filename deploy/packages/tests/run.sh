@@ -15,8 +15,9 @@ done
 sudo=()
 [ "$(id -u)" = 0 ] || sudo=(sudo --preserve-env env "PATH=$PATH:/usr/sbin" "HOME=$HOME")
 
-missing=()
-for package in binutils buildah ca-certificates dnsmasq-base dpkg-dev iproute2 openssl podman rpm runc systemd; do
+packages=(binutils buildah ca-certificates dnsmasq-base dpkg-dev iproute2 netavark openssl podman rpm runc systemd) missing=()
+[ "$mode" != soak ] || packages+=(aardvark-dns curl iptables)
+for package in "${packages[@]}"; do
   [ "$(dpkg-query --show --showformat='${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
 done
 if [ "${#missing[@]}" != 0 ]; then
@@ -50,6 +51,7 @@ fi
 # A network namespace, because the tests use the default ports. Their scratch space hides this machine's containers,
 # and vanishes with the mount namespace when Podman's last cleanup process exits.
 scratch=/var/lib/containers
-setup="ip link set lo up && mkdir -p $scratch && mount -t tmpfs -o mode=755 tmpfs $scratch"
+setup="ip link set lo up"
+for hidden in "$scratch" /run/containers /run/netns; do setup+=" && mkdir -p $hidden && mount -t tmpfs -o mode=755 tmpfs $hidden"; done
 exec "${sudo[@]}" unshare --net --mount sh -c "$setup"' && exec "$@"' sh env "PYTHONPATH=$here" "VIVACE_TEST_SCRATCH=$scratch" \
   "$target/packaging/bin/python" -B -m pytest -q -p no:cacheprovider -p harness "${selection[@]}" "${@:3}" "$folder"
