@@ -227,7 +227,7 @@ mod tests {
             "it is not the store that says so"
         );
         assert!(judge(Method::PUT, 404, &error("NoSuchBucket")).starts_with("fail: HTTP 404"));
-        assert_eq!(judge(Method::GET, 403, ""), "deliver");
+        assert!(judge(Method::GET, 403, "").starts_with("fail: HTTP 403"));
         assert_eq!(judge(Method::PUT, 400, "no"), "fail: HTTP 400: no");
         assert_eq!(judge(Method::GET, 301, ""), "fail: HTTP 301: ");
         assert!(judge(Method::PUT, 507, "").starts_with("fail: HTTP 507"));

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
 use vivace_commits::Mirror;
-use vivace_follower::{Follower, HealthReporter, Retrier, TopicPartition, needs_operator};
+use vivace_follower::{Follower, HealthReporter, Retrier, TopicPartition};
 use vivace_kafka::Kafka;
 use vivace_live_store::{Error as LiveError, Snapshot};
 use vivace_messages::Shortfalls;
@@ -201,9 +201,7 @@ impl Supervisor {
             ) {
                 return Err(error);
             }
-            if of_kafka.is_none_or(needs_operator) {
-                (self.deps.health)(Some(&error.to_string()));
-            }
+            (self.deps.health)(Some(&error.to_string()));
             backoff.failed(OPEN, &error).await;
         }
     }

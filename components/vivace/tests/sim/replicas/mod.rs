@@ -404,12 +404,11 @@ fn a_replica_that_starts_without_kafka_says_so_until_it_is_ready() -> Result {
     cluster.topic.away_until(cluster.sim.now() + 2 * MINUTE);
     cluster.start(&cluster.members[0]);
     let client = cluster.sim.add_process("probe", 1);
-    for (wait, expected) in [(MINUTE, "cannot open Kafka topic"), (3 * MINUTE, "ready\n")] {
+    for (wait, expected) in [(MINUTE, "is not ready: cannot"), (3 * MINUTE, "ready\n")] {
         cluster.go_on(wait)?;
         let is_over = cluster.client(client, move || async move {
             let (_, body) = probe::get(http_port(0), "/ready").await;
-            assert!(body.contains(expected), "{body}");
-            Ok(())
+            body.contains(expected).then_some(()).ok_or(body.into())
         });
         cluster.wait_for(client, &is_over)?;
     }
