@@ -1,5 +1,5 @@
 # The cluster of cluster.sh in containers: `cargo build --release`, then `docker compose up` here. Spans go to ports 4317 and 4318, queries to 3200.
-# Nothing asks for credentials, so the ports are published on localhost only. compose.gateway.yaml puts a gateway in front.
+# The ports are published on all interfaces, without authentication. compose.gateway.yaml puts a gateway in front.
 x-vivace: &vivace
   # Debian 13 with OpenSSL 3, which the binary links. The machine that builds the binary must not have a newer glibc than its 2.41.
   image: docker.io/library/buildpack-deps:trixie-curl
@@ -31,7 +31,7 @@ services:
     <<: *vivace
     hostname: query-frontend
     environment: {TARGET: query-frontend, NAME: query-frontend}
-    ports: ["127.0.0.1:3200:3200"]
+    ports: ["3200:3200"]
   live-store-zone-a-0:
     <<: *vivace
     hostname: live-store-zone-a-0
@@ -69,12 +69,12 @@ services:
     hostname: distributor-0
     environment: {TARGET: distributor, NAME: distributor-0}
     # Spans that are sent here are stored without sampling.
-    ports: ["127.0.0.1:4417:4317", "127.0.0.1:4418:4318"]
+    ports: ["4417:4317", "4418:4318"]
   sampler-gateway-0:
     <<: *vivace
     hostname: sampler-gateway-0
     environment: {TARGET: sampler-gateway, NAME: sampler-gateway-0}
-    ports: ["127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
+    ports: ["4317:4317", "4318:4318"]
   sampler-0:
     <<: *vivace
     hostname: sampler-0
