@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_config::blocks::process::DiskDriver;
 use vivace_config::blocks::server::{LogFormat, LogLevel};
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_config::text::{self, TextError};
@@ -196,6 +197,10 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
         vivace_metrics_generator_io::configured_endpoints(&loaded.config.metrics_generator)
     {
         problems.push((problem, false));
+    }
+    if loaded.config.runtime.disk == DiskDriver::Glommio && !cfg!(feature = "glommio") {
+        let problem = "runtime.disk: this binary was built without glommio: build it with `--features glommio`, or choose auto, io_uring or pwrite";
+        problems.push((problem.to_owned(), false));
     }
     let mut is_usable = true;
     for (problem, is_absence) in problems {
