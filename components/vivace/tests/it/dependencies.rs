@@ -37,7 +37,7 @@ fn layer_of(folder: &str) -> Layer {
         (_, "shards") => Layer::Shards,
         (_, "protocol") => Layer::Protocol,
         (_, "components") => Layer::Component,
-        (_, "bench" | "fuzz") => Layer::Bench,
+        (_, "bench") => Layer::Bench,
         _ => panic!("{folder} belongs to no layer"),
     }
 }

@@ -65,8 +65,8 @@ pub fn protobuf_corpus(random: u64) -> Corpus {
 }
 
 pub fn json_corpus(random: u64) -> Corpus {
-    let mut texts = literals(include_str!("../../protocol/src/otlp/json/tests.rs"));
-    texts.push(include_str!("../../core/test_data/llm/otel-genai.json").to_owned());
+    let mut texts = literals(include_str!("../../../protocol/src/otlp/json/tests.rs"));
+    texts.push(include_str!("../../../core/test_data/llm/otel-genai.json").to_owned());
     let requests = protobuf_corpus(random).into_iter();
     texts.extend(requests.map(|request| to_json_v1(&Trace::decode(&request[..]).expect("OTLP"))));
     texts.into_iter().map(String::into_bytes).collect()

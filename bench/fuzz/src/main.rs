@@ -11,17 +11,17 @@ mod otlp;
 
 // The generators of other crates' tests, under the names by which they refer to each other.
 #[allow(dead_code, reason = "the tests use the rest")]
-#[path = "../../core/formats/tests/it/encode.rs"]
+#[path = "../../../core/formats/tests/it/encode.rs"]
 mod encode;
-#[path = "../../core/formats/tests/it/fuzz/generate.rs"]
+#[path = "../../../core/formats/tests/it/fuzz/generate.rs"]
 mod generate;
-#[path = "../../core/block_reader/tests/it/support/random.rs"]
+#[path = "../../../core/block_reader/tests/it/support/random.rs"]
 mod random;
-#[path = "../../core/block_reader/tests/it/support/rewrite.rs"]
+#[path = "../../../core/block_reader/tests/it/support/rewrite.rs"]
 mod rewrite;
-#[path = "../../core/formats/tests/it/fuzz/schema.rs"]
+#[path = "../../../core/formats/tests/it/fuzz/schema.rs"]
 mod schema;
-#[path = "../../core/block_reader/tests/it/support/written.rs"]
+#[path = "../../../core/block_reader/tests/it/support/written.rs"]
 mod written;
 type Memory = bytes::Bytes;
 

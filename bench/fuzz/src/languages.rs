@@ -63,14 +63,14 @@ pub fn ottl(input: &[u8]) {
 }
 
 pub fn traceql_corpus(_: u64) -> Corpus {
-    let lines = include_str!("../../core/traceql/tests/corpus.yaml").lines();
+    let lines = include_str!("../../../core/traceql/tests/corpus.yaml").lines();
     let queries = lines.filter(|line| line.contains("- q: "));
     queries.flat_map(literals).map(String::into_bytes).collect()
 }
 
 pub fn ottl_corpus(_: u64) -> Corpus {
-    let tests = include_str!("../../core/sampling/tests/it/conditions.rs");
-    let generator = include_str!("../../core/sampling/tests/it/support/generate.rs");
+    let tests = include_str!("../../../core/sampling/tests/it/conditions.rs");
+    let generator = include_str!("../../../core/sampling/tests/it/support/generate.rs");
     let texts = [tests, generator].into_iter().flat_map(literals);
     texts.map(String::into_bytes).collect()
 }

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Builds the fuzz targets, and runs them one after the other. Goes on after a target has failed. See README.md.
-#   fuzz/run.sh SECONDS [TARGET...]   shares the time among the targets, by default all. VIVACE_SIM_FIRST is the seed
-#   fuzz/run.sh replay TARGET FILE    runs one input
-#   fuzz/run.sh build
+#   bench/fuzz/run.sh SECONDS [TARGET...]   shares the time among the targets, by default all. VIVACE_SIM_FIRST is the seed
+#   bench/fuzz/run.sh replay TARGET FILE    runs one input
+#   bench/fuzz/run.sh build
 set -euo pipefail
 [[ "${1:-}" =~ ^([1-9][0-9]*|build)$ || ("${1:-}" = replay && $# = 3) ]] || { sed -n '3,5s/^#  //p' "$0" >&2; exit 2; }
 [ "$1" != replay ] || input="$(realpath -e "$3")"
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
 
 # The dev profile has debug assertions and overflow checks. --target keeps this build apart from that of the tests.
 host="$(rustc --print host-tuple)"
-CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_CODEGEN_UNITS=1 RUSTC_WORKSPACE_WRAPPER="$PWD/fuzz/rustc.sh" \
+RUSTC_WORKSPACE_WRAPPER="$PWD/bench/fuzz/rustc.sh" \
   cargo build -q -p vivace-fuzz --features libfuzzer --target "$host"
 fuzzer="$target/$host/debug/vivace-fuzz"
 limits=(-timeout=30 -rss_limit_mb=2048)
@@ -44,7 +44,7 @@ for name in "${names[@]}"; do
     status=1
     { grep -aE -m 1 -A 15 'panicked at|overflowed its stack|ERROR' "$folder/log" || tail "$folder/log"; } | cut -c 1-400
     echo "$name FAILED; its log is $folder/log"
-    sed -n "s|.*Test unit written to |to replay: fuzz/run.sh replay $name |p" "$folder/log"
+    sed -n "s|.*Test unit written to |to replay: bench/fuzz/run.sh replay $name |p" "$folder/log"
   fi
 done
 exit "$status"
