@@ -180,6 +180,9 @@ mod tests {
 
     #[test]
     fn every_name_is_there_from_the_first_scrape() {
+        if vivace_testkit::child::ran_in_own_process() {
+            return;
+        }
         let _metrics = Metrics::register();
         let text = vivace_shards::metrics::render();
         for line in [

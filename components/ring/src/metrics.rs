@@ -92,6 +92,9 @@ mod tests {
 
     #[test]
     fn counts_by_state() {
+        if vivace_testkit::child::ran_in_own_process() {
+            return;
+        }
         let mut ring = PartitionRingDesc::default();
         lifecycle::create(&mut ring, 0, &[], 1);
         lifecycle::create(&mut ring, 1, &[], 1);

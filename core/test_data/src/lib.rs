@@ -1,6 +1,11 @@
 //! Data for tests: what Tempo took, wrote and answered, and what earlier releases left; see README.md.
 
+mod answers;
+mod response;
+
 use std::path::PathBuf;
+
+pub use answers::{RecordedAnswer, recorded_answers};
 
 fn folder(name: &str) -> PathBuf {
     PathBuf::from(env!("OUT_DIR")).join(name)

@@ -1,16 +1,27 @@
-//! How much randomized tests try. The defaults suit `./test.sh`; the soak runs the same tests again and again with other seeds.
+//! How much randomized tests try. `./test.sh all` and `cargo test` use the defaults. `./test.sh` is a *reduced run*: a tenth as
+//! many inputs, from other seeds. The soak runs the defaults again and again with new seeds.
 
 use std::fmt::Debug;
-use std::fs::File;
-use std::io::Write as _;
-use std::ops::Range;
+use std::ops::{Div, Range};
 use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
 use std::str::FromStr;
 
 use crate::Result;
+use crate::report::{append, current_test};
 
 /// Names the file to which tests append their binary, their name and how many seeds they take. The soak repeats those tests.
 const REPORT: &str = "VIVACE_TEST_SEEDS";
+/// Makes a run reduced, and names the file to which the affected tests append their name. `./test.sh rest` runs those in full.
+const REDUCED: &str = "VIVACE_TEST_REDUCED";
+/// What a reduced run divides the number of seeds and inputs by.
+const REDUCTION: u8 = 10;
+/// The first seed of a reduced run. It is above all default seeds, so that CI runs no test twice with the same one.
+const FIRST_REDUCED_SEED: u64 = 120_000;
+
+/// Whether this is a reduced run. If so, the test is reported as not having run in full.
+fn reduces_this_test() -> bool {
+    append(REDUCED, &current_test())
+}
 
 /// Panics on anything but a number, so that a typo does not turn a long run into a short one.
 fn number<T: FromStr<Err: Debug>>(variable: &str) -> Option<T> {
@@ -21,9 +32,15 @@ fn number<T: FromStr<Err: Debug>>(variable: &str) -> Option<T> {
     }
 }
 
-/// How many random inputs a test tries: `VIVACE_FUZZ_ITERATIONS`, else `default`.
-pub fn fuzz_iterations<T: FromStr<Err: Debug>>(default: T) -> T {
-    number("VIVACE_FUZZ_ITERATIONS").unwrap_or(default)
+/// How many random inputs a test tries: `VIVACE_FUZZ_ITERATIONS`, else `default`, or fewer in a reduced run.
+pub fn fuzz_iterations<T>(default: T) -> T
+where
+    T: FromStr<Err: Debug> + From<u8> + Div<Output = T> + Ord,
+{
+    number("VIVACE_FUZZ_ITERATIONS").unwrap_or_else(|| match reduces_this_test() {
+        true => (default / REDUCTION.into()).max(1.into()),
+        false => default,
+    })
 }
 
 /// The one seed to replay: `VIVACE_SIM_SEED`.
@@ -47,7 +64,8 @@ pub fn seeds(default: u64) -> Range<u64> {
 #[track_caller]
 pub fn fuzz_seed(default: u64) -> u64 {
     report(1);
-    replayed_seed().unwrap_or_else(|| default.wrapping_add(number("VIVACE_SIM_FIRST").unwrap_or(0)))
+    let first = number("VIVACE_SIM_FIRST").or(reduces_this_test().then_some(FIRST_REDUCED_SEED));
+    replayed_seed().unwrap_or(default.wrapping_add(first.unwrap_or(0)))
 }
 
 /// Whether the environment has chosen the seeds. They need not reach every case that the default ones are asserted to reach.
@@ -55,14 +73,19 @@ pub fn has_other_seeds() -> bool {
     ["VIVACE_SIM_SEED", "VIVACE_SIM_SEEDS", "VIVACE_SIM_FIRST"]
         .iter()
         .any(|name| std::env::var_os(name).is_some())
+        || reduces_this_test()
 }
 
 fn range(default: u64) -> Range<u64> {
     if let Some(seed) = replayed_seed() {
         return seed..seed + 1;
     }
-    let first = number("VIVACE_SIM_FIRST").unwrap_or(0);
-    first..first + number("VIVACE_SIM_SEEDS").unwrap_or(default)
+    let (first, count) = match default > 1 && reduces_this_test() {
+        true => (FIRST_REDUCED_SEED, default.div_ceil(REDUCTION.into())),
+        false => (0, default),
+    };
+    let first = number("VIVACE_SIM_FIRST").unwrap_or(first);
+    first..first + number("VIVACE_SIM_SEEDS").unwrap_or(count)
 }
 
 /// The [`seeds`] of one of `parts` tests that share them. Each test gets the same number, rounded up, and a replayed seed.
@@ -88,12 +111,7 @@ fn report(count: u64) {
         is_in_module_of(&test, file),
         "the soak would not find {test}: it takes its seeds in {file}. Take them in the test's top-level module, and pass them on"
     );
-    if let Some(path) = variable(REPORT) {
-        let line = format!("{binary} {test} {count}\n");
-        let written = (File::options().append(true).open(&path))
-            .and_then(|mut file| file.write_all(line.as_bytes()));
-        written.unwrap_or_else(|error| panic!("failed to write to {path}: {error}"));
-    }
+    append(REPORT, &format!("{binary} {test} {count}"));
 }
 
 /// Whether the test is in the top-level module that the file belongs to. `tests_in` of .ci/soak.sh relies on it.
@@ -131,6 +149,24 @@ pub fn for_each_seed(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::child;
+
+    #[test]
+    fn a_reduced_run_has_fewer_and_other_seeds_and_reports_the_test() -> Result {
+        let Some(file) = child::argument() else {
+            let file = tempfile::NamedTempFile::new()?;
+            let mut command = child::command_without_environment(file.path())?;
+            return child::run(command.env(REDUCED, file.path()));
+        };
+        assert_eq!(range(1), 0..1);
+        assert_eq!(std::fs::read_to_string(&file)?, "");
+        assert_eq!(range(25), 120_000..120_003);
+        assert_eq!([fuzz_iterations(500), fuzz_iterations(5)], [50, 1]);
+        assert!(has_other_seeds());
+        let line = current_test() + "\n";
+        assert_eq!(std::fs::read_to_string(&file)?, line.repeat(4));
+        Ok(())
+    }
 
     #[test]
     fn parts_cover_all_seeds_once() {

@@ -6,6 +6,7 @@ mod effort;
 pub mod pauses;
 mod ports;
 mod process;
+mod report;
 pub mod servers;
 mod skip;
 mod span;
@@ -18,7 +19,7 @@ pub use effort::{
     for_each_seed, fuzz_iterations, fuzz_seed, has_other_seeds, replayed_seed, seeds, seeds_of_part,
 };
 pub use ports::{free_address, free_port, free_ports};
-pub use process::Process;
+pub use process::{Process, signal};
 pub use skip::{Tool, has_ipv6, installed, skip};
 pub use span::span_row;
 pub use statistics::assert_about;

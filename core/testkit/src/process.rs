@@ -65,14 +65,7 @@ impl Process {
 
     /// Sends a signal by name, for example `TERM` or `STOP`.
     pub fn signal(&self, name: &str) -> io::Result<()> {
-        let arguments = [format!("-{name}"), self.id().to_string()];
-        match Command::new("kill").args(arguments).status()?.success() {
-            true => Ok(()),
-            false => Err(io::Error::other(format!(
-                "failed to send SIG{name} to {}",
-                self.program
-            ))),
-        }
+        signal(self.id(), name)
     }
 
     /// Sends SIGKILL and waits until the process is gone.
@@ -85,6 +78,18 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
+    }
+}
+
+/// Sends a signal by name, for example `TERM` or `STOP`, to the process with this ID.
+pub fn signal(pid: u32, name: &str) -> io::Result<()> {
+    // The shell's built-in command: a minimal system has no `kill` program.
+    let script = format!("kill -s {name} {pid}");
+    match Command::new("sh").args(["-c", &script]).status()?.success() {
+        true => Ok(()),
+        false => Err(io::Error::other(format!(
+            "failed to send SIG{name} to process {pid}"
+        ))),
     }
 }
 

@@ -1,49 +1,45 @@
 //! The one way to skip a test, or a part of one, that this machine cannot run.
 
 use std::fmt::Display;
-use std::fs::File;
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
+use crate::report;
+
 /// Names the file that collects skipped tests, one a line. `./test.sh` prints it in its summary.
 const REPORT: &str = "VIVACE_TEST_SKIPPED";
 
-/// Reports the current test as skipped; the caller then returns.
+/// Reports the current test as skipped; the caller then returns. Call it on the test's own thread.
 ///
 /// # Panics
-/// With `CI=true`, where every test must run.
+/// With `VIVACE_TEST_NO_SKIPS`, which `./test.sh all` sets in CI.
 #[track_caller]
 pub fn skip(reason: impl Display) {
     let variable = |name: &str| std::env::var(name).ok();
-    let is_ci = variable("CI").is_some_and(|value| value == "true");
-    assert!(!is_ci, "{reason} (CI=true does not allow skipped tests)");
+    assert!(
+        variable("VIVACE_TEST_NO_SKIPS").is_none(),
+        "{reason} (CI does not allow skipped tests)"
+    );
 
-    let test = match (variable("NEXTEST_BINARY_ID"), variable("NEXTEST_TEST_NAME")) {
-        (Some(binary), Some(name)) => format!("{binary} {name}"),
-        _ => match std::thread::current().name() {
-            Some(name) => name.to_owned(),
-            None => std::panic::Location::caller().to_string(),
-        },
-    };
-    let line = format!("SKIPPED {test}: {reason}\n");
+    let line = format!("SKIPPED {}: {reason}", report::current_test());
+    if report::append(REPORT, &line) {
+        return;
+    }
+    let line = line + "\n";
     // Unlike eprintln!, this is not captured by `cargo test`.
     let _best_effort = std::io::stderr().write_all(line.as_bytes());
-    let append = |path: &str| {
-        let mut file = File::options().append(true).open(path)?;
-        file.write_all(line.as_bytes())
-    };
-    if let Some(report) = variable(REPORT) {
-        append(&report).unwrap_or_else(|error| panic!("failed to write to {report}: {error}"));
-    } else if variable("NEXTEST").is_some() {
+    if variable("NEXTEST").is_some() {
         // nextest hides the output of tests that pass.
-        let _no_terminal = append("/dev/tty");
+        let _no_terminal = std::fs::write("/dev/tty", line);
     }
 }
 
-/// Software that tests need and `./test.sh` installs.
+/// Software that tests need and `./test.sh all` finds or installs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
+    /// Chromium or Chrome.
+    Browser,
     /// memcached and Redis.
     Caches,
     /// The OpenTelemetry SDKs of Python and Node.
@@ -52,6 +48,8 @@ pub enum Tool {
     Collector,
     /// etcd and etcdctl.
     Etcd,
+    /// Jaeger's query service, which has its UI and the descriptors of its API.
+    Jaeger,
     /// Apache Kafka.
     Kafka,
     /// Prometheus.
@@ -66,10 +64,12 @@ pub enum Tool {
 #[track_caller]
 pub fn installed(tool: Tool) -> Option<PathBuf> {
     let variable = match tool {
+        Tool::Browser => "VIVACE_TEST_BROWSER",
         Tool::Caches => "VIVACE_TEST_CACHES",
         Tool::Clients => "VIVACE_TEST_CLIENTS",
         Tool::Collector => "VIVACE_TEST_COLLECTOR",
         Tool::Etcd => "VIVACE_TEST_ETCD",
+        Tool::Jaeger => "VIVACE_TEST_JAEGER",
         Tool::Kafka => "VIVACE_TEST_KAFKA",
         Tool::Prometheus => "VIVACE_TEST_PROMETHEUS",
         Tool::Pyarrow => "VIVACE_TEST_PYARROW",
@@ -77,7 +77,7 @@ pub fn installed(tool: Tool) -> Option<PathBuf> {
     };
     let path = std::env::var_os(variable).map(PathBuf::from);
     if path.is_none() {
-        skip(format_args!("{variable} is not set; ./test.sh sets it"));
+        skip(format_args!("{variable} is not set; ./test.sh all sets it"));
     }
     path
 }
@@ -94,6 +94,8 @@ pub fn has_ipv6() -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+
     use super::*;
     use crate::{Result, child};
 
@@ -112,11 +114,11 @@ mod tests {
         outcome?;
         assert_eq!(
             reported,
-            "SKIPPED skip::tests::a_missing_tool_is_reported_and_fails_in_ci: VIVACE_TEST_KAFKA is not set; ./test.sh sets it\n"
+            "SKIPPED skip::tests::a_missing_tool_is_reported_and_fails_in_ci: VIVACE_TEST_KAFKA is not set; ./test.sh all sets it\n"
         );
 
-        let error = child::run(command.env("CI", "true")).unwrap_err();
-        assert!(error.to_string().contains("CI=true does not"), "{error}");
+        let error = child::run(command.env("VIVACE_TEST_NO_SKIPS", "1")).unwrap_err();
+        assert!(error.to_string().contains("CI does not"), "{error}");
         Ok(())
     }
 }

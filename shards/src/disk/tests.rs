@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use vivace_testkit::skip;
+use vivace_testkit::{child, skip};
 
 use super::buffer::AlignedBuffer;
 use super::lane::{Lane, Lanes, RealFile};
@@ -283,130 +283,65 @@ fn space_is_reserved_and_lengths_are_set() {
 }
 
 #[test]
-#[allow(unsafe_code, reason = "mounts a file system for this thread alone")]
 fn a_full_disk_says_so_and_recovers() {
-    // A file system of 1 MiB in a mount namespace of our own; the lane's threads inherit it.
-    let test = || {
-        let dir = tempfile::tempdir().unwrap();
-        let target = std::ffi::CString::new(dir.path().to_str().unwrap()).unwrap();
-        // SAFETY: numbers and NUL-terminated strings only; a mount namespace belongs to this thread and those it starts.
-        let mounted = unsafe {
-            libc::unshare(libc::CLONE_NEWNS) == 0
-                && libc::mount(
-                    c"none".as_ptr(),
-                    c"/".as_ptr(),
-                    std::ptr::null(),
-                    libc::MS_REC | libc::MS_PRIVATE,
-                    std::ptr::null(),
-                ) == 0
-                && libc::mount(
-                    c"tmpfs".as_ptr(),
-                    target.as_ptr(),
-                    c"tmpfs".as_ptr(),
-                    0,
-                    c"size=1m".as_ptr().cast(),
-                ) == 0
-        };
-        if !mounted {
-            return skip("mounts are not permitted");
-        }
-        for choice in [DiskChoice::Uring, DiskChoice::Pwrite] {
-            let Ok(lane) = Lanes::new().get(choice) else {
-                skip("io_uring is not available");
-                continue;
-            };
-            block_on(async {
-                let file = lane.open(&dir.path().join("f"), NEW).await.unwrap();
-                let block = Bytes::from(pattern(300_000, 1));
-                let two =
-                    |at: u64| file.write(at * 600_000, vec![block.clone(), block.clone()], true);
-                two(0).await.unwrap();
-                // The second one is written in part; the sync behind it must not hide that.
-                assert_eq!(two(1).await.unwrap_err().kind(), io::ErrorKind::StorageFull);
-                file.on_meta(|f| f.set_len(600_000)).await.unwrap();
-                let unsynced = file.write(600_000, vec![block.clone(); 2], false).await;
-                assert_eq!(unsynced.unwrap_err().kind(), io::ErrorKind::StorageFull);
-                let error = file
-                    .on_meta(|f| meta::allocate(f, 0, 4 << 20))
-                    .await
-                    .unwrap_err();
-                assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-                file.on_meta(|f| f.set_len(0)).await.unwrap();
-                two(0).await.unwrap();
-                file.on_meta(|f| f.set_len(0)).await.unwrap();
-            });
-        }
-        // SAFETY: a NUL-terminated string. The namespace goes with its last thread anyway.
-        unsafe { libc::umount2(target.as_ptr(), libc::MNT_DETACH) };
+    let Some(dir) = child::on_small_disk(1).unwrap() else {
+        return;
     };
-    std::thread::spawn(test).join().unwrap();
+    for choice in [DiskChoice::Uring, DiskChoice::Pwrite] {
+        let Ok(lane) = Lanes::new().get(choice) else {
+            skip("io_uring is not available");
+            continue;
+        };
+        block_on(async {
+            let file = lane.open(&dir.join("f"), NEW).await.unwrap();
+            let block = Bytes::from(pattern(300_000, 1));
+            let two = |at: u64| file.write(at * 600_000, vec![block.clone(), block.clone()], true);
+            two(0).await.unwrap();
+            // The second one is written in part; the sync behind it must not hide that.
+            assert_eq!(two(1).await.unwrap_err().kind(), io::ErrorKind::StorageFull);
+            file.on_meta(|f| f.set_len(600_000)).await.unwrap();
+            let unsynced = file.write(600_000, vec![block.clone(); 2], false).await;
+            assert_eq!(unsynced.unwrap_err().kind(), io::ErrorKind::StorageFull);
+            let error = file
+                .on_meta(|f| meta::allocate(f, 0, 4 << 20))
+                .await
+                .unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+            file.on_meta(|f| f.set_len(0)).await.unwrap();
+            two(0).await.unwrap();
+            file.on_meta(|f| f.set_len(0)).await.unwrap();
+        });
+    }
 }
 
 #[test]
-#[allow(
-    unsafe_code,
-    reason = "installs a filter on this thread's system calls"
-)]
 fn where_io_uring_is_refused_the_other_lane_is_used() {
-    let test = || {
-        let filter = |code: u32, jf: u8, k: u32| libc::sock_filter {
-            code: code as u16,
-            jt: 0,
-            jf,
-            k,
-        };
-        let mut program = [
-            filter(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-            filter(
-                libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K,
-                1,
-                libc::SYS_io_uring_setup as u32,
-            ),
-            filter(
-                libc::BPF_RET | libc::BPF_K,
-                0,
-                libc::SECCOMP_RET_ERRNO | libc::EPERM as u32,
-            ),
-            filter(libc::BPF_RET | libc::BPF_K, 0, libc::SECCOMP_RET_ALLOW),
-        ];
-        let program = libc::sock_fprog {
-            len: 4,
-            filter: program.as_mut_ptr(),
-        };
-        // SAFETY: `program` points to four instructions; the filter binds this thread and those it starts.
-        let installed = unsafe {
-            libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
-                && libc::prctl(
-                    libc::PR_SET_SECCOMP,
-                    libc::SECCOMP_MODE_FILTER,
-                    &raw const program,
-                ) == 0
-        };
-        if !installed {
-            return skip("seccomp filters are not permitted");
-        }
-        let lanes = Lanes::new();
-        let refused = io::Error::from(lanes.get(DiskChoice::Uring).err().unwrap());
-        assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied);
-        let refused = io::Error::from(lanes.get(DiskChoice::Glommio).err().unwrap());
-        match cfg!(feature = "glommio") {
-            true => assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied),
-            false => assert!(refused.to_string().contains("--features glommio")),
-        }
-        let lane = lanes
-            .get(DiskChoice::Auto)
-            .unwrap_or_else(|e| panic!("{}", io::Error::from(e)));
-        assert_eq!(lane.name(), "pwrite");
-        let dir = tempfile::tempdir().unwrap();
-        block_on(async {
-            let file = lane.open(&dir.path().join("f"), NEW).await.unwrap();
-            file.write(0, vec![Bytes::from_static(b"abc")], true)
-                .await
-                .unwrap();
-            assert_eq!(&on_lane(&file, 0, 9).await.unwrap()[..], b"abc");
-        });
-    };
-    std::thread::spawn(test).join().unwrap();
+    if child::ran_in_own_process() {
+        return;
+    }
+    if let Err(error) = crate::testing::refuse_io_uring() {
+        return skip(format_args!("seccomp filters are not permitted: {error}"));
+    }
+    let lanes = Lanes::new();
+    let refused = io::Error::from(lanes.get(DiskChoice::Uring).err().unwrap());
+    assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied);
+    let refused = io::Error::from(lanes.get(DiskChoice::Glommio).err().unwrap());
+    match cfg!(feature = "glommio") {
+        true => assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied),
+        false => assert!(refused.to_string().contains("--features glommio")),
+    }
+    let lane = lanes
+        .get(DiskChoice::Auto)
+        .unwrap_or_else(|e| panic!("{}", io::Error::from(e)));
+    assert_eq!(lane.name(), "pwrite");
+    let dir = tempfile::tempdir().unwrap();
+    block_on(async {
+        let file = lane.open(&dir.path().join("f"), NEW).await.unwrap();
+        file.write(0, vec![Bytes::from_static(b"abc")], true)
+            .await
+            .unwrap();
+        assert_eq!(&on_lane(&file, 0, 9).await.unwrap()[..], b"abc");
+    });
 }
 
 #[test]

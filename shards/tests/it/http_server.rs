@@ -161,6 +161,9 @@ fn answers_are_gzipped_on_request() {
 
 #[test]
 fn a_panicking_handler_hurts_nobody_else() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     let server = server();
     let mut stream = server.connect();
     stream
@@ -501,6 +504,9 @@ fn slow_clients_are_cut_and_fast_ones_do_not_notice() {
 
 #[test]
 fn a_client_that_does_not_read_is_cut() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     let options = impatient();
     let server = TestServer::start(options, || {
         Router::open().route(Methods::Any, "/big", "big", async |_| {
@@ -587,6 +593,9 @@ fn shutdown_lets_requests_finish_and_closes_the_rest() {
 
 #[test]
 fn requests_are_counted_by_route() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     let server = server();
     get(&server, "/trace/1");
     get(&server, "/trace/2");

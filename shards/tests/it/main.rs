@@ -6,7 +6,6 @@ mod grpc;
 mod grpc_services;
 mod http_server;
 mod http_sim;
-mod liveness;
 mod peer;
 mod peer_odd;
 mod peer_tls;

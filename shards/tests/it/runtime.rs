@@ -427,6 +427,9 @@ fn side_work_is_awaited_from_a_shard_and_its_panics_stay_there() {
 
 #[test]
 fn a_stall_is_counted_with_its_class_and_place() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     runtime::run(config(1, DriverChoice::Auto), || async {
         spawn(Class::Background, async {
             std::thread::sleep(Duration::from_millis(4));
@@ -512,6 +515,9 @@ fn a_pinned_shard_has_one_cpu_and_side_threads_are_not_bound_to_it() {
 
 #[test]
 fn a_shard_that_does_not_come_back_is_seen_from_outside() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     runtime::run(config(1, DriverChoice::Auto), || async {
         spawn(Class::Background, async {
             let start = std::time::Instant::now();

@@ -1,7 +1,7 @@
 //! SIGTERM asks the process to stop; a second one ends it at once.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use vivace_shards::runtime::{self, Config};
@@ -57,11 +57,7 @@ fn start(how: &str) -> (Child, impl FnMut(&str)) {
 }
 
 fn terminate(child: &Child) {
-    let sent = Command::new("kill")
-        .args(["-TERM", &child.id().to_string()])
-        .status()
-        .unwrap();
-    assert!(sent.success());
+    vivace_testkit::signal(child.id(), "TERM").unwrap();
 }
 
 #[test]

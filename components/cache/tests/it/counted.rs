@@ -32,6 +32,9 @@ fn counts(metric: &str) -> BTreeMap<String, u64> {
 
 #[tokio::test]
 async fn each_outcome_is_counted() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let Some(mut server) = Server::memcached(&[])? else {
         return Ok(());
     };

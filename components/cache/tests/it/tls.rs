@@ -110,6 +110,9 @@ async fn redis_is_trusted_by_its_certificate() -> Result {
 /// The server comes back with a certificate of a new CA, and takes only clients of that one.
 #[tokio::test]
 async fn a_running_redis_client_follows_its_files() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     for is_cluster in [false, true] {
         let (old, new) = (Authority::new("old")?, Authority::new("new")?);
         let (of_server, of_client) = (Mount::new(&old.issue()?)?, Mount::new(&old.issue()?)?);

@@ -185,6 +185,9 @@ async fn damaged_values_are_not_there() -> Result {
 
 #[tokio::test]
 async fn what_does_not_fit_into_the_queue_is_dropped() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let Some(server) = Server::memcached(&[])? else {
         return Ok(());
     };

@@ -103,6 +103,9 @@ fn export() {
 
 #[test]
 fn every_name_is_there_from_the_first_scrape() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let rig = Rig::start(Config::default(), |_| DistributorLimits::default());
         let text = render() + &rig.metrics();

@@ -626,6 +626,9 @@ fn a_client_cannot_claim_to_be_a_sampler_unless_that_is_configured() {
 
 #[test]
 fn exporters_of_metrics_and_logs_learn_what_to_switch_off() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         // No request names a tenant.
         let rig = Rig::start_with(true, Config::default(), |_| DistributorLimits::default());

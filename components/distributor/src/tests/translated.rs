@@ -125,6 +125,9 @@ fn assert_answer(answer: &Response<Bytes>, status: u16, start: &str) {
 
 #[test]
 fn each_format_is_stored_and_counted() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let rig = Rig::start(HttpReceiver::default()).await;
         let with_charset = (

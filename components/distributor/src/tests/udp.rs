@@ -125,6 +125,9 @@ async fn until(is_so: impl Fn() -> bool) {
 
 #[test]
 fn bad_packets_are_counted_and_harm_no_others() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let rig = Rig::start(receiver(UdpEncoding::Compact), 0, of_tenant("a"));
         let good = hex(JAEGER_COMPACT);
@@ -152,6 +155,9 @@ fn bad_packets_are_counted_and_harm_no_others() {
 
 #[test]
 fn a_full_queue_drops_and_a_stop_drains_queue_and_socket() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let (rig, packet) = (
             Rig::start(receiver(UdpEncoding::Binary), 0, of_tenant("a")),
@@ -175,6 +181,9 @@ fn a_full_queue_drops_and_a_stop_drains_queue_and_socket() {
 
 #[test]
 fn packets_that_the_kernel_drops_are_counted() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let rig = Rig::start(receiver(UdpEncoding::Compact), 4096, of_tenant("a"));
         rig.send(&hex(JAEGER_COMPACT), 100);
@@ -186,6 +195,9 @@ fn packets_that_the_kernel_drops_are_counted() {
 
 #[test]
 fn packets_without_a_grant_and_refused_packets_are_counted() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     on_a_shard(|| async {
         let forbidden: Grants =
             Box::new(|_, _| Err(http::Rejection::forbidden("missing_scope", "no")));

@@ -63,6 +63,9 @@ struct Rotation {
 
 #[test]
 fn running_clients_go_on_after_expiry_and_a_new_ca() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let authority = Authority::new("old")?;
     let broker = Mount::new(&for_broker(&authority)?)?;
     let [ca, _, both] = broker.paths();

@@ -227,6 +227,9 @@ fn a_full_index_refuses_with_its_name_and_an_open_ticket_holds_its_place() {
 
 #[test]
 fn every_name_is_there_from_the_first_scrape() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     let shared = SharedLiveState::new(1, "single-tenant");
     let text = render() + &text_of(&shared);
     for line in [

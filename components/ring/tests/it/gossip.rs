@@ -93,6 +93,9 @@ async fn changes_are_passed_on() -> Result {
 
 #[tokio::test]
 async fn strangers_get_no_answer() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let logs = Logs::all();
     let mut ours = settings(Memberlist, &[]);
     ours.memberlist.cluster_label = "tempo".into();
@@ -247,6 +250,9 @@ async fn an_observer_starts_without_its_port_or_certificate() -> Result {
 
 #[tokio::test]
 async fn lost_and_back_at_a_new_address() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let logs = Logs::all();
     let first = Rings::start(settings(Memberlist, &[]))?;
     let seed = address(&first);
@@ -320,6 +326,9 @@ async fn back_at_the_same_address() -> Result {
 
 #[tokio::test]
 async fn two_processes_with_one_name() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let logs = Logs::all();
     let first = Rings::start(settings(Memberlist, &[]))?;
     first.register(live_store("twin-0", 1)).await?;

@@ -90,6 +90,9 @@ async fn consul() -> Result {
 
 #[tokio::test]
 async fn a_store_that_starts_late_is_waited_for() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let logs = support::Logs::all();
     let consul = consul::Consul::start().await?;
     // Bound, but not listening yet: connections are refused.

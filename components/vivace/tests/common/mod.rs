@@ -28,7 +28,7 @@ pub struct Options {
     pub flags: Vec<String>,
     /// Environment of the process.
     pub env: Vec<(String, String)>,
-    /// Command that is put in front, such as a wrapper that refuses system calls.
+    /// Command that is put in front, such as a shell that lowers a limit.
     pub wrapper: Vec<String>,
     /// Put the data here instead of into the test's own folder.
     pub data: Option<PathBuf>,
@@ -556,10 +556,4 @@ impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
-}
-
-/// A wrapper under which io_uring is refused.
-pub fn refuse_io_uring() -> Vec<String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/refuse_io_uring.py");
-    vec!["python3".to_owned(), script.display().to_string()]
 }

@@ -17,7 +17,8 @@ use vivace_testkit::{Tool, installed};
 
 use crate::common::{Options, Result, Server, copy_tree};
 use crate::support::recorded::{
-    LIKE_RECORDED, check, check_answers, post, post_everything, replay, requests_of_all,
+    ANSWERS, LIKE_RECORDED, VPARQUET5_ANSWERS, check, check_answers, post, post_everything, replay,
+    requests_of_all,
 };
 
 /// Sections are cut as soon as nothing more comes.
@@ -39,7 +40,7 @@ fn spans_that_came_a_moment_ago() -> Result {
     let server = Server::start_with(with_shards(17, ""))?;
     post_everything(&server)?;
     check_answers(&server, true)?;
-    check(&server, "answers-vparquet5.jsonl", &[])
+    check(&server, &VPARQUET5_ANSWERS, &[])
 }
 
 /// The first half of the requests is in blocks, the second is live: many traces have parts in both. Between them the log is replaced as
@@ -58,7 +59,7 @@ fn half_in_blocks_and_half_live_in_a_new_log() -> Result {
     second.wait_ready()?;
     post(&second, |number| number >= 10)?;
     check_answers(&second, true)?;
-    check(&second, "answers-vparquet5.jsonl", &[])
+    check(&second, &VPARQUET5_ANSWERS, &[])
 }
 
 fn from_blocks_of_tempo(format: &str) -> Result {
@@ -69,7 +70,7 @@ fn from_blocks_of_tempo(format: &str) -> Result {
     server.launch()?;
     server.wait_ready()?;
     check_answers(&server, false)?;
-    check(&server, "answers-vparquet5.jsonl", &[])
+    check(&server, &VPARQUET5_ANSWERS, &[])
 }
 
 #[test]
@@ -91,17 +92,26 @@ for meta in metas:
     assert pq.ParquetFile(meta.with_name('data.parquet')).read().num_rows == json.loads(meta.read_text())['totalObjects']
 ";
 
-/// Everything goes into blocks; then a server that has nothing but the bucket answers from them.
-fn from_blocks_of_our_own(format: &str, shards: usize) -> Result {
+/// A server that has put everything into blocks, and has been killed.
+fn write_blocks(format: &str, shards: usize) -> Result<Server> {
     // The generated configuration ends within storage.trace.
     let extra = format!("    block:\n      version: {format}\n{QUICK_BLOCKS}");
     let mut writer = Server::start_with(with_shards(shards, &extra))?;
     post_everything(&writer)?;
     writer.wait_for_published_blocks()?;
     writer.kill()?;
-    if let Some(python) = installed(Tool::Pyarrow) {
+    Ok(writer)
+}
+
+#[test]
+fn pyarrow_reads_blocks_of_our_own() -> Result {
+    let Some(python) = installed(Tool::Pyarrow) else {
+        return Ok(());
+    };
+    for (format, shards) in [("vParquet4", 2), ("vParquet5", 16)] {
+        let writer = write_blocks(format, shards)?;
         let blocks = writer.data().join("blocks");
-        let read = Command::new(python)
+        let read = Command::new(&python)
             .args(["-c", READ_ALL])
             .arg(blocks)
             .output()?;
@@ -111,6 +121,12 @@ fn from_blocks_of_our_own(format: &str, shards: usize) -> Result {
             String::from_utf8_lossy(&read.stderr)
         );
     }
+    Ok(())
+}
+
+/// Everything goes into blocks; then a server that has nothing but the bucket answers from them.
+fn from_blocks_of_our_own(format: &str, shards: usize) -> Result {
+    let writer = write_blocks(format, shards)?;
     let reader = Server::prepare(options(""))?;
     copy_tree(&writer.data().join("blocks"), &reader.data().join("blocks"))?;
     let mut reader = reader;
@@ -195,7 +211,7 @@ fn before_and_after_compaction() -> Result {
     check_answers(&server, true)?;
     compact(&mut server)?;
     check_answers(&server, true)?;
-    check(&server, "answers-vparquet5.jsonl", &[])
+    check(&server, &VPARQUET5_ANSWERS, &[])
 }
 
 /// The same where some of the blocks are Tempo's, of both versions: what they leave out of answers is left out afterwards, too.
@@ -206,10 +222,9 @@ fn before_and_after_compaction_with_tempos_blocks() -> Result {
     server.launch()?;
     server.wait_ready()?;
     post_shuffled(&server)?;
-    let before = replay(&server, "answers.jsonl", &[])?;
+    let before = replay(&server, &*ANSWERS)?;
     compact(&mut server)?;
-    let after = replay(&server, "answers.jsonl", &[])?;
-    assert!(before.contains(" passed, "), "{before}");
+    let after = replay(&server, &*ANSWERS)?;
     assert_eq!(before, after);
     Ok(())
 }
@@ -255,9 +270,15 @@ fn data_of_earlier_releases_opens_whole() -> Result {
         copy_tree(&vivace_test_data::stored(commit), &server.data())?;
         server.launch()?;
         server.wait_ready()?;
-        let text = replay(&server, "answers.jsonl", &["--only", "trace"])?;
-        let is_whole = text.contains(" passed, 0 failed");
-        assert!(is_whole, "{commit}: {text}{}", server.log());
+        let lookups = ANSWERS
+            .iter()
+            .filter(|answer| answer.id.starts_with("trace-"));
+        let differences = replay(&server, lookups)?;
+        assert!(
+            differences.is_empty(),
+            "{commit}: {differences:#?}{}",
+            server.log()
+        );
         assert!(server.span_ids(REDACTED)?.is_empty(), "{commit}");
     }
     Ok(())

@@ -3,7 +3,6 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -12,7 +11,7 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
 use vivace_bench::data::{Generator, Random, Shape};
 use vivace_test_data::conformance;
-use vivace_testkit::{PATIENCE, eventually, skip};
+use vivace_testkit::{PATIENCE, child, eventually};
 
 use crate::common::{Options, Result, Server, StopOnDrop, export_request, hex};
 use crate::load::{self, Load, unix_nanos};
@@ -334,38 +333,13 @@ fn a_trace_of_200_mb_is_kept_up_to_its_limit() -> Result {
     still_fine(&server)
 }
 
-/// A file system of its own, gone when the test ends.
-struct SmallDisk(tempfile::TempDir);
-
-impl SmallDisk {
-    fn mount(megabytes: u32) -> Result<Option<Self>> {
-        let folder = tempfile::tempdir()?;
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={megabytes}m"), "tmpfs"])
-            .arg(folder.path())
-            .output()?;
-        if !mounted.status.success() {
-            let error = String::from_utf8_lossy(&mounted.stderr);
-            skip(format_args!("mounts are not permitted: {}", error.trim()));
-            return Ok(None);
-        }
-        Ok(Some(Self(folder)))
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _reported_by_the_system = Command::new("umount").arg("-l").arg(self.0.path()).status();
-    }
-}
-
 #[test]
 fn a_full_disk_refuses_clearly_and_recovers_without_a_restart() -> Result {
-    let Some(disk) = SmallDisk::mount(96)? else {
+    let Some(disk) = child::on_small_disk(96)? else {
         return Ok(());
     };
-    let data = disk.0.path().join("data");
-    let ballast = disk.0.path().join("ballast");
+    let data = disk.join("data");
+    let ballast = disk.join("ballast");
     let yaml = format!(
         "{NO_TRACE_LIMITS}ingest_log:\n  embedded:\n    segment_size: 4MiB\n    max_record_size: 2MiB\n    min_free_bytes: 4MiB\n"
     );
@@ -375,11 +349,7 @@ fn a_full_disk_refuses_clearly_and_recovers_without_a_restart() -> Result {
     })?;
     still_fine(&server)?;
 
-    let fill = Command::new("fallocate")
-        .args(["-l", "72M"])
-        .arg(&ballast)
-        .status()?;
-    assert!(fill.success());
+    std::fs::write(&ballast, vec![0; 72 << 20])?;
     let mut generator = Generator::new(
         2,
         Shape {

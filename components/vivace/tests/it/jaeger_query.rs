@@ -15,15 +15,10 @@ const TRACE: &str = "5b8efff798038103d269b633813fc60c";
 
 /// Runs a script against a server that has one trace: `storefront` calls `payments`, which fails.
 fn read_with(script: &str, port: fn(&Server) -> u16) -> Result {
-    let Some(clients) = installed(Tool::Clients) else {
+    let Some((clients, jaeger)) = installed(Tool::Clients).zip(installed(Tool::Jaeger)) else {
         return Ok(());
     };
-    let jaeger = clients.join("jaeger-query/bin/jaeger-query");
-    assert!(
-        jaeger.exists(),
-        "run core/testkit/install.sh clients {}",
-        clients.display()
-    );
+    let jaeger = jaeger.join("bin/jaeger-query");
     let server = Server::start()?;
     let start = unix_nanos() - 60_000_000_000;
     let at = |millis: u64| (start + millis * 1_000_000).to_string();
@@ -61,5 +56,8 @@ fn a_client_of_api_v3_reads_a_trace() -> Result {
 
 #[test]
 fn the_ui_of_jaeger_finds_and_shows_a_trace() -> Result {
+    if installed(Tool::Browser).is_none() {
+        return Ok(());
+    }
     read_with("ui.py", |server| server.http)
 }

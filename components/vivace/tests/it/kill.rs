@@ -7,7 +7,7 @@ use vivace_bench::data::{Random, Shape};
 use vivace_block::BlockMeta;
 use vivace_testkit::{eventually, fuzz_seed};
 
-use crate::common::{self, Options, Result, Server};
+use crate::common::{Options, Result, Server};
 use crate::load::{self, Ledger, Load};
 
 const KILLS: usize = 20;
@@ -46,14 +46,11 @@ fn acknowledged_spans_survive_kills_under_load() -> Result {
 
 #[test]
 fn acknowledged_spans_survive_kills_without_io_uring() -> Result {
-    survive_kills(
-        Options {
-            extra_yaml: UNLIMITED.into(),
-            wrapper: common::refuse_io_uring(),
-            ..Options::default()
-        },
-        5,
-    )?;
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
+    vivace_shards::testing::refuse_io_uring()?;
+    survive_kills(Options::yaml(UNLIMITED), 5)?;
     Ok(())
 }
 

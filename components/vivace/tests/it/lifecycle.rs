@@ -335,6 +335,17 @@ fn verify_looks_at_certificates_and_keys() -> Result {
 }
 
 #[test]
+fn verify_refuses_a_disk_driver_that_the_binary_lacks() -> Result {
+    let (code, out, err) = vivace(&["-runtime.disk=pwrite", "-config.verify"])?;
+    assert_eq!(code, Some(0), "{out}{err}");
+    let (code, out, err) = vivace(&["-runtime.disk=glommio", "-config.verify"])?;
+    let is_missing = !cfg!(feature = "glommio");
+    assert_eq!(code, Some(is_missing.into()), "{out}{err}");
+    assert_eq!(err.contains("--features glommio"), is_missing, "{err}");
+    Ok(())
+}
+
+#[test]
 fn flags_and_configuration_errors() -> Result {
     let (code, out, _) = vivace(&["-version"])?;
     assert_eq!(code, Some(0));
@@ -427,10 +438,11 @@ fn a_port_or_folder_in_use_is_named() -> Result {
 
 #[test]
 fn without_io_uring_it_runs_on_epoll_and_pwrite() -> Result {
-    let server = Server::start_with(Options {
-        wrapper: common::refuse_io_uring(),
-        ..Options::default()
-    })?;
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
+    vivace_shards::testing::refuse_io_uring()?;
+    let server = Server::start()?;
     let body = std::fs::read(vivace_test_data::conformance().join("otlp/0001.pb"))?;
     assert_eq!(server.post_otlp(&body)?.status, 200);
     let metrics = server.get("/metrics")?.text();

@@ -5,7 +5,7 @@ use std::process::Command;
 use clap::Parser as _;
 use vivace_bench::load;
 
-use crate::common::{self, Options, Result, Server};
+use crate::common::{Options, Result, Server};
 
 /// The exit code and the standard output.
 fn run(command: &mut Command) -> Result<(Option<i32>, String)> {
@@ -15,12 +15,14 @@ fn run(command: &mut Command) -> Result<(Option<i32>, String)> {
 
 #[test]
 fn the_doctor_runs_beside_a_server_and_finds_a_seccomp_filter() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let server = Server::start()?;
-    let wrapper = common::refuse_io_uring();
+    vivace_shards::testing::refuse_io_uring()?;
     let doctor = |flags: &[&str]| {
-        let mut command = Command::new(&wrapper[0]);
-        command.args(&wrapper[1..]);
-        command.args([env!("CARGO_BIN_EXE_vivace"), "doctor", "--timeout=2m"]);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_vivace"));
+        command.args(["doctor", "--timeout=2m"]);
         run(command
             .args(flags)
             .env("VIVACE_CONFIG_FILE", server.config_path()))

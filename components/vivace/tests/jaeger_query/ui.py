@@ -7,7 +7,6 @@ import http.client
 import http.server
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -17,8 +16,7 @@ import time
 from contextlib import ExitStack, closing
 
 binary, vivace_port, trace_id = sys.argv[1:]
-browser = shutil.which("chromium") or shutil.which("google-chrome")
-assert browser, "install chromium"
+browser = os.environ["VIVACE_TEST_BROWSER"]
 
 with ExitStack() as sockets:
     free = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]

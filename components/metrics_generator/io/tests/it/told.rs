@@ -33,6 +33,9 @@ fn lines(tenant: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn refused_series_are_named_with_the_answer() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     static START: Once = Once::new();
     START.call_once(|| {
         let log = tracing_subscriber::fmt().with_ansi(false);

@@ -74,6 +74,9 @@ mod tests {
 
     #[test]
     fn what_is_not_estimated_any_more_is_not_told() {
+        if vivace_testkit::child::ran_in_own_process() {
+            return;
+        }
         let told = || -> Vec<String> {
             let all = vivace_shards::metrics::render();
             let own = all

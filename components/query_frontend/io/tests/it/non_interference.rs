@@ -222,6 +222,9 @@ fn hidden_spans_change_no_answer() -> vivace_testkit::Result {
 
 #[test]
 fn hidden_spans_change_no_answer_in_large_views() -> vivace_testkit::Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let taken = Taken::default();
     for_each_seed(seeds(LARGE_VIEW_SEEDS), |seed| {
         let taken = taken.clone();

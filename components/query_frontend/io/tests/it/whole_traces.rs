@@ -357,6 +357,9 @@ async fn world(taken: Taken, is_recent: bool) -> Result<(), BoxError> {
 
 #[test]
 fn every_strategy_equals_a_naive_evaluation() -> vivace_testkit::Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let taken = Taken::default();
     for_each_seed(seeds(SEEDS), |seed| {
         let taken = taken.clone();
@@ -454,6 +457,9 @@ async fn minutes(
 
 #[test]
 fn cheap_strategies_read_few_blocks() {
+    if vivace_testkit::child::ran_in_own_process() {
+        return;
+    }
     simulate(1, || async {
         const BLOCKS: usize = 32;
         let (store, range, _) = minutes(BLOCKS as u64, 100, 10, BLOCK).await;

@@ -88,7 +88,15 @@ fn socket_addresses(pid: u32) -> Result<Vec<String>> {
 
 #[test]
 fn the_demo_has_an_incident_and_live_traffic_and_ignores_its_environment() -> Result {
-    let prometheus = Prometheus::start()?;
+    check_demo(None)
+}
+
+#[test]
+fn the_demo_writes_its_metrics_to_prometheus() -> Result {
+    Prometheus::start()?.map_or(Ok(()), |prometheus| check_demo(Some(prometheus)))
+}
+
+fn check_demo(prometheus: Option<Prometheus>) -> Result {
     let bystander = TcpListener::bind("127.0.0.1:0")?;
     let elsewhere = format!("http://{}", bystander.local_addr()?);
     let mut command = vivace(&["demo", "--free-ports", "--seed", "1"]);

@@ -555,14 +555,8 @@ storage:
     /// Holds a member: it keeps its connections and says nothing. Or lets it go on.
     pub fn hold(&mut self, name: &str, held: bool) -> Result {
         let child = self.member(name)?.child.as_ref().ok_or("it does not run")?;
-        let signal = if held { "-STOP" } else { "-CONT" };
-        let told = Command::new("kill")
-            .args([signal, &child.id().to_string()])
-            .status()?;
-        match told.success() {
-            true => Ok(()),
-            false => Err(format!("{name} can't be told").into()),
-        }
+        let signal = if held { "STOP" } else { "CONT" };
+        Ok(vivace_testkit::signal(child.id(), signal)?)
     }
 
     /// Waits until all that the ingest topic has now is in committed blocks.
@@ -586,8 +580,7 @@ storage:
     /// SIGTERM, and the exit status.
     pub fn stop(&mut self, name: &str) -> Result<std::process::ExitStatus> {
         let mut child = self.member(name)?.child.take().ok_or("it does not run")?;
-        let told = Command::new("kill").arg(child.id().to_string()).status()?;
-        assert!(told.success());
+        vivace_testkit::signal(child.id(), "TERM")?;
         let began = Instant::now();
         loop {
             if let Some(status) = child.try_wait()? {

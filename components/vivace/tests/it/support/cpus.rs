@@ -55,7 +55,9 @@ impl Group {
             fs::write(group.0.join("cpu.cfs_quota_us"), quota)?;
             return Ok(group);
         }
-        let group = Self(unified.join(of("0::")).join(name));
+        // With cgroup v2, a group that has processes cannot limit its children, so this one is a sibling.
+        let parent = Path::new(of("0::")).parent().unwrap_or(Path::new(""));
+        let group = Self(unified.join(parent).join(name));
         fs::create_dir_all(group.inner())?;
         let quota = format!("{} 100000", thousandths * 100);
         fs::write(group.0.join("cpu.max"), quota)?;

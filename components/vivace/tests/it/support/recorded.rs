@@ -1,15 +1,13 @@
 //! The recorded requests, and what Tempo has answered to queries over them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
+use std::sync::LazyLock;
 
-use tempfile::NamedTempFile;
-use vivace_test_data::conformance;
+use vivace_test_data::{RecordedAnswer, conformance, recorded_answers};
 
-use crate::common::{Result, Server};
+use crate::common::{Result, Server, escaped};
 
 pub fn post_everything(server: &Server) -> Result {
     post(server, |_| true)
@@ -115,43 +113,55 @@ pub const ROOTS: [(&str, &str); 2] = [
     ),
 ];
 
-/// The recorded answers with the names of these roots.
-pub fn recorded(answers: &Path) -> Result<NamedTempFile> {
-    let mut text = fs::read_to_string(answers)?;
-    for (theirs, ours) in ROOTS {
-        text = text.replace(theirs, ours);
-    }
-    let mut file = NamedTempFile::new()?;
-    file.write_all(text.as_bytes())?;
-    Ok(file)
-}
+/// The recorded answers, with the names of these roots.
+pub static ANSWERS: LazyLock<Vec<RecordedAnswer>> =
+    LazyLock::new(|| recorded_answers("answers.jsonl", &ROOTS).unwrap());
+/// Those that Tempo gives only over vParquet5.
+pub static VPARQUET5_ANSWERS: LazyLock<Vec<RecordedAnswer>> =
+    LazyLock::new(|| recorded_answers("answers-vparquet5.jsonl", &ROOTS).unwrap());
 
 /// How the server was set up that gave the answers.
 pub const LIKE_RECORDED: &str = "query_frontend:\n  query_end_cutoff: 0s\n  search:\n    query_backend_after: 0s\n    max_spans_per_span_set: 0\n    max_result_limit: 0\n  metrics:\n    query_backend_after: 0s\n    quantiles: tempo\n";
 
-/// What the check prints: a line for each answer that differs, then sums.
-pub fn replay(server: &Server, answers: &str, arguments: &[&str]) -> Result<String> {
-    let answers = recorded(&conformance().join(answers))?;
-    let output = Command::new("python3")
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance.py"))
-        .args(["check", "--verbose", "--url", &server.url("")])
-        .arg("--answers")
-        .arg(answers.path())
-        .args(arguments)
-        .output()?;
-    Ok(String::from_utf8(output.stdout)?)
+/// Sends the requests. Returns the difference of each response that has one, by the request's ID.
+pub fn replay<'a>(
+    server: &Server,
+    answers: impl IntoIterator<Item = &'a RecordedAnswer>,
+) -> Result<BTreeMap<&'a str, String>> {
+    let mut answers = answers.into_iter().peekable();
+    assert!(answers.peek().is_some(), "there is nothing to replay");
+    let get = |path: &str| {
+        let response = server.get_with(path, &[("accept", "application/json")]);
+        response.map_err(|error| format!("{path}: {error}\n{}", server.log()))
+    };
+    let mut differences = BTreeMap::new();
+    for answer in answers {
+        let params = answer
+            .params()
+            .map(|(name, value)| format!("{name}={}", escaped(&value)));
+        let path = format!("{}?{}", answer.path, Vec::from_iter(params).join("&"));
+        let mut response = get(&path)?;
+        // The client that recorded the answers followed redirects.
+        if response.status == 301 {
+            response = get(response.header("location"))?;
+        }
+        if let Some(difference) =
+            answer.difference(response.status, str::from_utf8(&response.body)?)
+        {
+            differences.insert(answer.id.as_str(), format!("{path}: {difference}"));
+        }
+    }
+    Ok(differences)
 }
 
-pub fn check(server: &Server, answers: &str, expected: &[(&str, &str)]) -> Result {
-    let text = replay(server, answers, &[])?;
-    let failed = text.lines().filter_map(|line| line.strip_prefix("FAIL "));
-    let failed: BTreeSet<&str> = failed
-        .filter_map(|line| line.split_whitespace().next())
-        .collect();
-    let expected: BTreeSet<&str> = expected.iter().map(|(id, _)| *id).collect();
+/// Exactly the `expected` responses differ from the recorded ones.
+pub fn check(server: &Server, answers: &[RecordedAnswer], expected: &[(&str, &str)]) -> Result {
+    let mut unexpected = replay(server, answers)?;
+    let mut equal: BTreeSet<&str> = expected.iter().map(|(id, _)| *id).collect();
+    equal.retain(|id| unexpected.remove(id).is_none());
     assert!(
-        failed == expected && text.contains(" passed, "),
-        "{text}{}",
+        unexpected.is_empty() && equal.is_empty(),
+        "differ: {unexpected:#?}\nno longer differ: {equal:?}\n{}",
         server.log()
     );
     Ok(())
@@ -163,5 +173,5 @@ pub fn check_answers(server: &Server, written_here: bool) -> Result {
     if written_here {
         expected.extend(WRITTEN_HERE);
     }
-    check(server, "answers.jsonl", &expected)
+    check(server, &ANSWERS, &expected)
 }

@@ -59,6 +59,9 @@ fn world(seed: u64, setup: Setup, tally: &mut Tally) -> Result<bool> {
 
 #[test]
 fn what_is_deleted_is_in_no_answer_and_no_file() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let (mut tallies, mut failed) = (BTreeMap::<Mode, Tally>::new(), Vec::new());
     for seed in seeds(WORLDS) {
         let (setup, began) = (Setup::of(seed), Instant::now());

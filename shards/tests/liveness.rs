@@ -2,7 +2,7 @@
 //! arrive, sockets answer. On io_uring (where the system allows it) and on epoll.
 //!
 //! Timed on a machine that others use too, so each case has several tries, and the cases run one
-//! after the other.
+//! after the other. It is an executable of its own, so that `cargo test` runs nothing beside it.
 
 use std::cell::Cell;
 use std::rc::Rc;
