@@ -1,30 +1,38 @@
 #!/usr/bin/env bash
-# Installs what a fresh machine lacks, then runs the tests. Ends at the first step that fails, except in the soak.
-#   ./test.sh            the linters, the Rust tests with real servers, the explorer in a browser, the size of the generated code
-#   ./test.sh full       the same, then the slow parts: the default build, instruction counts, OpenAPI, workflow, chart, image, packages
+# Runs the tests. Ends at the first step that fails, except in the soak. docs/development.md describes the modes.
+#   ./test.sh            the tests that need no other server, with fewer seeds. Needs only the tools of the build, and installs nothing
+#   ./test.sh all        all seeds, real servers, the explorer in a browser and the linters. Installs them into the target folder
+#   ./test.sh rest       the same, without the tests that the last ./test.sh has passed in full
+#   ./test.sh full       all, then the slow parts: the default build, instruction counts, OpenAPI, workflow, chart, image, packages
 #   ./test.sh changed    only those slow parts whose inputs have changed since they last passed
-#   ./test.sh quick      formatting, clippy and the Rust tests; those that need a server or an SDK are skipped
-#   ./test.sh soak [PART...]   long runs with new seeds: 45 minutes for a part at most, and 4 hours for all. See .ci/soak.sh
-# With CI=true a skipped test fails. Each step has a budget, for 2 CPUs and an empty target folder; the summary marks those over it.
+#   ./test.sh soak [PART...]   long runs with new seeds: 45 minutes for a part at most, and 4 hours for all
 set -euo pipefail
+unset CDPATH CARGO_BUILD_TARGET
 cd "$(dirname "$0")"
-mode="${1:-default}"
-case "$mode" in default | full | changed | quick | soak) ;; *) echo "test.sh: unknown mode $mode; expected full, changed, quick or soak" >&2; exit 2 ;; esac
+mode="${1:-quick}"
+usage() { sed -n 's/^#   //p' test.sh; }
+case "$mode:$#" in
+  quick:[01] | all:1 | rest:1 | full:1 | changed:1 | soak:*) ;;
+  -h:* | --help:* | help:*) usage; exit ;;
+  *) { echo "test.sh: unknown arguments: $*"; usage; } >&2; exit 2 ;;
+esac
 
-nextest_version=0.9.132
-min_free_gb=15
-
-fail() { echo "test.sh: $*" >&2; exit 1; }
-have() { command -v "$1" >/dev/null 2>&1; }
-
+# shellcheck source=.ci/tools.sh
+source .ci/tools.sh
+# shellcheck source=.ci/quick.sh
+source .ci/quick.sh
 if [ "$mode" = soak ]; then
   # shellcheck source=.ci/soak.sh
   source .ci/soak.sh
   check_soak_arguments "${@:2}"
 fi
+check_tools
 
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
+check_disk
+# The tests that the last ./test.sh has passed in full, as lines of BINARY TEST.
+passed_in_full="$target/passed/tests"
 # Holds the temporary files of this run, so that none outlives it.
 scratch="$(mktemp -d)"
 mkdir "$scratch/tests"
@@ -32,16 +40,17 @@ export VIVACE_TEST_SKIPPED="$scratch/skipped"
 : >"$VIVACE_TEST_SKIPPED"
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
-export CARGO_INCREMENTAL=0
-# Panics name their line without it, and the tests are built sooner.
-export CARGO_PROFILE_DEV_DEBUG="${CARGO_PROFILE_DEV_DEBUG:-0}"
-# Without incremental builds, further units only compile the same closures and async bodies again.
-export CARGO_PROFILE_DEV_CODEGEN_UNITS=1
-export RUSTC_WORKSPACE_WRAPPER="$PWD/.config/rustc-for-tests.sh"
+# sccache cannot call this wrapper. That is one reason why .cargo/config.toml does not set it; the other is that its path would
+# change the release binary.
+export RUSTC_WORKSPACE_WRAPPER="$PWD/.config/rustc-for-tests.sh" RUSTC_WRAPPER=
+if [ "$mode" != quick ] && [ "${CI:-}" = true ]; then export VIVACE_TEST_NO_SKIPS=1; fi
+# The tests' servers are on loopback, which a proxy cannot reach.
+export no_proxy="localhost,127.0.0.1,::1,${no_proxy:-${NO_PROXY:-}}"
+export NO_PROXY="$no_proxy"
 # Many tests mostly wait for servers.
 export NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}"
 
-# step NAME MINUTES: ends the step before, and begins one that should take no longer.
+# step NAME MINUTES: ends the step before, and begins one that should take no longer on 2 CPUs.
 table="" results="" failed="" name="" began=0 budget=0
 end_step() {
   [ -n "$name" ] || return 0
@@ -57,8 +66,11 @@ step() {
 
 end_tree() {
   local child
-  for child in $(pgrep -P "$1"); do end_tree "$child"; done
+  # Stopped first, so that it starts no further children.
+  kill -STOP "$1" 2>/dev/null || return 0
+  while IFS=/ read -r _ _ child _; do end_tree "$child"; done < <(grep -lsx "PPid:.$1" /proc/[0-9]*/status)
   kill "$1" 2>/dev/null || true
+  kill -CONT "$1" 2>/dev/null || true
 }
 
 # Stops what still runs, removes temporary files and prints the summary.
@@ -70,14 +82,13 @@ finish() {
   printf '\n== summary\n%s%-28s %5d s\n' "$table" total "$SECONDS"
   # Whatever a test has started has inherited its TMPDIR.
   while IFS=/ read -r _ _ pid _; do
-    echo "warning: a test left a process running: $(ps -o args= -p "$pid")"
+    echo "warning: a test left a process running: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
     kill -KILL "$pid"
   done < <(grep -lszxF "TMPDIR=$scratch/tests" /proc/[0-9]*/environ)
   for file in "$scratch"/tests/* "$scratch"/tests/.[!.]*; do
     [ ! -e "$file" ] || echo "warning: a test left a temporary file: ${file##*/}"
   done
   sort -u "$VIVACE_TEST_SKIPPED"
-  echo "skipped for lack of a server or kernel feature: $(sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l) tests"
   rm -rf "$scratch"
   printf '%s' "${results:+$'\n'}$results"
   if [ "$status" = 0 ]; then echo "passed"; else echo "FAILED in step: ${failed:-$name}"; fi
@@ -87,80 +98,14 @@ trap finish EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-check_disk() {
-  local free_gb
-  free_gb="$(df -Pk "$target" | awk 'NR == 2 { print int($4 / 1048576) }')"
-  [ "$free_gb" -ge "$min_free_gb" ] ||
-    fail "$min_free_gb GB of free disk space are needed in $target, but only $free_gb GB are free. Free some, or set CARGO_TARGET_DIR."
-}
-
-apt_install() {
-  have apt-get || fail "please install: $*"
-  local sudo=()
-  [ "$(id -u)" = 0 ] || sudo=(sudo)
-  "${sudo[@]}" apt-get update -q
-  "${sudo[@]}" apt-get install -q -y "$@"
-}
-
-install_packages() {
-  have cargo || fail "cargo is needed, at least the rust-version of Cargo.toml: https://rustup.rs"
-  local missing=()
-  have cc || missing+=(gcc)
-  have c++ || missing+=(g++)
-  have make || missing+=(make)
-  have pkg-config || missing+=(pkg-config)
-  pkg-config --exists openssl 2>/dev/null || missing+=(libssl-dev)
-  python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
-  have curl || missing+=(curl)
-  have pgrep || missing+=(procps)
-  if [[ "$mode" =~ full|changed|soak ]]; then
-    have valgrind || missing+=(valgrind)
-  fi
-  if [[ "$mode" =~ default|full|soak ]]; then
-    have java || missing+=(default-jre-headless)
-    have mvn || missing+=(maven)
-    have npm || missing+=(nodejs npm)
-    have chromium || have google-chrome || missing+=(chromium)
-  fi
-  [ "${#missing[@]}" = 0 ] || apt_install "${missing[@]}"
-}
-
-conda_install() { micromamba create -q -y -p "$1" --override-channels -c conda-forge "$2"; }
-
 # Not through `cargo nextest`, which prefers whatever version is in ~/.cargo/bin.
 nextest() { TMPDIR="$scratch/tests" cargo-nextest nextest run "$@"; }
-has_nextest() { [[ "$(cargo-nextest --version 2>/dev/null)" == "cargo-nextest $nextest_version"* ]]; }
-install_nextest() {
-  local folder="$target/nextest-$nextest_version"
-  PATH="$folder/bin:$PATH"
-  has_nextest && return
-  rm -rf "$folder"
-  if have micromamba; then
-    conda_install "$folder" "cargo-nextest=$nextest_version"
-  else
-    cargo install --locked --root "$folder" --target-dir "$scratch/nextest" "cargo-nextest@$nextest_version"
-  fi
-  hash -r
-  has_nextest || fail "failed to install cargo-nextest $nextest_version into $folder"
-}
 
-# Tells the tests where their servers are. The file serves those who run single tests later.
-export_servers() {
-  printf 'export VIVACE_TEST_%s=%q\n' CACHES "$target/caches" CLIENTS "$target/clients" COLLECTOR "$target/collector" ETCD "$target/etcd" \
-    KAFKA "$target/kafka" PROMETHEUS "$target/prometheus" PYARROW "$target/pyarrow/bin/python" STORES "$target/stores" >"$target/test.env"
-  # shellcheck source=/dev/null
-  source "$target/test.env"
-}
-
-install_servers() {
-  ./core/testkit/install.sh clients "$VIVACE_TEST_CLIENTS"
-  ./core/testkit/install.sh pyarrow "$target/pyarrow"
-  ./core/testkit/install.sh stores "$VIVACE_TEST_STORES"
-  ./core/testkit/install.sh kafka "$VIVACE_TEST_KAFKA"
-  ./core/testkit/install.sh etcd "$VIVACE_TEST_ETCD"
-  ./core/testkit/install.sh caches "$VIVACE_TEST_CACHES"
-  ./core/testkit/install.sh prometheus "$VIVACE_TEST_PROMETHEUS"
-  npm ci --prefix components/explorer/ui --no-fund --no-audit
+# After this, `nextest "${prebuilt[@]}"` does not call cargo, and so does not wait for its lock.
+prebuilt=(--cargo-metadata "$scratch/cargo.json" --binaries-metadata "$scratch/binaries.json")
+build_for_nextest() {
+  cargo metadata --no-deps --format-version 1 >"$scratch/cargo.json"
+  cargo-nextest nextest list --workspace --list-type binaries-only --message-format json >"$scratch/binaries.json"
 }
 
 clippy() { cargo clippy --workspace --all-targets --features vivace/glommio -q -- -D warnings; }
@@ -195,7 +140,7 @@ sources_of() {
 
 # inputs_of PART: the files and folders that its result depends on.
 inputs_of() {
-  printf '%s\n' test.sh Cargo.toml Cargo.lock
+  printf '%s\n' test.sh Cargo.toml Cargo.lock .cargo
   case "$1" in
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
@@ -232,59 +177,85 @@ slow_part() {
   echo "$inputs" >"$stamp"
 }
 
-run_quick() {
-  step "format" 1
-  cargo fmt --all -- --check
-  step "build" 12
-  nextest --workspace --no-run
-  step "clippy" 4
-  clippy
-  step "tests" 14
-  nextest --workspace
+# rust_tests FILE: all but those that the file lists.
+rust_tests() {
+  local filters=() skipped
+  cargo-nextest nextest list "${prebuilt[@]}" --color never --message-format oneline | grep -vxFf "$1" >"$scratch/selected"
+  [ ! -s "$1" ] || mapfile -t filters < <(awk '{ print "--filterset=binary_id(=" $1 ") & test(=" $2 ")" }' "$scratch/selected")
+  nextest "${prebuilt[@]}" "${filters[@]}"
+  # nextest counts a test that has skipped itself as passed.
+  skipped="$(sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l)"
+  results="Rust: $(($(wc -l <"$scratch/selected") - skipped)) passed, 0 failed, $skipped skipped"$'\n'
 }
 
-run_default() {
+linters() {
+  .ci/lint/run.sh
+  python3 components/commits/model/commit_model.py --check-rules
+  [ -z "${VIVACE_TEST_PROMETHEUS:-}" ] || ./deploy/prometheus/test.sh quick
+}
+
+# in_background FUNCTION NICENESS. `await FUNCTION` then shows its output, and fails if it has failed.
+declare -A background_jobs
+in_background() {
+  (
+    renice -n "$2" -p "$BASHPID" >/dev/null || true
+    "$1"
+  ) >"$target/$1.log" 2>&1 &
+  background_jobs[$1]=$!
+}
+await() {
+  local status=0
+  wait "${background_jobs[$1]}" || status=$?
+  cat "$target/$1.log"
+  return "$status"
+}
+
+# run_all [FILE]: without the Rust tests that the file lists.
+run_all() {
   # The same random inputs on every run. The soak tries others.
   export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
-  export_servers
-  install_servers >"$target/install.log" 2>&1 &
-  local installing=$!
+  in_background install_servers 0
 
   step "format" 1
   cargo fmt --all -- --check
 
-  step "build" 12
-  nextest --workspace --no-run
+  step "build" 15
+  install_nextest
+  build_for_nextest
+  # The linters don't depend on timing, and get the CPU that the installs and the tests leave.
+  in_background clippy 19
 
   step "code size" 1
   ./bench/guard/size.sh "$target/debug/vivace"
 
-  step "clients and servers" 1
-  wait "$installing" || { cat "$target/install.log" >&2; exit 1; }
+  step "clients and servers" 5
+  await install_servers
+  export_servers
 
   step "explorer types, unit tests" 1
   ./components/explorer/ui/test.sh quick
-
-  # These checks don't depend on timing, and get the CPU that the tests leave. Clippy comes last: it locks the tests' build folder.
-  (
-    renice -n 19 -p "$BASHPID" >/dev/null
-    .ci/lint/run.sh
-    python3 components/commits/model/commit_model.py --check-rules
-    ./deploy/prometheus/test.sh quick
-    clippy
-  ) >"$target/checks.log" 2>&1 &
-  local checking=$! outcome=0
+  in_background linters 19
 
   step "tests" 18
-  nextest --workspace
+  rust_tests "${1:-/dev/null}"
 
   step "explorer in a browser" 6
-  VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
+  if [ -n "${VIVACE_TEST_BROWSER:-}" ]; then
+    VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
+  else
+    echo "SKIPPED components/explorer/ui/test.sh short: no browser" >>"$VIVACE_TEST_SKIPPED"
+  fi
 
   step "linters, alerts" 3
-  wait "$checking" || outcome=$?
-  cat "$target/checks.log"
-  return "$outcome"
+  [ -n "${VIVACE_TEST_PROMETHEUS:-}" ] || echo "SKIPPED deploy/prometheus/test.sh quick: no promtool" >>"$VIVACE_TEST_SKIPPED"
+  await linters
+  await clippy
+}
+
+run_rest() {
+  step "last run" 1
+  [ -e "$passed_in_full" ] || fail "./test.sh has not passed yet: run it first, or run ./test.sh all"
+  run_all "$passed_in_full"
 }
 
 run_changed() {
@@ -298,12 +269,8 @@ run_changed() {
 }
 
 run_full() {
-  run_default
+  run_all
   run_changed
 }
 
-step "tools" 2
-check_disk
-install_packages
-install_nextest
 "run_$mode" "${@:2}"

@@ -55,14 +55,15 @@ check_soak_arguments() {
 
 # Once in a run: the servers and the build of ./test.sh. Rounds then need no cargo.
 prepare_tests() {
-  [ ! -e "$scratch/prepared" ] || return 0
-  install_servers
-  cargo metadata --no-deps --format-version 1 >"$scratch/cargo.json"
-  cargo-nextest nextest list --workspace --list-type binaries-only --message-format json >"$scratch/binaries.json"
-  touch "$scratch/prepared"
+  if [ ! -e "$scratch/prepared" ]; then
+    install_servers
+    build_for_nextest
+    touch "$scratch/prepared"
+  fi
+  export_servers
 }
 
-built_tests() { nextest --cargo-metadata "$scratch/cargo.json" --binaries-metadata "$scratch/binaries.json" "$@"; }
+built_tests() { nextest "${prebuilt[@]}" "$@"; }
 
 # ignored_tests FILTERSET [OPTION...]
 ignored_tests() {
@@ -112,10 +113,10 @@ soak_seeds() { seeded_rounds "not (($of_crashes) | ($of_deletion) | ($of_samplin
 soak_properties() { rounds "$(tests_in 'proptest!|TestRunner' 99)"; }
 
 soak_fuzz() {
-  ./fuzz/run.sh build
+  ./bench/fuzz/run.sh build
   local seconds=$((VIVACE_SOAK_MINUTES * 60)) left=$((deadline - 180 - SECONDS))
   [ "$seconds" -le "$left" ] || seconds=$((left > 0 ? left : 1))
-  ./fuzz/run.sh "$seconds"
+  ./bench/fuzz/run.sh "$seconds"
 }
 
 soak_cluster() { ignored_tests "$of_cluster" --no-capture; }
@@ -133,7 +134,8 @@ soak_upgrade() {
     if [ ! -x "$VIVACE_TEST_EARLIER" ]; then
       mkdir -p "$folder/source"
       git archive "$earlier_release" | tar -x -C "$folder/source"
-      (cd "$folder/source" && cargo build --locked --target-dir target)
+      env -C "$folder/source" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_CODEGEN_UNITS=1 \
+        cargo build --locked --target-dir target
       mv "$folder/source/target/debug/vivace" "$VIVACE_TEST_EARLIER"
       rm -rf "$folder/source"
     fi
@@ -148,7 +150,7 @@ has_go() { [[ "$(go env GOVERSION 2>/dev/null)" =~ ^go1\.([0-9]+) ]] && [ "${BAS
 install_go() {
   PATH="$target/go/bin:$PATH:/usr/local/go/bin"
   has_go && return
-  if have micromamba; then conda_install "$target/go" go-nocgo; else apt_install golang-go; fi
+  if have micromamba; then conda_install "$target/go" go-nocgo; fi
   hash -r
   has_go || fail "Go 1.21 or newer is needed to build Prometheus and the collector: https://go.dev/dl/"
 }
@@ -158,7 +160,7 @@ soak_peers() {
   nextest -p vivace-shards --features glommio --lib disk:: || status=1
   prepare_tests
   install_go
-  ./core/testkit/install.sh newer-prometheus "$VIVACE_TEST_PROMETHEUS"
+  ./core/testkit/install.sh newer-prometheus "$target/prometheus"
   ./core/testkit/install.sh collector "$VIVACE_TEST_COLLECTOR"
   VIVACE_TEST_SEEDS="$scratch/seeds" ignored_tests "$of_peers" --success-output immediate
   return "$status"
@@ -218,7 +220,10 @@ run_soak() {
   local since=0
   [ $# -gt 0 ] || mapfile -t parts < <(part_names)
   for part in "${parts[@]}"; do ! is_among "$part" "${timed_parts[@]}" || timed=$((timed + 1)); done
-  export_servers
+  step "tools" 2
+  install_nextest
+  # A part whose server is missing must not pass.
+  export VIVACE_TEST_NO_SKIPS=1 VIVACE_TEST_COLLECTOR="$target/collector"
   # Below 2^31, so that tests can multiply their seeds.
   export VIVACE_SIM_FIRST="${VIVACE_SIM_FIRST:-$((SRANDOM >> 2))}" VIVACE_SOAK_MINUTES
   local replays="first seed $VIVACE_SIM_FIRST; to replay: VIVACE_SIM_FIRST=$VIVACE_SIM_FIRST ./test.sh soak${*:+ $*}"$'\n'
@@ -242,7 +247,7 @@ run_soak() {
     [ "$result" != passed ] || continue
     failed+="${failed:+, }$part"
     seed="$(tail -n 1 "$scratch/rounds")"
-    [ -z "$seed" ] || replays+="the last round of $part: VIVACE_SIM_FIRST=$seed PROPTEST_RNG_SEED=$seed cargo nextest run -p CRATE TEST"$'\n'
+    [ -z "$seed" ] || replays+="the last round of $part: VIVACE_SIM_FIRST=$seed PROPTEST_RNG_SEED=$seed cargo test -p CRATE TEST"$'\n'
   done
   results="$replays$results"
   [ -z "$failed" ]

@@ -80,8 +80,9 @@ lint_workflows() {
   local version=1.7.12
   local folder="$tools/actionlint-$version"
   install_python
-  [ -x "$folder/bin/actionlint" ] || micromamba create -q -y -p "$folder" --override-channels -c conda-forge "actionlint=$version"
-  "$folder/bin/actionlint" -shellcheck "$tools/python/bin/shellcheck" .github/workflows/*.yml || status=1
+  PATH="$folder/bin:$PATH"
+  command -v actionlint >/dev/null || micromamba create -q -y -p "$folder" --override-channels -c conda-forge "actionlint=$version"
+  actionlint -shellcheck "$tools/python/bin/shellcheck" .github/workflows/*.yml || status=1
 }
 
 # The soak gives new seeds only to tests that ask the testkit for them.

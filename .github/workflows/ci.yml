@@ -25,11 +25,11 @@ jobs:
     timeout-minutes: 100
     steps:
       - &checkout
-        uses: actions/checkout@v4
+        uses: actions/checkout@v7
         with:
           persist-credentials: false
       - &micromamba
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
       - &rust
         name: Install the compiler that Cargo.toml names
         run: |
@@ -40,7 +40,24 @@ jobs:
         run: |
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      # The test of CPU quotas creates a cgroup beside its own.
+      - name: Run .ci/run in a cgroup that is delegated to this user
+        run: |
+          sudo mkdir -p /sys/fs/cgroup/ci/tests
+          echo +cpu | sudo tee /sys/fs/cgroup/cgroup.subtree_control /sys/fs/cgroup/ci/cgroup.subtree_control
+          sudo chown -R "$(id -u)" /sys/fs/cgroup/ci
+          echo $$ | sudo tee /sys/fs/cgroup/ci/tests/cgroup.procs
+          .ci/run
+
+  arm64:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    steps:
+      - *checkout
+      - *rust
+      - run: sudo apt-get update && sudo apt-get install -y build-essential pkg-config libssl-dev curl
+      - run: ./test.sh
 
   advisories:
     runs-on: ubuntu-24.04

@@ -2,7 +2,7 @@
 # Installs a server or SDK for tests into a folder, without changing the system. Does nothing if it is there already.
 #   install.sh TOOL FOLDER                  FOLDER then goes into VIVACE_TEST_TOOL; see README.md
 #   install.sh python FOLDER REQUIREMENTS   a Python environment with these packages
-# Tools: application, caches, clients, collector, otelcol, etcd, kafka, prometheus, newer-prometheus, pyarrow, stores.
+# Tools: application, caches, clients, collector, otelcol, etcd, jaeger, kafka, prometheus, newer-prometheus, pyarrow, stores.
 set -euo pipefail
 repo="$(cd "$(dirname "$0")/../.." && pwd)"
 
@@ -45,16 +45,20 @@ conda_package() {
   micromamba create -q -y -p "$1" --override-channels -c conda-forge "$2=$3"
 }
 
+# As root, apt complains that its own user cannot read the files.
+apt_options=(-o APT::Sandbox::User=root)
+apt_download() { env -C "$scratch" apt-get "${apt_options[@]}" download -qq "$@"; }
+
 # debian_packages FOLDER PACKAGE...: unpacks them.
 debian_packages() {
-  local sudo=() package
-  [ "$(id -u)" = 0 ] || sudo=(sudo)
-  # As root, apt complains that its own user cannot read the files.
-  local download=(env -C "$scratch" apt-get download -qq -o APT::Sandbox::User=root "${@:2}")
-  # A new machine has no list of packages, and an old one names files that are gone.
-  if ! "${download[@]}" >/dev/null 2>&1; then
-    "${sudo[@]}" apt-get update -qq
-    quietly "${download[@]}"
+  local package
+  need apt-get
+  # A new machine has no package lists, and an old one names files that are gone. Private lists need no root.
+  if ! apt_download "${@:2}" >/dev/null 2>&1; then
+    mkdir -p "$scratch"/apt/{lists,cache/archives}/partial
+    apt_options+=(-o "Dir::State::Lists=$scratch/apt/lists" -o "Dir::Cache=$scratch/apt/cache")
+    quietly apt-get "${apt_options[@]}" update
+    quietly apt_download "${@:2}"
   fi
   for package in "$scratch"/*.deb; do
     dpkg-deb --extract "$package" "$1"
@@ -64,7 +68,7 @@ debian_packages() {
 
 # debian_libraries [--recurse] PACKAGE...: the libraries that they need. That of C is the system's own.
 debian_libraries() {
-  apt-cache depends -i "$@" | sed -n 's/.*Depends: \(lib[^ ]*\)$/\1/p' | grep -vE '^lib(c6|gcc-s1|crypt1)$' | sort -u
+  LC_ALL=C apt-cache "${apt_options[@]}" depends -i "$@" | sed -n 's/.*Depends: \(lib[^ ]*\)$/\1/p' | grep -vE '^lib(c6|gcc-s1|crypt1)$' | sort -u
 }
 
 # go_command ARGUMENT...
@@ -113,9 +117,10 @@ install_clients() {
   # The client libraries of Jaeger and Zipkin.
   python_and_node "$target/receivers" "$tests/receivers"
   python_packages "$target/mcp" "$tests/mcp/requirements.txt" --no-compile
-  # It has Jaeger's UI and the descriptors of its API.
-  conda_package "$target/jaeger-query" jaeger-query 1.31.0
 }
+
+# Jaeger's query service, which has its UI and the descriptors of its API.
+install_jaeger() { conda_package "$target" jaeger-query 1.31.0; }
 
 # `decide`, the collector's tail sampling processor behind a pipe.
 install_collector() { collector_program decide; }
@@ -175,6 +180,8 @@ install_kafka() {
 install_prometheus() {
   if [ -x "$target/debian/prometheus" ] && [ -x "$target/debian/promtool" ]; then return; fi
   debian_packages "$scratch/root" prometheus
+  # From Debian 13 on, it is a package of its own.
+  [ -e "$scratch/root/usr/bin/promtool" ] || debian_packages "$scratch/root" promtool
   mkdir -p "$target/debian"
   mv "$scratch"/root/usr/bin/{prometheus,promtool} "$target/debian"
 }

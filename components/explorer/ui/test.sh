@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks, builds and tests the page. Installs what a fresh machine lacks.
+# Checks, builds and tests the page. Installs its npm packages.
 #   ./test.sh          everything, in a real browser, against the server that cargo has built (or VIVACE_BIN)
 #   ./test.sh quick    without a browser and a server
 #   ./test.sh short    in a browser, but for looks, speed and the real application; without the checks of `quick`
@@ -10,11 +10,7 @@ case "$mode" in all | quick | short) ;; *) echo "test.sh: $mode is unknown; ther
 need() { command -v "$1" >/dev/null 2>&1; }
 
 need npm || { echo "test.sh: Node 20.19 or newer is needed" >&2; exit 1; }
-if [ "$mode" != quick ] && ! need chromium && ! need google-chrome; then
-  sudo=""; [ "$(id -u)" = 0 ] || sudo="sudo"
-  $sudo apt-get update -q
-  $sudo apt-get install -q -y chromium
-fi
+[ "$mode" = quick ] || ../../../core/testkit/browser.sh >/dev/null
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --no-fund --no-audit
 
 if [ "$mode" != short ]; then

@@ -1,18 +1,16 @@
 // Starts the chromium on PATH, and notes everything that a page must not do.
 import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { chromium } from 'playwright-core'
 
 /** Leads to loopback, but is no secure context for the browser. */
 export const HOST = 'vivace.test'
 
-export function launch() {
-  const executablePath = execFileSync('sh', ['-c', 'command -v chromium || command -v google-chrome'], {
-    encoding: 'utf8',
-  }).trim()
-  return chromium.launch({
-    executablePath,
+export async function launch() {
+  const finder = join(import.meta.dirname, '../../../../core/testkit/browser.sh')
+  const options = {
+    executablePath: execFileSync(finder, { encoding: 'utf8' }).trim(),
     headless: true,
-    chromiumSandbox: process.getuid?.() !== 0,
     args: [
       '--disable-gpu',
       '--disable-quic',
@@ -23,7 +21,17 @@ export function launch() {
       '--no-proxy-server',
       `--host-resolver-rules=MAP ${HOST} 127.0.0.1`,
     ],
-  })
+  }
+  if (process.getuid?.() !== 0) {
+    try {
+      return await chromium.launch({ ...options, chromiumSandbox: true })
+    } catch (error) {
+      if (!/sandbox|namespace/i.test(String(error))) throw error
+      // As in most containers. The tests open only their own pages.
+      console.warn("Chromium's sandbox is not available; starting without it")
+    }
+  }
+  return chromium.launch({ ...options, chromiumSandbox: false })
 }
 
 /**
