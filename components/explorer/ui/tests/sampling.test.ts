@@ -289,7 +289,9 @@ test('a dropped trace is found before sampling, explained and pinned', async () 
   await texts(page.locator('h2 .estimated')).toHaveLength(5)
   await button(page, 'Before sampling').click()
   await texts(page.locator('.state [role=status]')).toEqual(like(/^200 requests to/))
-  await texts(page.locator('.estimated, .stale, .notice')).toEqual([])
+  // On a slow machine the traffic has ended over a minute ago, and the page rightly says so.
+  const marks = page.locator('.estimated, .stale, .notice', { hasNotText: 'cover the time that has data' })
+  await texts(marks).toEqual([])
 
   await page.goto(`${url}#/search?${new URLSearchParams({ tenant: 'shop', q: '{ name = "job 2" }' })}`)
   await button(page, 'Search dropped traces too').click()
