@@ -27,7 +27,7 @@ timed_parts=(brokers crashes deletion sampling seeds properties fuzz)
 part_minutes_max=45
 total_minutes_max=220
 # The release that clusters are upgraded from.
-earlier_release=c81c0fdc
+earlier_release=3b4c8e4a
 # More than any test takes in one round.
 seeds_between_rounds=100000
 

@@ -257,8 +257,8 @@ fn compact(server: &mut Server) -> Result {
 }
 
 /// Commits of releases whose data `vivace-test-data` has.
-const RELEASES: &[&str] = &["49c5b50", "de7f96c", "c81c0fd"];
-/// The data of de7f96c and c81c0fd had this trace before a redaction.
+const RELEASES: &[&str] = &["49c5b50", "de7f96c", "c81c0fd", "3b4c8e4"];
+/// The data of de7f96c and later releases had this trace before a redaction.
 const REDACTED: &str = "dead0000000000000000000000000001";
 
 /// Killed in the middle: part of the spans is in blocks, the rest in the log only.
