@@ -59,11 +59,21 @@ impl Limits {
     /// The same out of any files.
     pub fn read(file: Files<'_>) -> Self {
         let memory_of = |(folder, tree): (PathBuf, Tree)| {
-            let name = match tree {
-                Tree::Unified => "memory.max",
-                Tree::Controller(_) => "memory.limit_in_bytes",
+            let number = |name: &str, prefix: &str| -> Option<u64> {
+                let text = file(&folder.join(name))?;
+                text.lines()
+                    .find_map(|line| line.strip_prefix(prefix)?.trim().parse().ok())
             };
-            file(&folder.join(name))?.trim().parse().ok()
+            let limits = match tree {
+                // Above `memory.high` the kernel throttles the process until it has shrunk.
+                Tree::Unified => [number("memory.max", ""), number("memory.high", "")],
+                // The second includes groups that cannot be seen, such as an ECS task's.
+                Tree::Controller(_) => [
+                    number("memory.limit_in_bytes", ""),
+                    number("memory.stat", "hierarchical_memory_limit "),
+                ],
+            };
+            limits.into_iter().flatten().min()
         };
         Self {
             cpu: least_quota(file).map(|(quota, _)| quota),

@@ -258,3 +258,26 @@ fn the_weight_tells_the_request() {
     }
     assert_eq!(requests(&container(&[]), 4), None);
 }
+
+#[test]
+fn the_least_of_all_memory_limits_counts() {
+    for (max, high) in [("max", "512"), ("900", "512"), ("512", "max")] {
+        let files = [
+            ("/sys/fs/cgroup/memory.max", max),
+            ("/sys/fs/cgroup/memory.high", high),
+        ];
+        assert_eq!(limits("0::/", UNIFIED, &files).1, Some(512));
+    }
+    let mounts = "30 20 0:26 /ecs/task/container /memory ro - cgroup cgroup rw,memory";
+    let files = [
+        ("/memory/memory.limit_in_bytes", "9223372036854771712\n"),
+        (
+            "/memory/memory.stat",
+            "cache 1\nhierarchical_memory_limit 512\nhierarchical_memsw_limit 2\n",
+        ),
+    ];
+    assert_eq!(
+        limits("9:memory:/ecs/task/container", mounts, &files).1,
+        Some(512)
+    );
+}
