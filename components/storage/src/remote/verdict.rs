@@ -96,6 +96,15 @@ pub(super) fn of_store(request: &HttpRequest, answer: &Parts, body: &[u8]) -> Re
         // To a page of a gateway.
         302 | 303 | 307 if region.is_none() => passing(answer, body),
         _ if PASSING.contains(&code) => passing(answer, body),
+        // The object is in an archive class. That says nothing of the credentials, or of other objects.
+        status @ (403 | 409)
+            if matches!(
+                code,
+                "InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated"
+            ) =>
+        {
+            refused(status, format!("the object is archived: {}", text()))
+        }
         // `object_store` recognizes a denial only in some operations: not in a listing, for example.
         number if matches!(number, 401 | 403) || number == 400 && STALE.contains(&code) => {
             Trouble::Final(Failure::Denied {
@@ -257,6 +266,31 @@ mod tests {
         assert!(judge(400, "InvalidArgument").starts_with("fail"));
         assert_eq!(judge(409, "BucketNotEmpty"), "deliver");
         assert!(judge(400, "ExpiredToken").starts_with("fail: HTTP 400"));
+    }
+
+    #[test]
+    fn an_archived_object_is_no_matter_of_credentials() {
+        let request = HttpRequest::new(bytes::Bytes::new().into());
+        let (answer, ()) = http::Response::builder()
+            .status(403)
+            .body(())
+            .unwrap()
+            .into_parts();
+        let judge = |code| {
+            of_store(
+                &request,
+                &answer,
+                format!("<Error><Code>{code}</Code></Error>").as_bytes(),
+            )
+        };
+        assert!(matches!(
+            judge("InvalidObjectState"),
+            Err(Trouble::Final(Failure::Refused { .. }))
+        ));
+        assert!(matches!(
+            judge("AccessDenied"),
+            Err(Trouble::Final(Failure::Denied { .. }))
+        ));
     }
 
     #[test]
